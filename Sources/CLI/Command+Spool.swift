@@ -123,7 +123,7 @@ extension Command {
         details: "The exit code is 0 if the spool delivers and is not full, otherwise 1."
     ) { arguments throws(CommandError) in
         let address = try arguments.addresses("admin-listen")[0]
-        let report = ClusterStatus.ask([address], token: nil, timeoutMilliseconds: 5_000)[0]
+        let report = ClusterStatus.query([address], token: nil, timeoutMilliseconds: 5_000)[0]
         if case .unreachable(_, let reason) = report { throw .failed("no spool answers: \(reason)") }
         guard let spool = report.document?["spool"], spool != .null else {
             throw .failed("\(address) is a node of a cluster, not a spool; use 'holdfast status'")

@@ -75,8 +75,8 @@ package final class GatewayHub {
 
     package func add(_ gateway: any Gateway) {
         gateways.append(gateway)
-        node.serve(gateway.channel) { [unowned self, unowned gateway] request, answer in
-            self.answerForwarded(request, by: gateway, answer)
+        node.serve(gateway.channel) { [unowned self, unowned gateway] request, reply in
+            self.handleForwarded(request, by: gateway, reply)
         }
     }
 

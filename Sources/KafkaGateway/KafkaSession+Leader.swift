@@ -20,8 +20,8 @@ extension KafkaSession {
         execute: @escaping (LeaderCall) -> Void, refusal: @escaping (LeaderCall) -> Void
     ) {
         let settings = gateway.hub.settings
-        let asked = timeoutMs.map { min(max(Int($0), 1), Self.maximumTimeoutMilliseconds) }
-        let timeout = asked ?? settings.commandTimeoutMilliseconds
+        let requested = timeoutMs.map { min(max(Int($0), 1), Self.maximumTimeoutMilliseconds) }
+        let timeout = requested ?? settings.commandTimeoutMilliseconds
         let now = gateway.hub.now
         gateway.hub.dispatch(LeaderCall(
             session: self, header: header, frame: frame, ticket: reserve(holding: frame.count + bytes),
@@ -32,10 +32,11 @@ extension KafkaSession {
 
     /// Runs a read request on the leader, so that a client also sees changes that it has made through other nodes. If
     /// there is no leader in time, this node responds from its own applied state.
-    func answerFromLeader(
-        _ header: KafkaRequestHeader, frame: ByteSlice, _ answer: @escaping (KafkaSession) -> some KafkaResponseBody
+    func respondFromLeader(
+        _ header: KafkaRequestHeader, frame: ByteSlice,
+        _ makeResponse: @escaping (KafkaSession) -> some KafkaResponseBody
     ) {
-        let reply = { (call: LeaderCall) in call.answer(answer(call.session)) }
+        let reply = { (call: LeaderCall) in call.respond(makeResponse(call.session)) }
         runOnLeader(
             header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: reply, refusal: reply)
     }

@@ -72,7 +72,7 @@ package final class KafkaSession: ClientSession {
     /// Records which parts of the state a pending request may still change. Produce requests are tracked by
     /// `ResponseQueue` instead.
     private func recordChanges(_ key: ApiKey, _ ticket: ResponseQueue.Ticket) {
-        if key.changes.isEmpty || responses.isAnswered(ticket) { return }
+        if key.changes.isEmpty || responses.isReady(ticket) { return }
         changes.add(key.changes, ticket)
     }
 
@@ -104,10 +104,10 @@ package final class KafkaSession: ClientSession {
         case .apiVersions: respond(header, gateway.apiVersions)
         case .saslHandshake(let body): saslHandshake(header, body)
         case .saslAuthenticate(let body): saslAuthenticate(header, body)
-        case .describeAcls(let body): answerFromLeader(header, frame: frame) { $0.describeAcls(body) }
+        case .describeAcls(let body): respondFromLeader(header, frame: frame) { $0.describeAcls(body) }
         case .createAcls(let body): createAcls(header, body, frame: frame)
         case .deleteAcls(let body): deleteAcls(header, body, frame: frame)
-        case .describeUserScramCredentials(let body): answerFromLeader(header, frame: frame) { $0.describeUsers(body) }
+        case .describeUserScramCredentials(let body): respondFromLeader(header, frame: frame) { $0.describeUsers(body) }
         case .alterUserScramCredentials(let body): alterUsers(header, body, frame: frame)
         case .createTopics(let body): createTopics(header, body, frame: frame)
         case .deleteTopics(let body): deleteTopics(header, body, frame: frame)
@@ -134,7 +134,7 @@ package final class KafkaSession: ClientSession {
         case .electLeaders(let body): electLeaders(header, body, frame: frame)
         case .incrementalAlterConfigs(let body): incrementalAlterConfigs(header, body, frame: frame)
         case .offsetDelete(let body): offsetDelete(header, body, frame: frame)
-        case .describeClientQuotas(let body): answerFromLeader(header, frame: frame) { $0.describeClientQuotas(body) }
+        case .describeClientQuotas(let body): respondFromLeader(header, frame: frame) { $0.describeClientQuotas(body) }
         case .alterClientQuotas(let body): alterClientQuotas(header, body, frame: frame)
         case .listGroups(let body): listGroups(header, body)
         case .describeGroups(let body): describeGroups(header, body, frame: frame)

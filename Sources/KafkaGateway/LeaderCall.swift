@@ -46,10 +46,10 @@ final class LeaderCall: LeaderRequest {
         refusal(self)
     }
 
-    func answer(_ body: some KafkaResponseBody) { session.fill(ticket, header, body) }
+    func respond(_ body: some KafkaResponseBody) { session.fill(ticket, header, body) }
 
     /// Passes on the leader's response frame. An empty frame means that the leader would have closed the connection.
-    func answer(relayed reply: ByteSlice) {
+    func respond(relayed reply: ByteSlice) {
         // A response frame begins with 4 bytes of length and 4 bytes of correlation id.
         guard reply.count >= 8 else { return link.close(reason: "the leader refused a forwarded \(header.apiKey)") }
         session.fill(ticket, [.memory(reply)])

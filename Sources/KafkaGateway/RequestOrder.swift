@@ -68,7 +68,7 @@ struct PendingChanges {
     /// Parts of the state that pending requests, including Produce requests in `responses`, may still change.
     mutating func parts(_ responses: ResponseQueue) -> StateParts {
         if changes.isEmpty { return responses.produceCount > 0 ? .records : [] }
-        changes.removeAll { responses.isAnswered($0.ticket) }
+        changes.removeAll { responses.isReady($0.ticket) }
         return changes.reduce(responses.produceCount > 0 ? .records : []) { $0.union($1.parts) }
     }
 }

@@ -7,7 +7,7 @@ import Testing
 struct ClusterStatusTests {
     private func address(_ node: Int) throws -> Address { try #require(Address("127.0.0.1:808\(node)")) }
 
-    private func answered(_ node: Int, leader: Int?, term: Int, role: String = "follower") throws -> NodeReport {
+    private func responded(_ node: Int, leader: Int?, term: Int, role: String = "follower") throws -> NodeReport {
         let followers = #"[{"node":2,"lag":0},{"node":3,"lag":17}]"#
         let text = """
             {"node":\(node),"role":"\(role)","term":\(term),"leader":\(leader.map { "\($0)" } ?? "null"),"commit":90,
@@ -17,13 +17,13 @@ struct ClusterStatusTests {
             "topics":[{"name":"orders","partitions":2,"records":5,"bytes":1234,"copies":3}],
             "groups":[{"name":"billing","members":2,"partitions":2,"lag":41}]}
             """
-        return .answered(try address(node), try JSONValue(parsing: text))
+        return .responded(try address(node), try JSONValue(parsing: text))
     }
 
     @Test func theLeaderIsTheNodeThatAMajorityNames() throws {
         let status = ClusterStatus(nodes: [
-            try answered(1, leader: 1, term: 4, role: "leader"), .unreachable(try address(2), "refused"),
-            try answered(3, leader: 1, term: 4),
+            try responded(1, leader: 1, term: 4, role: "leader"), .unreachable(try address(2), "refused"),
+            try responded(3, leader: 1, term: 4),
         ])
         #expect(status.leader == 1 && status.term == 4)
         #expect(status.table.hasPrefix("""
@@ -52,12 +52,12 @@ struct ClusterStatusTests {
 
     @Test func thereIsNoLeaderWithoutAMajority() throws {
         let reports: [[NodeReport]] = [
-            [try answered(1, leader: 1, term: 4), .unreachable(try address(2), ""), .unreachable(try address(3), "")],
+            [try responded(1, leader: 1, term: 4), .unreachable(try address(2), ""), .unreachable(try address(3), "")],
             [
-                try answered(1, leader: 1, term: 4), try answered(2, leader: 1, term: 3),
-                try answered(3, leader: nil, term: 5),
+                try responded(1, leader: 1, term: 4), try responded(2, leader: 1, term: 3),
+                try responded(3, leader: nil, term: 5),
             ],
-            [try answered(1, leader: 1, term: 4), try answered(2, leader: 2, term: 5)],
+            [try responded(1, leader: 1, term: 4), try responded(2, leader: 2, term: 5)],
         ]
         for nodes in reports {
             let status = ClusterStatus(nodes: nodes)

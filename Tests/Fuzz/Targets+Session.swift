@@ -32,7 +32,7 @@ extension FuzzTarget {
                     client.connection.deliver(frame)
                 } else {
                     let gateway = cluster.gateways[0]
-                    gateway.hub.answerForwarded(forwarded(frame), by: gateway) { _ in }
+                    gateway.hub.handleForwarded(forwarded(frame), by: gateway) { _ in }
                 }
                 if arrival & 1 == 0 { cluster.settle() }
             }

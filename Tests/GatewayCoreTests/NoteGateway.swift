@@ -110,5 +110,5 @@ private final class NoteRequest: LeaderRequest {
     var link: ClientLink { session.link }
     func run() { body() }
     func refuse(_ reason: LeaderUnavailableReason) { session.answer("\(reason)") }
-    func answer(relayed reply: ByteSlice) { session.answer("relayed " + reply.text.filter { $0 != "\n" }) }
+    func respond(relayed reply: ByteSlice) { session.answer("relayed " + reply.text.filter { $0 != "\n" }) }
 }

@@ -37,7 +37,7 @@ extension Channel {
             }
             consumerOptions.priority = priority
         }
-        ask(
+        callManager(
             { manager.consume(queue, consumer, consumerOptions, by: client, $0) },
             undo: { [manager] in manager.cancel(consumer, of: $0) }
         ) { id in
@@ -56,7 +56,7 @@ extension Channel {
         guard let consumer = consumers[tag], let queue = consumer.queue,
             manager.hasPendingDeliveries(to: consumer, of: queue)
         else { return end() }
-        ask({ manager.whenServed(queue, $0) }) { _ in end() }
+        callManager({ manager.whenServed(queue, $0) }) { _ in end() }
     }
 
     private func consumeReplies(_ consumer: Consumer, _ options: ConsumeOptions) throws(AMQPError) {
@@ -89,7 +89,7 @@ extension Channel {
         (consumerOptions.acknowledges, consumerOptions.maximumPropertyBytes) = (
             acknowledges, session.maximumPropertyBytes
         )
-        ask(
+        callManager(
             { manager.get(queue, consumerOptions, by: client, $0) },
             undo: { [manager] in if let receipt = $0?.delivery.receipt { manager.settle(receipt, .requeue) } }
         ) { [self] found in

@@ -14,31 +14,32 @@ extension Channel {
             try declareExchange(name, type, options, arguments)
         case .exchangeDelete(let name, let ifUnused, let noWait):
             try require(.delete, .exchange, name)
-            ask({ manager.delete(exchange: named(name), ifUnused: ifUnused, $0) }, answer(.exchangeDeleteOk, noWait))
+            callManager(
+                { manager.delete(exchange: named(name), ifUnused: ifUnused, $0) }, reply(.exchangeDeleteOk, noWait))
         case .exchangeBind(let destination, let source, let key, let noWait, let arguments):
             let request = try binding(.exchange, destination, source, key, arguments)
-            ask({ manager.bind(request, by: client, $0) }, answer(.exchangeBindOk, noWait))
+            callManager({ manager.bind(request, by: client, $0) }, reply(.exchangeBindOk, noWait))
         case .exchangeUnbind(let destination, let source, let key, let noWait, let arguments):
             let request = try binding(.exchange, destination, source, key, arguments)
             try requireNoDenialOfDelete(.exchange, request.destination)
-            ask({ manager.unbind(request, by: client, $0) }, answer(.exchangeUnbindOk, noWait))
+            callManager({ manager.unbind(request, by: client, $0) }, reply(.exchangeUnbindOk, noWait))
         case .queueDeclare(let name, let options, let arguments): try declareQueue(name, options, arguments)
         case .queueBind(let queue, let exchange, let key, let noWait, let arguments):
             let request = try binding(.queue, queue, exchange, key, arguments)
-            ask({ manager.bind(request, by: client, $0) }, answer(.queueBindOk, noWait))
+            callManager({ manager.bind(request, by: client, $0) }, reply(.queueBindOk, noWait))
         case .queueUnbind(let queue, let exchange, let key, let arguments):
             let request = try binding(.queue, queue, exchange, key, arguments)
             try requireNoDenialOfDelete(.queue, request.destination)
-            ask({ manager.unbind(request, by: client, $0) }, answer(.queueUnbindOk, false))
+            callManager({ manager.unbind(request, by: client, $0) }, reply(.queueUnbindOk, false))
         case .queuePurge(let name, let noWait):
             let queue = try queueToEmpty(name)
-            ask({ manager.purge(queue: queue, by: client, $0) }) { [self] count in
+            callManager({ manager.purge(queue: queue, by: client, $0) }) { [self] count in
                 if !noWait { send(.queuePurgeOk(messages: UInt32(clamping: count))) }
             }
         case .queueDelete(let name, let ifUnused, let ifEmpty, let noWait):
             let queue = try queueToEmpty(name)
             deferredCancels = []
-            ask({ manager.delete(queue: queue, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, $0) }) {
+            callManager({ manager.delete(queue: queue, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, $0) }) {
                 [self] count in
                 if !noWait { send(.queueDeleteOk(messages: UInt32(clamping: count))) }
                 for tag in deferredCancels.take() ?? [] { notifyCancel(tag) }
@@ -47,17 +48,17 @@ extension Channel {
         }
     }
 
-    private func answer(_ method: AMQPMethod, _ noWait: Bool) -> (()) -> Void {
+    private func reply(_ method: AMQPMethod, _ noWait: Bool) -> (()) -> Void {
         { [self] _ in if !noWait { send(method) } }
     }
 
     private func declareExchange(
         _ name: ByteString, _ type: ByteString, _ options: ExchangeOptions, _ arguments: FieldTable
     ) throws(AMQPError) {
-        let done = answer(.exchangeDeclareOk, options.contains(.noWait))
+        let done = reply(.exchangeDeclareOk, options.contains(.noWait))
         if options.contains(.passive) {
             if !name.isEmpty { try requireAnyRight(.exchange, name) }
-            return ask({ manager.inspect(exchange: named(name), $0) }, done)
+            return callManager({ manager.inspect(exchange: named(name), $0) }, done)
         }
         guard let type = ExchangeType.allCases.first(where: { ByteString($0.name) == type }) else {
             throw AMQPError(.preconditionFailed, "unknown exchange type '\(type)'")
@@ -71,7 +72,7 @@ extension Channel {
             name: named(name), type: type, isDurable: options.contains(.durable),
             isAutoDelete: options.contains(.autoDelete), isInternal: options.contains(.isInternal),
             arguments: arguments, owner: owner)
-        ask({ manager.declare(declaration, $0) }, done)
+        callManager({ manager.declare(declaration, $0) }, done)
     }
 
     private func declareQueue(_ given: ByteString, _ options: QueueOptions, _ arguments: FieldTable) throws(AMQPError) {
@@ -85,7 +86,7 @@ extension Channel {
         if name == Self.replyQueue || replyConsumer(name) != nil { return done(0, 1) }
         if isPassive {
             try requireAnyRight(.queue, name)
-            return ask({ manager.inspect(queue: named(name), by: client, $0) }) { done($0.ready, $0.consumers) }
+            return callManager({ manager.inspect(queue: named(name), by: client, $0) }) { done($0.ready, $0.consumers) }
         }
         if given.hasPrefix("amq.") {
             throw AMQPError(.accessRefused, "queue name '\(name)' contains reserved prefix 'amq.*'")
@@ -102,7 +103,7 @@ extension Channel {
             arguments: arguments, owner: owner)
         // The connection may end before its exclusive queue is created. `undo` then disconnects again to delete the
         // queue.
-        ask(
+        callManager(
             { manager.declare(declaration, isExclusive: options.contains(.exclusive), by: client, $0) },
             undo: { [self] _ in manager.disconnect(client) }, { done($0.ready, $0.consumers) })
     }

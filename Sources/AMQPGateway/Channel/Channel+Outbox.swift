@@ -82,8 +82,8 @@ extension Channel {
             }
             lastQueue = name
             let kept = AMQPMethod.queueDeclare(name: name, options: options.subtracting(.noWait), arguments: arguments)
-            let answer = AMQPMethod.queueDeclareOk(name: name, messages: 0, consumers: 0)
-            try keep(options.contains(.passive) ? nil : kept, frame, options.contains(.noWait), answer)
+            let reply = AMQPMethod.queueDeclareOk(name: name, messages: 0, consumers: 0)
+            try keep(options.contains(.passive) ? nil : kept, frame, options.contains(.noWait), reply)
         case .queueBind(let given, let exchange, let key, let noWait, let arguments):
             let queue = try queueName(given)
             let key = given.isEmpty && key.isEmpty ? queue : key
@@ -103,7 +103,7 @@ extension Channel {
     /// Stores `method` in the outbox, and sends the reply after the commit unless `noWait` is set. `method` is nil for
     /// a passive declaration, which stores nothing.
     private func keep(
-        _ method: AMQPMethod?, _ frame: AMQPFrame, _ noWait: Bool, _ answer: AMQPMethod
+        _ method: AMQPMethod?, _ frame: AMQPFrame, _ noWait: Bool, _ reply: AMQPMethod
     ) throws(AMQPError) {
         if let method {
             guard session.mayStore(frame) else { return }
@@ -113,7 +113,7 @@ extension Channel {
                 exchange: "", routingKey: "", properties: MessageProperties().encode(), body: body.finish())
             _ = manager.publish(try publication(of: message, .method))
         }
-        whenStored { [self] in if !noWait { send(answer) } }
+        whenStored { [self] in if !noWait { send(reply) } }
     }
 
     private static func unsupportedInSpool(_ subject: String) -> AMQPError {

@@ -100,7 +100,7 @@ extension Channel {
         }
         gateway.metrics.published += 1
         gateway.metrics.publishedBytes += UInt64(body.count)
-        _ = session.link.chargeProduce(body.count + bytes.count, isAnswered: false)
+        _ = session.link.chargeProduce(body.count + bytes.count, hasResponse: false)
         if transaction != nil { return try keep(message, properties, isMandatory: head.isMandatory) }
         var isTaken = true
         if let publication = try route(message, properties, isMandatory: head.isMandatory) {
@@ -150,7 +150,7 @@ extension Channel {
             if publication.queues.count > 1, session.link.hasProduceQuota {
                 // The quota counts stored bytes, so charge the copies for the other queues. The first is already
                 // charged.
-                _ = session.link.chargeProduce(publication.byteCount - publication.size, isAnswered: false)
+                _ = session.link.chargeProduce(publication.byteCount - publication.size, hasResponse: false)
                 session.inputState.framesUntilCheck = 0
             }
             return publication.queues.isEmpty ? nil : publication
@@ -183,11 +183,11 @@ extension Channel {
     }
 
     /// Sends the confirms for all publishes since the last call, once these publishes are committed.
-    func askForConfirms() {
-        guard let answers = confirms?.takeAnswers() else { return }
+    func scheduleConfirms() {
+        guard let replies = confirms?.takeReplies() else { return }
         whenAcknowledged { [self] isStored in
             guard isStored, state != .closed else { return }
-            for answer in answers { send(answer) }
+            for reply in replies { send(reply) }
         }
     }
 }

@@ -125,15 +125,15 @@ final class Channel {
 
     /// Calls the queue manager, and pauses the connection until the result arrives. Passes a successful result to
     /// `use`, or to `undo` if the channel has ended meanwhile. An error closes the channel or the connection.
-    func ask<Value>(
+    func callManager<Value>(
         _ call: (@escaping QueueReply<Value>) -> Void, undo: @escaping (Value) -> Void = { _ in },
         _ use: @escaping (Value) -> Void
     ) {
         let method = session.currentMethod
-        session.askForConfirms()
+        session.scheduleConfirms()
         session.inputState.isWaiting = true
         call { [self] result in
-            session.answered()
+            session.endWait()
             switch result {
             case .success(let value): if state == .open { use(value) } else { undo(value) }
             case .failure(let error): if state == .open { fail(AMQPError(error), method: method) }
@@ -144,11 +144,11 @@ final class Channel {
     /// Pauses the connection until all its operations are committed, including the auto-deletions that they cause. Then
     /// calls `done`.
     func whenStored(_ done: @escaping () -> Void) {
-        session.askForConfirms()
+        session.scheduleConfirms()
         session.inputState.isWaiting = true
         whenAcknowledged { [session] isStored in
             session.cascade.whenDone {
-                session.answered()
+                session.endWait()
                 if !isStored { session.fail(.notLeading) } else if session.phase == .open { done() }
             }
         }

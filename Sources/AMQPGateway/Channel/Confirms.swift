@@ -5,31 +5,31 @@ import HoldfastAMQPWire
 struct Confirms {
     private var published: UInt64 = 0
     /// Sequence number of the last publish that has an ack or nack.
-    private var answered: UInt64 = 0
-    private var answers: [AMQPMethod] = []
+    private var lastConfirmed: UInt64 = 0
+    private var replies: [AMQPMethod] = []
 
     /// Counts a publish. `isTaken` is false if a full queue has refused the message.
-    /// - Returns: Whether this is the first publish since the last call of `takeAnswers`.
+    /// - Returns: Whether this is the first publish since the last call of `takeReplies`.
     mutating func add(isTaken: Bool) -> Bool {
-        let isFirst = published == answered && answers.isEmpty
+        let isFirst = published == lastConfirmed && replies.isEmpty
         if !isTaken {
             acknowledgeRest()
-            answered += 1
-            answers.append(.nack(tag: answered, multiple: false, requeue: false))
+            lastConfirmed += 1
+            replies.append(.nack(tag: lastConfirmed, multiple: false, requeue: false))
         }
         published += 1
         return isFirst
     }
 
     /// Removes and returns the acks and nacks for all publishes since the last call.
-    mutating func takeAnswers() -> [AMQPMethod] {
+    mutating func takeReplies() -> [AMQPMethod] {
         acknowledgeRest()
-        defer { answers = [] }
-        return answers
+        defer { replies = [] }
+        return replies
     }
 
     private mutating func acknowledgeRest() {
-        if published > answered { answers.append(.ack(tag: published, multiple: published - answered > 1)) }
-        answered = published
+        if published > lastConfirmed { replies.append(.ack(tag: published, multiple: published - lastConfirmed > 1)) }
+        lastConfirmed = published
     }
 }

@@ -108,10 +108,10 @@ extension AMQPSession {
             return offerTune(to: link.client.user)
         }
         inputState.isWaiting = true
-        link.logIn(credentials) { [self] answer in
+        link.logIn(credentials) { [self] result in
             guard phase == .awaitsStartOk else { return }
-            if case .accepted = answer { offerTune(to: link.client.user) } else { fail(loginError) }
-            answered()
+            if case .accepted = result { offerTune(to: link.client.user) } else { fail(loginError) }
+            endWait()
         }
     }
 

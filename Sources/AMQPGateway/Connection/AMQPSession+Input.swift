@@ -11,7 +11,7 @@ struct InputState {
     /// Whether the session waits for a result from the queue manager, or for the check of a password.
     var isWaiting = false
     /// Whether a wait has just ended, so that `onSent` must resume the handling of frames.
-    var wasAnswered = false
+    var hasWaitEnded = false
     /// Whether the next frame waits because of backpressure. The gateway tries it again at the end of each turn.
     var isStalled = false
     /// Whether a publish waits for disk space. Meanwhile only acks are handled, and other frames are deferred.
@@ -38,7 +38,7 @@ struct InputState {
 
     /// Drops the deferred frames and ends all waits, because the connection ends.
     mutating func reset() {
-        (isWaiting, wasAnswered, isBlocked) = (false, true, false)
+        (isWaiting, hasWaitEnded, isBlocked) = (false, true, false)
         (borrower, deferred, deferredBytes) = (nil, [], 0)
     }
 }
@@ -53,12 +53,12 @@ extension AMQPSession {
     func proceed() {
         guard !inputState.isRunning, !inputState.isStalled else { return }
         inputState.isRunning = true
-        inputState.wasAnswered = false
+        inputState.hasWaitEnded = false
         link.beginQuotas(clientID: nil)
         if phase == .awaitsHeader, let header = input.protocolHeader() { handleProtocolHeader(header) }
         if phase != .awaitsHeader { handleFrames() }
         currentMethod = 0
-        askForConfirms()
+        scheduleConfirms()
         lend(to: nil)
         link.endQuotas()
         inputState.isRunning = false
@@ -73,9 +73,9 @@ extension AMQPSession {
 
     /// Ends the wait for a result. The next frames are handled only at the end of the event loop turn, because the
     /// queue manager may be in the middle of an operation now.
-    func answered() {
+    func endWait() {
         inputState.isWaiting = false
-        inputState.wasAnswered = true
+        inputState.hasWaitEnded = true
         link.markDirty()
     }
 
@@ -177,9 +177,9 @@ extension AMQPSession {
         inputState.borrower = channel
     }
 
-    func askForConfirms() {
+    func scheduleConfirms() {
         guard !confirming.isEmpty else { return }
-        for channel in confirming { channel.askForConfirms() }
+        for channel in confirming { channel.scheduleConfirms() }
         confirming.removeAll(keepingCapacity: true)
     }
 

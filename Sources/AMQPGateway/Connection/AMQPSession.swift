@@ -74,7 +74,7 @@ final class AMQPSession: ClientSession {
 
     func onSent() {
         wakeBlockedConsumers()
-        if inputState.wasAnswered { proceed() }
+        if inputState.hasWaitEnded { proceed() }
     }
 
     var backlog: SessionBacklog {

@@ -52,15 +52,15 @@ struct BackupRun {
     }
 
     private mutating func copy(from node: Address) throws -> BackupManifest {
-        guard let index = try minimumIndex ?? UInt64(ask(node, "index").text) else {
+        guard let index = try minimumIndex ?? UInt64(request(node, "index").text) else {
             throw CommandError.failed("\(node) is not the admin port of a Holdfast node")
         }
         minimumIndex = index
-        let manifest = try BackupManifest(decoding: try ask(node, "begin", ["index": index]))
+        let manifest = try BackupManifest(decoding: try request(node, "begin", ["index": index]))
         var state: [ByteSlice] = []
         var offset = 0
         while offset < manifest.stateLength {
-            let piece = try ask(node, "state", ["offset": UInt64(offset)])
+            let piece = try request(node, "state", ["offset": UInt64(offset)])
             if piece.isEmpty { throw RetriableError(reason: "\(node) sent an incomplete state") }
             state.append(piece)
             offset += piece.count
@@ -73,7 +73,7 @@ struct BackupRun {
                 nodes.restart()
             }
         }
-        _ = try ask(node, "end")
+        _ = try request(node, "end")
         return manifest
     }
 
@@ -87,7 +87,7 @@ struct BackupRun {
         repeat {
             let piece: ByteSlice
             do {
-                piece = try ask(
+                piece = try request(
                     node, "entries", ["first": next, "last": range.upperBound - 1, "bytes": UInt64(pieceBytes)])
                 next += UInt64(try BackupPart.decode(piece, first: next).count)
             } catch {
@@ -108,7 +108,7 @@ struct BackupRun {
 
     /// Sends the backup request `action` to `node`, and returns the response body. Every action except "index" carries
     /// the session id. Parameters are sent as strings, because they may exceed `Int64`.
-    private func ask(
+    private func request(
         _ node: Address, _ action: String, _ parameters: KeyValuePairs<String, UInt64> = [:]
     ) throws -> ByteSlice {
         let numbers = (action == "index" ? [] : [("session", session)]) + parameters.map { ($0.key, $0.value) }

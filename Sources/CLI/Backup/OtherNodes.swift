@@ -12,12 +12,12 @@ struct OtherNodes {
     private(set) var lines: [String] = []
     /// Reasons against the recovery; empty if it may go on.
     private(set) var objections: [String] = []
-    private var answering: Set<Int64>
+    private var responding: Set<Int64>
     private let survivor: SurvivingNode
 
     init(of survivor: SurvivingNode, at addresses: [Address], token: AdminToken?, timeoutMilliseconds: Int) {
         self.survivor = survivor
-        answering = [Int64(survivor.identity.node.rawValue)]
+        responding = [Int64(survivor.identity.node.rawValue)]
         for address in addresses {
             Progress.show("asking \(address)")
             do {
@@ -33,7 +33,7 @@ struct OtherNodes {
             }
         }
         Progress.show(nil)
-        let left = survivor.voters.filter { answering.contains(Int64($0)) }
+        let left = survivor.voters.filter { responding.contains(Int64($0)) }
         if left.count > survivor.voters.count / 2 {
             objections = [
                 "a majority is left (\(left.count) of \(survivor.voters.count) voters, counting this node); start this "
@@ -50,7 +50,7 @@ struct OtherNodes {
             return lines.append("\(address): node \(node) of another cluster, \(cluster)")
         }
         lines.append("\(address): node \(node), whose log ends at entry \(last) of term \(term)")
-        if status["member"]?.flag == true { answering.insert(node) }
+        if status["member"]?.flag == true { responding.insert(node) }
         // Object to any other leader, even if few nodes respond: the survivor's list of voters may be out of date.
         if let leader = status["leader"]?.int, leader != survivor.identity.node.rawValue {
             objections.append("node \(node) says that node \(leader) leads a majority; see 'holdfast status'")

@@ -89,11 +89,11 @@ struct BenchRun {
         }
         let meter = BenchMeter("consumed")
         while meter.records < plan.records {
-            let asked = SystemClock.now
+            let polledAt = SystemClock.now
             let batches = try Command.translatingErrors { () throws(HoldfastError) in
                 try consumer.pollBatches(timeoutMilliseconds: 500)
             }
-            if !batches.isEmpty { meter.record(latency: SystemClock.now - asked) }
+            if !batches.isEmpty { meter.record(latency: SystemClock.now - polledAt) }
             for part in batches {
                 try Command.translatingErrors { () throws(HoldfastError) in
                     try part.forEachRecord(limit: settings.maximumDecompressedBytes) { record in

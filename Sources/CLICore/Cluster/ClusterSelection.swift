@@ -186,7 +186,7 @@ package struct ClusterSelection {
         if let file = environment[Self.variable("password-file")] { return try Password.read(file: file) }
         if let password = environment[Self.passwordVariable] { return password }
         if let password = try own?.password() { return password }
-        if let password = Password.ask("password of \(user): ") { return password }
+        if let password = Password.prompt("password of \(user): ") { return password }
         throw .usage(
             "there is no password for '\(user)': set \(Self.passwordVariable), or name a file with --password-file")
     }

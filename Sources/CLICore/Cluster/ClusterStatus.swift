@@ -3,11 +3,11 @@ import HoldfastSystemIO
 
 /// Response of one node to `/status`, or the reason why the node did not respond.
 package enum NodeReport: Sendable {
-    case answered(Address, JSONValue)
+    case responded(Address, JSONValue)
     case unreachable(Address, String)
 
     package var document: JSONValue? {
-        guard case .answered(_, let document) = self else { return nil }
+        guard case .responded(_, let document) = self else { return nil }
         return document
     }
 }
@@ -60,7 +60,7 @@ package struct ClusterStatus {
 
     private static func json(_ report: NodeReport) -> JSONValue {
         switch report {
-        case .answered(let address, let document):
+        case .responded(let address, let document):
             var members: [(String, JSONValue)] = [
                 ("id", document["node"] ?? .null), ("address", .string("\(address)")), ("reachable", .bool(true)),
             ]
@@ -142,7 +142,7 @@ package struct ClusterStatus {
         switch report {
         case .unreachable(let address, let reason):
             return ["?", "unreachable", "-", "-", "-", "-", "-", "no", "-", "\(address) (\(reason))"]
-        case .answered(let address, let document):
+        case .responded(let address, let document):
             let ready = document["ready"]?.flag == true
             return [
                 Self.number(document["node"]), role(of: document), Self.number(document["term"]),

@@ -19,7 +19,7 @@ enum Password {
 
     /// First line of standard input. If that is a terminal, asks `question` first.
     static func readInput(_ question: String) throws(CommandError) -> String {
-        if let answer = ask(question) { return answer }
+        if let typed = prompt(question) { return typed }
         var input = LineInput()
         var lines = try input.next()
         while lines.isEmpty && !input.isAtEnd { lines = try input.next() }
@@ -30,9 +30,9 @@ enum Password {
     }
 
     /// Prompts for a password at the terminal, without echo. Returns nil if there is no terminal or the input is empty.
-    static func ask(_ question: String) -> String? {
-        guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1, let answer = getpass(question) else { return nil }
-        let password = String(cString: answer)
+    static func prompt(_ question: String) -> String? {
+        guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1, let typed = getpass(question) else { return nil }
+        let password = String(cString: typed)
         return password.isEmpty ? nil : password
     }
 }

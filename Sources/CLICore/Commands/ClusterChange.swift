@@ -35,17 +35,17 @@ package struct ClusterChange {
         let body = JSONValue.object(fields).encoded
         var mayBeDone = false
         while true {
-            guard let answer = ask(action, body) else { return }
-            if answer.isOutcomeUnknown { mayBeDone = true }
-            if mayBeDone, answer.code == doneCode { return }
-            let isRetriable = answer.isTemporary || answer.isOutcomeUnknown
-            guard isRetriable else { throw .failed(answer.message) }
-            try nodes.pause(answer.message, isReached: answer.code != "unreachable")
+            guard let failure = request(action, body) else { return }
+            if failure.isOutcomeUnknown { mayBeDone = true }
+            if mayBeDone, failure.code == doneCode { return }
+            let isRetriable = failure.isTemporary || failure.isOutcomeUnknown
+            guard isRetriable else { throw .failed(failure.message) }
+            try nodes.pause(failure.message, isReached: failure.code != "unreachable")
         }
     }
 
     /// Sends the request to one node after another, until the result is not a temporary error. Returns nil on success.
-    private func ask(_ action: String, _ body: String) -> AdminErrorResponse? {
+    private func request(_ action: String, _ body: String) -> AdminErrorResponse? {
         var last = AdminErrorResponse(code: "unreachable", message: "no node answers")
         for admin in nodes.addresses {
             do throws(BlockingError) {
@@ -53,9 +53,9 @@ package struct ClusterChange {
                     host: admin.host, port: admin.port, path: AdminNodes.apiPrefix + "/cluster/\(action)", json: body,
                     token: nodes.token, connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000)
                 if response.status < 300 { return nil }
-                let answer = AdminErrorResponse(response)
-                if !answer.isTemporary { return answer }
-                last = answer
+                let failure = AdminErrorResponse(response)
+                if !failure.isTemporary { return failure }
+                last = failure
             } catch {
                 if error.wasConnected { return AdminErrorResponse(code: "no-answer", message: "\(error)") }
                 if last.code == "unreachable" { last = AdminErrorResponse(code: "unreachable", message: "\(error)") }
@@ -73,19 +73,19 @@ package struct ClusterChange {
         var shown = ""
         var nextLine = Instant.zero
         while true {
-            guard let answer = ask("promote", body), answer.code != "already-member" else { return }
-            let isWaiting = answer.code == "not-caught-up" || answer.isTemporary
-                || answer.isOutcomeUnknown
-            guard isWaiting else { throw .failed(answer.message) }
+            guard let failure = request("promote", body), failure.code != "already-member" else { return }
+            let isWaiting = failure.code == "not-caught-up" || failure.isTemporary
+                || failure.isOutcomeUnknown
+            guard isWaiting else { throw .failed(failure.message) }
             guard SystemClock.now < deadline else {
                 throw .failed(
-                    "\(answer.message)\nnode \(node) stays a learner; check that it runs, then use "
+                    "\(failure.message)\nnode \(node) stays a learner; check that it runs, then use "
                         + "'holdfast cluster promote --node \(node)'")
             }
-            if answer.message != shown, SystemClock.now >= nextLine {
-                shown = answer.message
+            if failure.message != shown, SystemClock.now >= nextLine {
+                shown = failure.message
                 nextLine = SystemClock.now + .seconds(1)
-                Progress.show(progress(of: node) ?? answer.message)
+                Progress.show(progress(of: node) ?? failure.message)
             }
             SystemClock.sleep(for: Self.retryDelay)
         }
@@ -110,12 +110,12 @@ package struct ClusterChange {
 
     /// Whether any node in the newest term names `node` as leader. The command may lack the address of `node` itself.
     private func isLeading(_ node: Int) -> Bool {
-        let answers = statuses()
-        let newest = answers.compactMap { $0["term"]?.int }.max()
-        return answers.contains { $0["term"]?.int == newest && $0["leader"]?.int == Int64(node) }
+        let reports = statuses()
+        let newest = reports.compactMap { $0["term"]?.int }.max()
+        return reports.contains { $0["term"]?.int == newest && $0["leader"]?.int == Int64(node) }
     }
 
     private func statuses() -> [JSONValue] {
-        ClusterStatus.ask(nodes.addresses, token: nodes.token, timeoutMilliseconds: 2_000).compactMap(\.document)
+        ClusterStatus.query(nodes.addresses, token: nodes.token, timeoutMilliseconds: 2_000).compactMap(\.document)
     }
 }

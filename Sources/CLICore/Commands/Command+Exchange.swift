@@ -33,11 +33,11 @@ extension Command {
         ] + exchangeFlags
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
-        let answer = try admin.post("/exchange/declare", [
+        let response = try admin.post("/exchange/declare", [
             ("type", .string(try arguments.text("type"))), ("internal", .bool(arguments.has("internal"))),
             try admin.declaredArguments(),
         ])
-        return try admin.print(answer, or: "declared exchange '\(try arguments.text("exchange"))'\n")
+        return try admin.print(response, or: "declared exchange '\(try arguments.text("exchange"))'\n")
     }
 
     static let exchangeBind = Command(
@@ -55,8 +55,8 @@ extension Command {
         flags: [exchangeFlag, Flag(switch: "if-unused", "refuse if the exchange has bindings")] + exchangeFlags
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
-        let answer = try admin.post("/exchange/delete", [("ifUnused", .bool(arguments.has("if-unused")))])
-        return try admin.print(answer, or: "deleted exchange '\(try arguments.text("exchange"))'\n")
+        let response = try admin.post("/exchange/delete", [("ifUnused", .bool(arguments.has("if-unused")))])
+        return try admin.print(response, or: "deleted exchange '\(try arguments.text("exchange"))'\n")
     }
 
     private static func changeBinding(
@@ -68,10 +68,10 @@ extension Command {
         let (kind, flag) = arguments.has("queue") ? ("queue", "queue") : ("exchange", "to-exchange")
         let destination = try arguments.text(flag)
         var admin = try QueueAdmin(arguments, about: "exchange")
-        let answer = try admin.post("/exchange/\(action)", [
+        let response = try admin.post("/exchange/\(action)", [
             (kind, .string(destination)), ("key", .string(arguments.given("key") ?? "")), try admin.declaredArguments(),
         ])
         let source = try arguments.text("exchange")
-        return try admin.print(answer, or: "\(done) the binding from '\(source)' to \(kind) '\(destination)'\n")
+        return try admin.print(response, or: "\(done) the binding from '\(source)' to \(kind) '\(destination)'\n")
     }
 }

@@ -28,7 +28,7 @@ extension Command {
             """
     ) { arguments throws(CommandError) in
         var query = try OutcomeQuery(arguments)
-        let document = try query.ask()
+        let document = try query.request()
         try Output.printAll(arguments.has("json") ? document.encoded + "\n" : OutcomeQuery.describe(document) + "\n")
         return 0
     }
@@ -49,7 +49,7 @@ private struct OutcomeQuery {
             + "&search-bytes=\(try arguments.integer("search-bytes", in: 0...1 << 40))"
     }
 
-    mutating func ask() throws(CommandError) -> JSONValue { try nodes.ask(path) }
+    mutating func request() throws(CommandError) -> JSONValue { try nodes.request(path) }
 
     static func describe(_ document: JSONValue) -> String {
         let outcome = document["outcome"]?.text ?? "?"

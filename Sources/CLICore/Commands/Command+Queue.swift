@@ -37,8 +37,8 @@ extension Command {
         details: "Example: holdfast queue declare jobs --argument x-message-ttl=60000"
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
-        let answer = try admin.post("/queue/declare", [try admin.declaredArguments()])
-        return try admin.print(answer, or: "declared queue '\(try arguments.text("queue"))'\n")
+        let response = try admin.post("/queue/declare", [try admin.declaredArguments()])
+        return try admin.print(response, or: "declared queue '\(try arguments.text("queue"))'\n")
     }
 
     static let queuePurge = Command(
@@ -46,9 +46,9 @@ extension Command {
         details: "Dead letters that have raised an alarm are deleted, too. Messages that consumers hold stay."
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
-        let answer = try admin.post("/queue/purge")
-        let count = messages(answer["messages"]?.int)
-        return try admin.print(answer, or: "deleted \(count) of queue '\(try arguments.text("queue"))'\n")
+        let response = try admin.post("/queue/purge")
+        let count = messages(response["messages"]?.int)
+        return try admin.print(response, or: "deleted \(count) of queue '\(try arguments.text("queue"))'\n")
     }
 
     static let queueDelete = Command(
@@ -59,11 +59,11 @@ extension Command {
         ] + queueFlags
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
-        let answer = try admin.post(
+        let response = try admin.post(
             "/queue/delete",
             [("ifUnused", .bool(arguments.has("if-unused"))), ("ifEmpty", .bool(arguments.has("if-empty")))])
-        let count = messages(answer["messages"]?.int)
-        return try admin.print(answer, or: "deleted queue '\(try arguments.text("queue"))' with \(count)\n")
+        let count = messages(response["messages"]?.int)
+        return try admin.print(response, or: "deleted queue '\(try arguments.text("queue"))' with \(count)\n")
     }
 
     static let queueRedrive = Command(
@@ -84,9 +84,9 @@ extension Command {
         let wanted = min(limit, try admin.get("/queue", QueueAdmin.consistent)["ready"]?.int ?? 0)
         var (moved, left): (Int64, Int64) = (0, 0)
         while moved < wanted {
-            let answer = try admin.post("/queue/redrive", [("limit", .integer(min(wanted - moved, 1000)))])
-            left = answer["left"]?.int ?? 0
-            guard let count = answer["moved"]?.int, count > 0 else { break }
+            let response = try admin.post("/queue/redrive", [("limit", .integer(min(wanted - moved, 1000)))])
+            left = response["left"]?.int ?? 0
+            guard let count = response["moved"]?.int, count > 0 else { break }
             moved += count
         }
         let isStuck = moved < wanted && left > 0
@@ -105,9 +105,9 @@ extension Command {
             """
     ) { arguments throws(CommandError) in
         var nodes = try AdminNodes(arguments)
-        let answer = try nodes.ask("/queue/resume-expiry", posting: .object([]))
-        let text = answer["wasHeld"]?.flag == true ? "queues and messages expire again" : "expiry was not held"
-        try Output.printAll((arguments.has("json") ? answer.encoded : text) + "\n")
+        let response = try nodes.request("/queue/resume-expiry", posting: .object([]))
+        let text = response["wasHeld"]?.flag == true ? "queues and messages expire again" : "expiry was not held"
+        try Output.printAll((arguments.has("json") ? response.encoded : text) + "\n")
         return 0
     }
 

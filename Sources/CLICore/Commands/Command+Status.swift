@@ -22,7 +22,7 @@ extension Command {
         let selection = try ClusterSelection(arguments, .admin)
         let timeout = try selection.timeoutMilliseconds() ?? 2_000
         Progress.show("asking the nodes")
-        let status = ClusterStatus(nodes: ClusterStatus.ask(
+        let status = ClusterStatus(nodes: ClusterStatus.query(
             try selection.addresses(), token: try selection.adminToken(), timeoutMilliseconds: timeout))
         Progress.show(nil)
         try Output.printAll(arguments.has("json") ? status.json.encoded + "\n" : status.table)
@@ -39,11 +39,11 @@ extension ClusterStatus {
     }
 
     /// Asks all nodes at the same time. If several are down, the call still takes only one timeout.
-    package static func ask(_ addresses: [Address], token: AdminToken?, timeoutMilliseconds: Int) -> [NodeReport] {
+    package static func query(_ addresses: [Address], token: AdminToken?, timeoutMilliseconds: Int) -> [NodeReport] {
         let reports = Reports(addresses)
         let threads = addresses.enumerated().compactMap { index, address -> WorkerThread? in
             let fill: @Sendable () -> Void = {
-                let report = ask(address, token: token, timeoutMilliseconds: timeoutMilliseconds)
+                let report = query(address, token: token, timeoutMilliseconds: timeoutMilliseconds)
                 reports.values.withLock { $0[index] = report }
             }
             do throws(SystemError) {
@@ -57,7 +57,7 @@ extension ClusterStatus {
         return reports.values.withLock { $0 }
     }
 
-    private static func ask(_ address: Address, token: AdminToken?, timeoutMilliseconds: Int) -> NodeReport {
+    private static func query(_ address: Address, token: AdminToken?, timeoutMilliseconds: Int) -> NodeReport {
         do {
             let response = try BlockingHTTP.get(
                 host: address.host, port: address.port, path: "/status", token: token,
@@ -66,7 +66,7 @@ extension ClusterStatus {
                 return .unreachable(address, AdminErrorResponse(response).message.filter { !$0.isNewline })
             }
             let text = response.body.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
-            return .answered(address, try JSONValue(parsing: text))
+            return .responded(address, try JSONValue(parsing: text))
         } catch {
             return .unreachable(address, "\(error)")
         }

@@ -22,11 +22,11 @@ struct QueueAdmin {
     mutating func get(_ path: String, _ parameters: [(String, String)] = []) throws(CommandError) -> JSONValue {
         let query = (commonParameters + parameters).map { "\($0.0)=\(AdminNodes.percentEncoded($0.1))" }.joined(
             separator: "&")
-        return try nodes.ask("\(path)?\(query)")
+        return try nodes.request("\(path)?\(query)")
     }
 
     mutating func post(_ path: String, _ members: [(String, JSONValue)] = []) throws(CommandError) -> JSONValue {
-        try nodes.ask(path, posting: .object(commonParameters.map { ($0.0, .string($0.1)) } + members))
+        try nodes.request(path, posting: .object(commonParameters.map { ($0.0, .string($0.1)) } + members))
     }
 
     /// Fetches all queues, page by page.

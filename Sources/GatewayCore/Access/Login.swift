@@ -74,23 +74,23 @@ extension ClientLink {
     }
 
     /// Handles a login message. The callback runs at once, or later if another thread has to compare a password.
-    package func authenticate(_ message: ByteSlice, _ answer: @escaping (LoginResult) -> Void) {
+    package func authenticate(_ message: ByteSlice, _ completion: @escaping (LoginResult) -> Void) {
         switch login?.step {
-        case nil, .awaitsChoice, .isComparing, .isRefused, .isRevoked: answer(.illegalState)
-        case .awaitsMessage(.plain): logIn(Self.plainCredentials(message), answer)
+        case nil, .awaitsChoice, .isComparing, .isRefused, .isRevoked: completion(.illegalState)
+        case .awaitsMessage(.plain): logIn(Self.plainCredentials(message), completion)
         case .awaitsMessage(.scram(let mechanism)):
             let exchange = ScramExchange(mechanism, firstMessage: message, ownNonce: hub.newNonce()) {
                 hub.credential(of: $0, mechanism).credential
             }
-            guard let exchange else { return refuseLogin(answer) }
+            guard let exchange else { return refuseLogin(completion) }
             login?.step = .awaitsProof(exchange)
-            answer(.challenge(exchange.serverFirst))
+            completion(.challenge(exchange.serverFirst))
         case .awaitsProof(let exchange):
             guard let proof = exchange.finish(message),
                 isCurrent(exchange.credential, of: exchange.user, exchange.mechanism)
-            else { return refuseLogin(answer) }
+            else { return refuseLogin(completion) }
             setUser(exchange.user, by: (exchange.mechanism, exchange.credential))
-            answer(.accepted(proof))
+            completion(.accepted(proof))
         }
     }
 
@@ -114,8 +114,10 @@ extension ClientLink {
 
     /// Logs in with a name and password, which a worker thread checks against the user's SCRAM credential. The login is
     /// refused if `credentials` is nil.
-    package func logIn(_ credentials: (name: String, password: ByteSlice)?, _ answer: @escaping (LoginResult) -> Void) {
-        guard let (name, password) = credentials else { return refuseLogin(answer) }
+    package func logIn(
+        _ credentials: (name: String, password: ByteSlice)?, _ completion: @escaping (LoginResult) -> Void
+    ) {
+        guard let (name, password) = credentials else { return refuseLogin(completion) }
         let (mechanism, credential) = hub.credential(of: name, nil)
         login?.step = .isComparing
         hub.passwords.add(self, user: name) { [self] done in
@@ -123,9 +125,9 @@ extension ClientLink {
                 if !isClosed {
                     if isMatch, isCurrent(credential, of: name, mechanism) {
                         setUser(name, by: (mechanism, credential))
-                        answer(.accepted(.empty))
+                        completion(.accepted(.empty))
                     } else {
-                        refuseLogin(answer)
+                        refuseLogin(completion)
                     }
                 }
                 done()
@@ -139,11 +141,11 @@ extension ClientLink {
         hub.broker.users.credential(of: user, mechanism) == credential
     }
 
-    private func refuseLogin(_ answer: (LoginResult) -> Void) {
+    private func refuseLogin(_ completion: (LoginResult) -> Void) {
         hub.metrics.refusedLogins += 1
         login?.step = .isRefused
         login?.deadline = hub.now + Login.refusalDelay
-        answer(.refused)
+        completion(.refused)
     }
 }
 

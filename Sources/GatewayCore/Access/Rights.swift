@@ -53,10 +53,10 @@ package final class Rights {
             cache = [:]
             changedAt = table.changedAt
         }
-        if let answer = cache[query] { return answer }
-        let answer = evaluate(hub.broker.rules(for: query.type, query.name))
-        cache[query] = answer
-        return answer
+        if let decision = cache[query] { return decision }
+        let decision = evaluate(hub.broker.rules(for: query.type, query.name))
+        cache[query] = decision
+        return decision
     }
 
     /// Whether the access rules forbid the operation. If they do, this counts a refusal in the metrics.

@@ -56,8 +56,8 @@ struct ScramExchange {
         guard proof.count == signature.count else { return nil }
         let clientKey = ByteSlice(zip(proof.array, signature.array).map { $0 ^ $1 })
         guard digest.hash(clientKey).isEqualInConstantTime(to: credential.storedKey) else { return nil }
-        let answer = digest.authenticate(signed, key: credential.serverKey)
-        return ByteSlice(utf8: "v=" + Base64.encode(answer))
+        let serverSignature = digest.authenticate(signed, key: credential.serverKey)
+        return ByteSlice(utf8: "v=" + Base64.encode(serverSignature))
     }
 
     /// Decodes "=2C" (comma) and "=3D" (equals sign) in a name. Nil if the name has any other equals sign.

@@ -36,13 +36,13 @@ struct ForwardedRequest {
 
 /// Replaces the client's connection when another node has forwarded a request. The response goes back to that node.
 private final class ForwardedConnection: ClientConnection {
-    private var answer: ((ByteSlice) -> Void)?
-    var onAnswered: (() -> Void)?
+    private var reply: ((ByteSlice) -> Void)?
+    var onReplied: (() -> Void)?
 
-    init(_ answer: @escaping (ByteSlice) -> Void) { self.answer = answer }
+    init(_ reply: @escaping (ByteSlice) -> Void) { self.reply = reply }
 
     func send(_ pieces: [StoredBytes]) {
-        guard let answer else { return }
+        guard let reply else { return }
         var writer = ByteWriter()
         for piece in pieces {
             guard case .memory(let slice) = piece else {
@@ -50,13 +50,13 @@ private final class ForwardedConnection: ClientConnection {
             }
             writer.bytes(slice)
         }
-        end { answer(writer.finish()) }
+        end { reply(writer.finish()) }
     }
 
     /// Sends an empty reply, which makes the forwarding node close the client's connection.
     func close(reason: String) {
-        guard let answer else { return }
-        end { answer(.empty) }
+        guard let reply else { return }
+        end { reply(.empty) }
     }
 
     func setReading(_ enabled: Bool) {}
@@ -64,24 +64,24 @@ private final class ForwardedConnection: ClientConnection {
     var clientHost: String { "" }
 
     private func end(_ body: () -> Void) {
-        answer = nil
+        reply = nil
         body()
-        onAnswered?()
+        onReplied?()
     }
 }
 
 extension GatewayHub {
     /// Serves a request that another node has forwarded, in a temporary session for this request alone.
-    func answerForwarded(_ request: ByteSlice, by gateway: any Gateway, _ answer: @escaping (ByteSlice) -> Void) {
+    func handleForwarded(_ request: ByteSlice, by gateway: any Gateway, _ reply: @escaping (ByteSlice) -> Void) {
         let forwarded: ForwardedRequest
         do throws(DecodeError) {
             forwarded = try ForwardedRequest(request, listeners: gateway.listeners)
         } catch {
-            return answer(.empty)
+            return reply(.empty)
         }
-        let connection = ForwardedConnection(answer)
+        let connection = ForwardedConnection(reply)
         let link = open(connection, forwarded.client, of: gateway, isForwarded: true)
-        connection.onAnswered = { [unowned self, unowned link] in self.close(link) }
+        connection.onReplied = { [unowned self, unowned link] in self.close(link) }
         link.receive(forwarded.frame)
     }
 }

@@ -14,7 +14,7 @@ package protocol LeaderRequest: AnyObject {
     func run()
     func refuse(_ reason: LeaderUnavailableReason)
     /// Passes the leader's response on to the client. If the response is empty, closes the client's connection instead.
-    func answer(relayed reply: ByteSlice)
+    func respond(relayed reply: ByteSlice)
 }
 
 /// Reason why a `LeaderRequest` gets no response from the leader.
@@ -45,7 +45,7 @@ extension GatewayHub {
         let isSent = node.forwardToLeader(
             forwarded.bytes, on: request.link.channel, deadline: request.deadline + Self.forwardingMargin
         ) { reply in
-            if let reply { request.answer(relayed: reply) } else { request.refuse(.unanswered) }
+            if let reply { request.respond(relayed: reply) } else { request.refuse(.unanswered) }
         }
         if !isSent { request.refuse(.noLeader) }
     }

@@ -30,7 +30,7 @@ extension PartitionOperations {
         completion: @escaping (Result<FetchedRecords, OperationError>) -> Void
     ) {
         let read = SingleRead(hub.replica, key, from: offset, maximumBytes: maximumBytes, isolation, completion)
-        guard read.isAtEnd, hub.now < deadline else { return read.answer() }
+        guard read.isAtEnd, hub.now < deadline else { return read.respond() }
         let query = PollQuery([.init(key, offset: offset)], isReadCommitted: isolation == .readCommitted)
         hub.longPolls.add(read, to: hub.longPolls.watch(query, for: watches), deadline: deadline)
     }
@@ -77,12 +77,12 @@ private final class SingleRead: LongPollRequest {
     func onChange(endWait: () -> Void) {
         if isAtEnd { return }
         endWait()
-        answer()
+        respond()
     }
 
-    func onExpired(_ watch: PartitionWatch) { answer() }
+    func onExpired(_ watch: PartitionWatch) { respond() }
 
-    func answer() {
+    func respond() {
         switch partition.map(end) {
         case .failure(let error): completion(.failure(error))
         case .success(...offset): completion(.success(FetchedRecords(batches: [], nextOffset: offset)))

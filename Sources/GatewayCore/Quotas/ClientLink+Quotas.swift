@@ -39,11 +39,11 @@ extension ClientLink {
         usage.chargedUntil = nil
     }
 
-    /// Charges the `bytes` of a produce request. Returns the milliseconds that the client should wait. If `isAnswered`
+    /// Charges the `bytes` of a produce request. Returns the milliseconds that the client should wait. If `hasResponse`
     /// is false (acks=0), the client is not told, but nothing is read from it during this time.
-    package func chargeProduce(_ bytes: Int, isAnswered: Bool) -> Int32 {
+    package func chargeProduce(_ bytes: Int, hasResponse: Bool) -> Int32 {
         guard let bucket = usage.produce else { return chargeTime() }
-        return max(throttle(bucket.charge(Double(bytes), now: hub.now)), isAnswered ? chargeTime() : 0)
+        return max(throttle(bucket.charge(Double(bytes), now: hub.now)), hasResponse ? chargeTime() : 0)
     }
 
     package var hasProduceQuota: Bool { usage.produce != nil }

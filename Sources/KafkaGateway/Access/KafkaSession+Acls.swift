@@ -29,8 +29,8 @@ extension KafkaSession {
 
     /// CreateAcls (key 30): adds all valid ACLs of the request in one log entry.
     func createAcls(_ header: KafkaRequestHeader, _ request: CreateAclsRequest, frame: ByteSlice) {
-        func answer(_ call: LeaderCall, _ refusals: [ApiError?]) {
-            call.answer(CreateAclsResponse(results: refusals.map {
+        func reply(_ call: LeaderCall, _ refusals: [ApiError?]) {
+            call.respond(CreateAclsResponse(results: refusals.map {
                 .init(errorCode: $0?.code ?? .none, errorMessage: $0?.message)
             }))
         }
@@ -47,16 +47,16 @@ extension KafkaSession {
                     return nil
                 }
                 change(bindings, AccessCommand.add, for: call) { failure in
-                    answer(call, refusals.map { $0 ?? failure })
+                    reply(call, refusals.map { $0 ?? failure })
                 }
             },
-            refusal: { call in answer(call, request.creations.map { _ in call.reason }) })
+            refusal: { call in reply(call, request.creations.map { _ in call.reason }) })
     }
 
     /// DeleteAcls (key 31): removes all ACLs that match a filter of the request, in one log entry.
     func deleteAcls(_ header: KafkaRequestHeader, _ request: DeleteAclsRequest, frame: ByteSlice) {
-        func answer(_ call: LeaderCall, _ results: [Result<[AclBinding], ApiError>]) {
-            call.answer(DeleteAclsResponse(filterResults: results.map { result in
+        func reply(_ call: LeaderCall, _ results: [Result<[AclBinding], ApiError>]) {
+            call.respond(DeleteAclsResponse(filterResults: results.map { result in
                 switch result {
                 case .success(let found): .init(matchingAcls: found.map { .init(acl: $0.kafkaAcl) })
                 case .failure(let refusal):
@@ -70,11 +70,11 @@ extension KafkaSession {
                 let all = gateway.broker.acls.bindings
                 // Limit for the matches of all filters: many filters that match every ACL would make the response huge.
                 var remaining = 2 * gateway.hub.settings.access.maximumAcls
-                let found = request.filters.map { asked in
+                let found = request.filters.map { requested in
                     Result { () throws(ApiError) in
                         if let refusal = refusalOfChanging { throw refusal }
                         if remaining <= 0 { throw ApiError(.policyViolation, "the filters before this match too many") }
-                        let filter = try AclFilter(asked)
+                        let filter = try AclFilter(requested)
                         let matching = all.filter(filter.accepts)
                         remaining -= max(matching.count, 1)
                         return matching
@@ -84,10 +84,10 @@ extension KafkaSession {
                     if case .success(let found) = result { found } else { [] }
                 }
                 change(bindings, AccessCommand.remove, for: call) { failure in
-                    answer(call, found.map { result in failure.map { .failure($0) } ?? result })
+                    reply(call, found.map { result in failure.map { .failure($0) } ?? result })
                 }
             },
-            refusal: { call in answer(call, request.filters.map { _ in .failure(call.reason) }) })
+            refusal: { call in reply(call, request.filters.map { _ in .failure(call.reason) }) })
     }
 
     private var refusalOfChanging: ApiError? {

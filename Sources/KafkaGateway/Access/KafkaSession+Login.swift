@@ -25,8 +25,8 @@ extension KafkaSession {
 
     func saslAuthenticate(_ header: KafkaRequestHeader, _ request: SaslAuthenticateRequest) {
         let ticket = reserve(holding: 0)
-        link.authenticate(request.authBytes) { [self] answer in
-            switch answer {
+        link.authenticate(request.authBytes) { [self] result in
+            switch result {
             case .challenge(let message), .accepted(let message):
                 fill(ticket, header, SaslAuthenticateResponse(authBytes: message, sessionLifetimeMs: 0))
             case .refused:

@@ -13,9 +13,9 @@ extension KafkaSession {
                 mechanism: Int8(entry.mechanism.rawValue), iterations: Int32(clamping: entry.credential.iterations)))
         }
         // An empty list asks for all users, as in Kafka.
-        let asked = request.users?.map(\.name) ?? []
-        let repeated = Self.repeated(asked)
-        let names = asked.isEmpty ? credentials.keys.sorted() : Set(asked).sorted()
+        let requested = request.users?.map(\.name) ?? []
+        let repeated = Self.repeated(requested)
+        let names = requested.isEmpty ? credentials.keys.sorted() : Set(requested).sorted()
         return DescribeUserScramCredentialsResponse(results: names.map { name in
             if repeated.contains(name) {
                 return .init(
@@ -33,8 +33,8 @@ extension KafkaSession {
 
     /// AlterUserScramCredentials (key 51). If one change to a user is invalid, none of that user's changes is made.
     func alterUsers(_ header: KafkaRequestHeader, _ request: AlterUserScramCredentialsRequest, frame: ByteSlice) {
-        func answer(_ call: LeaderCall, _ results: [(user: String, refusal: ApiError?)]) {
-            call.answer(AlterUserScramCredentialsResponse(results: results.map {
+        func reply(_ call: LeaderCall, _ results: [(user: String, refusal: ApiError?)]) {
+            call.respond(AlterUserScramCredentialsResponse(results: results.map {
                 .init(user: $0.user, errorCode: $0.refusal?.code ?? .none, errorMessage: $0.refusal?.message)
             }))
         }
@@ -55,7 +55,7 @@ extension KafkaSession {
                 }
                 propose(commands, for: call) { outcomes in
                     var outcomes = outcomes[...]
-                    answer(call, zip(changes, plans).map { change, plan in
+                    reply(call, zip(changes, plans).map { change, plan in
                         guard case .success(let commands) = plan else {
                             if case .failure(let refusal) = plan { return (change.user, refusal) }
                             return (change.user, nil)
@@ -66,7 +66,7 @@ extension KafkaSession {
                     })
                 }
             },
-            refusal: { call in answer(call, changes.map { ($0.user, call.reason) }) })
+            refusal: { call in reply(call, changes.map { ($0.user, call.reason) }) })
     }
 }
 

@@ -17,10 +17,10 @@ extension KafkaSession {
             header, frame: frame, timeoutMs: request.timeoutMs,
             execute: { [self] call in
                 let election = LeaderElection(request, gateway)
-                guard election.namesPartitions else { return call.answer(election.response(nil)) }
-                elect(type, for: call) { call.answer(election.response($0)) }
+                guard election.namesPartitions else { return call.respond(election.response(nil)) }
+                elect(type, for: call) { call.respond(election.response($0)) }
             },
-            refusal: { call in call.answer(LeaderElection.failing(request, call.reason)) })
+            refusal: { call in call.respond(LeaderElection.failing(request, call.reason)) })
     }
 
     /// Transfers leadership to the preferred leader: the voter with the lowest id. `completion` gets nil on success.
@@ -60,16 +60,16 @@ private struct LeaderElection {
 
     init(_ request: ElectLeadersRequest, _ gateway: KafkaGateway) {
         isForAll = request.topicPartitions == nil
-        guard let asked = request.topicPartitions else {
+        guard let requested = request.topicPartitions else {
             topics = gateway.broker.topics.map { topic in
                 Topic(name: topic.name, partitions: topic.partitions.indices.map { (Int32(clamping: $0), nil) })
             }
             return
         }
         var named = 0
-        topics = asked.map { asked in
-            let count = gateway.broker.topic(named: asked.name)?.partitions.count ?? 0
-            return Topic(name: asked.name, partitions: asked.partitions.map { number in
+        topics = requested.map { requested in
+            let count = gateway.broker.topic(named: requested.name)?.partitions.count ?? 0
+            return Topic(name: requested.name, partitions: requested.partitions.map { number in
                 named += 1
                 if named > gateway.settings.maximumItemsPerRequest { return (number, .tooManyItems) }
                 return (number, number >= 0 && Int(number) < count ? nil : .unknownPartition)

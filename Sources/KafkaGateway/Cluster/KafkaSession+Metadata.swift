@@ -18,10 +18,10 @@ extension KafkaSession {
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [unowned self] call in
-                if missing.isEmpty { return call.answer(describer.response(errors: refused, isAuthoritative: true)) }
+                if missing.isEmpty { return call.respond(describer.response(errors: refused, isAuthoritative: true)) }
                 gateway.beforeCreating(missing) { call.session.createMissing(missing, refused, for: call, describer) }
             },
-            refusal: { $0.answer(describer.response(errors: refused, isAuthoritative: false)) })
+            refusal: { $0.respond(describer.response(errors: refused, isAuthoritative: false)) })
     }
 
     private func mayBeStale(_ request: MetadataRequest) -> Bool {
@@ -78,7 +78,7 @@ extension KafkaSession {
                 case .notLeading, .timedOut: refused[name] = .leaderNotAvailable
                 }
             }
-            call.answer(describer.response(errors: refused, isAuthoritative: true))
+            call.respond(describer.response(errors: refused, isAuthoritative: true))
         }
     }
 

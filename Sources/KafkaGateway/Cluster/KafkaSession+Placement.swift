@@ -93,7 +93,7 @@ extension KafkaSession {
                 }
                 let security = KafkaListener(rawValue: call.link.client.listener.name) ?? .plain
                 let brokers = gateway.brokers(by: security.listener)
-                call.answer(DescribeQuorumResponse(topics: topics, nodes: brokers.map {
+                call.respond(DescribeQuorumResponse(topics: topics, nodes: brokers.map {
                     .init(nodeId: $0.id, listeners: [
                         .init(name: security.securityProtocol, host: $0.host, port: UInt16(clamping: $0.port))
                     ])
@@ -101,7 +101,7 @@ extension KafkaSession {
             },
             refusal: { call in
                 let reason = call.reason
-                call.answer(DescribeQuorumResponse(errorCode: reason.code, errorMessage: reason.message, topics: []))
+                call.respond(DescribeQuorumResponse(errorCode: reason.code, errorMessage: reason.message, topics: []))
             })
     }
 
@@ -114,15 +114,15 @@ extension KafkaSession {
         if let refusal = rights.refusal(.describeConfigs) {
             return respond(header, ListConfigResourcesResponse(errorCode: refusal, configResources: []))
         }
-        let asked = header.apiVersion == 0 ? [16] : request.resourceTypes.isEmpty ? known : request.resourceTypes
+        let requested = header.apiVersion == 0 ? [16] : request.resourceTypes.isEmpty ? known : request.resourceTypes
         var resources: [ListConfigResourcesResponse.Resource] = []
-        if asked.contains(2) {
+        if requested.contains(2) {
             resources += gateway.broker.topics.map { .init(resourceName: $0.name, resourceType: 2) }
         }
-        if asked.contains(4) {
+        if requested.contains(4) {
             resources += gateway.voters.map { .init(resourceName: "\(gateway.brokerID(of: $0))", resourceType: 4) }
         }
-        if asked.contains(32) {
+        if requested.contains(32) {
             resources += gateway.broker.configs.groups.map { .init(resourceName: $0.name, resourceType: 32) }
         }
         respond(header, ListConfigResourcesResponse(configResources: resources))

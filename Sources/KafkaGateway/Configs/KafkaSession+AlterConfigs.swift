@@ -18,8 +18,8 @@ extension KafkaSession {
         _ header: KafkaRequestHeader, _ request: ConfigAlterationRequest<Kind>, _ alterations: [ConfigAlteration],
         frame: ByteSlice
     ) {
-        func answer(_ call: LeaderCall, _ results: [(resource: ConfigResource, refusal: ApiError?)]) {
-            call.answer(ConfigAlterationResponse<Kind>(responses: results.map { resource, refusal in
+        func reply(_ call: LeaderCall, _ results: [(resource: ConfigResource, refusal: ApiError?)]) {
+            call.respond(ConfigAlterationResponse<Kind>(responses: results.map { resource, refusal in
                 .init(
                     errorCode: refusal?.code ?? .none, errorMessage: refusal?.message, resourceType: resource.type,
                     resourceName: resource.name)
@@ -28,9 +28,9 @@ extension KafkaSession {
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in
-                alter(alterations, validateOnly: request.validateOnly, for: call) { answer(call, $0) }
+                alter(alterations, validateOnly: request.validateOnly, for: call) { reply(call, $0) }
             },
-            refusal: { call in answer(call, alterations.map { ($0.resource, call.reason) }) })
+            refusal: { call in reply(call, alterations.map { ($0.resource, call.reason) }) })
     }
 
     private func alter(

@@ -5,7 +5,7 @@ extension KafkaSession {
     /// DescribeConfigs (key 32). Requests about topics and groups go to the leader, which has the newest settings.
     func describeConfigs(_ header: KafkaRequestHeader, _ request: DescribeConfigsRequest, frame: ByteSlice) {
         if request.resources.allSatisfy({ $0.resourceType != ConfigResource.broker }) {
-            return answerFromLeader(header, frame: frame) { $0.describeConfigs(request) }
+            return respondFromLeader(header, frame: frame) { $0.describeConfigs(request) }
         }
         respond(header, describeConfigs(request))
     }

@@ -7,27 +7,27 @@ extension ClassicGroup {
     /// Handles JoinGroup. From version 4 on, a new member first gets an id and then joins again with it (KIP-394).
     func join(
         _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
-        answer: @escaping (JoinGroupResponse) -> Void
+        reply: @escaping (JoinGroupResponse) -> Void
     ) {
         guard supports(request) else {
-            return answer(.failed(.inconsistentGroupProtocol, memberId: request.memberId))
+            return reply(.failed(.inconsistentGroupProtocol, memberId: request.memberId))
         }
         let others = byteCount - (member(request.memberId)?.byteCount ?? 0)
         if others + ClassicMember.byteCount(of: request, client) > settings.maximumBytes {
-            return answer(.failed(.groupMaxSizeReached, memberId: request.memberId))
+            return reply(.failed(.groupMaxSizeReached, memberId: request.memberId))
         }
         if request.memberId.isEmpty {
-            return joinAsNewMember(request, version: version, client: client, now: now, answer: answer)
+            return joinAsNewMember(request, version: version, client: client, now: now, reply: reply)
         }
         if let position = pending.firstIndex(where: { $0.id == request.memberId }) {
             pending.remove(at: position)
-            return add(request, id: request.memberId, client: client, now: now, answer: answer)
+            return add(request, id: request.memberId, client: client, now: now, reply: reply)
         }
         do throws(GroupError) {
             let member = try identify(request.memberId, instance: request.groupInstanceId)
-            rejoin(member, request, now: now, answer: answer)
+            rejoin(member, request, now: now, reply: reply)
         } catch {
-            answer(.failed(error.code, memberId: request.memberId))
+            reply(.failed(error.code, memberId: request.memberId))
         }
     }
 
@@ -44,36 +44,36 @@ extension ClassicGroup {
 
     private func joinAsNewMember(
         _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
-        answer: @escaping (JoinGroupResponse) -> Void
+        reply: @escaping (JoinGroupResponse) -> Void
     ) {
         let isReturning = request.groupInstanceId.map { member(instance: $0) != nil } ?? false
         if !isReturning, members.count + pending.count >= settings.maximumMembers {
-            return answer(.failed(.groupMaxSizeReached, memberId: ""))
+            return reply(.failed(.groupMaxSizeReached, memberId: ""))
         }
         let id = "\(request.groupInstanceId ?? client.id)-\(makeSuffix())"
         if let instance = request.groupInstanceId {
             guard let member = member(instance: instance) else {
-                return add(request, id: id, client: client, now: now, answer: answer)
+                return add(request, id: id, client: client, now: now, reply: reply)
             }
-            return replace(member, by: id, request, version: version, client: client, now: now, answer: answer)
+            return replace(member, by: id, request, version: version, client: client, now: now, reply: reply)
         }
         if version >= 4 {
             let timeout = Duration.milliseconds(max(request.sessionTimeoutMs, 0))
             pending.append((id, now + timeout))
-            return answer(.failed(.memberIdRequired, memberId: id))
+            return reply(.failed(.memberIdRequired, memberId: id))
         }
-        add(request, id: id, client: client, now: now, answer: answer)
+        add(request, id: id, client: client, now: now, reply: reply)
     }
 
     private func add(
         _ request: JoinGroupRequest, id: String, client: GroupClient, now: Instant,
-        answer: @escaping (JoinGroupResponse) -> Void
+        reply: @escaping (JoinGroupResponse) -> Void
     ) {
         if members.isEmpty { protocolType = request.protocolType }
         let member = ClassicMember(request, id: id, client: client, now: now)
         members.append(member)
         if leader == nil { leader = id }
-        member.awaitJoin(answer)
+        member.awaitJoin(reply)
         initialDelay?.hasGrown = true
         rebalance(now: now)
     }
@@ -81,7 +81,7 @@ extension ClassicGroup {
     /// Gives a restarted static member its new member id. If the subscription is unchanged, no rebalance is needed.
     private func replace(
         _ member: ClassicMember, by id: String, _ request: JoinGroupRequest, version: Int16, client: GroupClient,
-        now: Instant, answer: @escaping (JoinGroupResponse) -> Void
+        now: Instant, reply: @escaping (JoinGroupResponse) -> Void
     ) {
         let old = member.id
         let before = member.metadata(of: protocolName)
@@ -91,29 +91,29 @@ extension ClassicGroup {
         let isUnchanged = phase == .stable && chosenProtocol() == protocolName
             && member.metadata(of: protocolName) == before
         guard isUnchanged else {
-            member.awaitJoin(answer)
+            member.awaitJoin(reply)
             return rebalance(now: now)
         }
         let generation = generation
         store(generationRecord { $0.assignment }) { [self] isStored in
             // Meanwhile the static member may have restarted again and got yet another id. Fence the sender of this
             // request, or two processes would act as the same member.
-            if member.id != id { return answer(.failed(.fencedInstanceId, memberId: id)) }
+            if member.id != id { return reply(.failed(.fencedInstanceId, memberId: id)) }
             guard isStored, self.generation == generation, phase == .stable else {
-                return answer(.failed(.rebalanceInProgress, memberId: id))
+                return reply(.failed(.rebalanceInProgress, memberId: id))
             }
             var response = currentGeneration(for: member)
             // Before version 9 of JoinGroup, a client computes a new assignment if the response names it as the leader.
             // The other members would not get this assignment, so the response names the client's old id instead.
             if version >= 9 { response.skipAssignment = leader == id } else if leader == id { response.leader = old }
             if version < 9 { response.members = [] }
-            answer(response)
+            reply(response)
         }
     }
 
     private func rejoin(
         _ member: ClassicMember, _ request: JoinGroupRequest, now: Instant,
-        answer: @escaping (JoinGroupResponse) -> Void
+        reply: @escaping (JoinGroupResponse) -> Void
     ) {
         let isUnchanged = member.matches(request.protocols)
         switch phase {
@@ -121,12 +121,12 @@ extension ClassicGroup {
         // a stable group, which resends its request to start a rebalance.
         case .assigning where isUnchanged, .stable where isUnchanged && member.id != leader:
             member.touch(now)
-            answer(currentGeneration(for: member))
+            reply(currentGeneration(for: member))
         case .joining, .assigning, .stable:
             member.update(request, now: now)
-            member.awaitJoin(answer)
+            member.awaitJoin(reply)
             rebalance(now: now)
-        case .empty: answer(.failed(.unknownMemberId, memberId: member.id))
+        case .empty: reply(.failed(.unknownMemberId, memberId: member.id))
         }
     }
 
@@ -147,7 +147,7 @@ extension ClassicGroup {
         if phase == .joining { return completeJoinIfAllJoined(now: now) }
         storing = nil
         isEmptyStatePending = false
-        for member in members { member.answerSync(.failed(.rebalanceInProgress)) }
+        for member in members { member.respondToSync(.failed(.rebalanceInProgress)) }
         let delay = Duration.milliseconds(settings.initialRebalanceDelayMilliseconds)
         if phase == .empty, delay > .zero {
             let longest = maximumRebalanceTimeout
@@ -194,7 +194,7 @@ extension ClassicGroup {
         syncDeadline = now + maximumRebalanceTimeout
         let present = members
         for member in present { member.beginGeneration(now: now) }
-        for member in present { member.answerJoin(currentGeneration(for: member)) }
+        for member in present { member.respondToJoin(currentGeneration(for: member)) }
     }
 
     private func becomeEmpty() {

@@ -4,16 +4,16 @@ import HoldfastKafkaWire
 
 /// SyncGroup, Heartbeat and LeaveGroup requests, and the membership check of offset commits.
 extension ClassicGroup {
-    func sync(_ request: SyncGroupRequest, now: Instant, answer: @escaping (SyncGroupResponse) -> Void) {
+    func sync(_ request: SyncGroupRequest, now: Instant, reply: @escaping (SyncGroupResponse) -> Void) {
         let member: ClassicMember
-        do throws(GroupError) { member = try sender(of: request) } catch { return answer(.failed(error.code)) }
+        do throws(GroupError) { member = try sender(of: request) } catch { return reply(.failed(error.code)) }
         member.touch(now)
         switch phase {
-        case .empty: answer(.failed(.unknownMemberId))
-        case .joining: answer(.failed(.rebalanceInProgress))
-        case .stable: answer(assigned(member))
+        case .empty: reply(.failed(.unknownMemberId))
+        case .joining: reply(.failed(.rebalanceInProgress))
+        case .stable: reply(assigned(member))
         case .assigning:
-            member.awaitSync(answer)
+            member.awaitSync(reply)
             if member.id == leader, storing != generation { storeAssignment(request.assignments, now: now) }
         }
     }
@@ -31,7 +31,7 @@ extension ClassicGroup {
     private func storeAssignment(_ assignments: [SyncGroupRequest.Assignment], now: Instant) {
         if assignments.reduce(0, { $0 + $1.assignment.count }) > settings.maximumBytes {
             // Kafka, too, returns this error if a group does not fit into one record.
-            for member in members { member.answerSync(.failed(.unknownServerError)) }
+            for member in members { member.respondToSync(.failed(.unknownServerError)) }
             return
         }
         let given = Dictionary(assignments.map { ($0.memberId, $0.assignment.detached()) }) { first, _ in first }
@@ -42,13 +42,13 @@ extension ClassicGroup {
             guard phase == .assigning, storing == storedGeneration, generation == storedGeneration else { return }
             storing = nil
             guard isStored else {
-                for member in members { member.answerSync(.failed(.coordinatorNotAvailable)) }
+                for member in members { member.respondToSync(.failed(.coordinatorNotAvailable)) }
                 return
             }
             phase = .stable
             for member in members where ids.contains(member.id) { member.assignment = given[member.id] ?? .empty }
             for member in members where member.sync != nil {
-                member.answerSync(assigned(member))
+                member.respondToSync(assigned(member))
             }
         }
     }
@@ -95,7 +95,7 @@ extension ClassicGroup {
     func remove(_ member: ClassicMember, now: Instant) {
         guard let position = members.firstIndex(where: { $0 === member }) else { return }
         members.remove(at: position)
-        member.answerAll(.unknownMemberId)
+        member.failRequests(.unknownMemberId)
         if leader == member.id { leader = members.first?.id }
         rebalance(now: now)
     }

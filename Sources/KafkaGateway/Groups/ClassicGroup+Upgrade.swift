@@ -51,14 +51,14 @@ extension ClassicGroup {
     /// Moves the waiting JoinGroup requests to `group`. Members that wait for an assignment are told to join again.
     func move(to group: ConsumerProtocolGroup, now: Instant) {
         for member in members {
-            guard let answer = member.takeJoin() else { continue }
+            guard let reply = member.takeJoin() else { continue }
             let request = JoinGroupRequest(
                 groupId: name, sessionTimeoutMs: member.sessionMilliseconds,
                 rebalanceTimeoutMs: member.rebalanceMilliseconds, memberId: member.id,
                 groupInstanceId: member.instance, protocolType: protocolType, protocols: member.protocols)
             let client = GroupClient(id: member.clientID, host: member.clientHost)
             let version = SupportedApis[.joinGroup].maximum
-            group.join(request, version: version, client: client, now: now, answer: answer)
+            group.join(request, version: version, client: client, now: now, reply: reply)
         }
         abandon(.rebalanceInProgress)
     }

@@ -116,7 +116,7 @@ final class ClassicGroup {
     /// Fails all waiting requests with `code`. Called when the group moves to another coordinator or changes protocol.
     func abandon(_ code: KafkaErrorCode) {
         storing = nil
-        for member in members { member.answerAll(code) }
+        for member in members { member.failRequests(code) }
     }
 }
 

@@ -71,7 +71,7 @@ final class ClassicMember {
     /// Gives this static member a new id after its client has restarted. Requests that wait under the old id are
     /// fenced.
     func replace(id: String, client: GroupClient) {
-        answerAll(.fencedInstanceId)
+        failRequests(.fencedInstanceId)
         self.id = id
         clientID = client.id
         clientHost = client.host
@@ -86,18 +86,18 @@ final class ClassicMember {
     func supports(_ protocolName: String) -> Bool { protocols.contains { $0.name == protocolName } }
 
     /// Stores the callback of a JoinGroup request until the next generation begins. Fails any earlier waiting request.
-    func awaitJoin(_ answer: @escaping (JoinGroupResponse) -> Void) {
-        answerJoin(JoinGroupResponse.failed(.rebalanceInProgress, memberId: id))
-        join = answer
+    func awaitJoin(_ reply: @escaping (JoinGroupResponse) -> Void) {
+        respondToJoin(JoinGroupResponse.failed(.rebalanceInProgress, memberId: id))
+        join = reply
     }
 
-    func awaitSync(_ answer: @escaping (SyncGroupResponse) -> Void) {
-        answerSync(.failed(.rebalanceInProgress))
-        sync = answer
+    func awaitSync(_ reply: @escaping (SyncGroupResponse) -> Void) {
+        respondToSync(.failed(.rebalanceInProgress))
+        sync = reply
         hasSynced = true
     }
 
-    func answerJoin(_ response: JoinGroupResponse) { takeJoin()?(response) }
+    func respondToJoin(_ response: JoinGroupResponse) { takeJoin()?(response) }
 
     /// Removes `join` and returns it. The caller must respond to the waiting request with this closure.
     func takeJoin() -> ((JoinGroupResponse) -> Void)? {
@@ -105,15 +105,15 @@ final class ClassicMember {
         return join
     }
 
-    func answerSync(_ response: SyncGroupResponse) {
-        let answer = sync
+    func respondToSync(_ response: SyncGroupResponse) {
+        let reply = sync
         sync = nil
-        answer?(response)
+        reply?(response)
     }
 
-    func answerAll(_ code: KafkaErrorCode) {
-        answerJoin(.failed(code, memberId: id))
-        answerSync(.failed(code))
+    func failRequests(_ code: KafkaErrorCode) {
+        respondToJoin(.failed(code, memberId: id))
+        respondToSync(.failed(code))
     }
 
     /// Resets the member for a new generation. The session timeout restarts only if the member has rejoined, so that an

@@ -13,7 +13,7 @@ extension ConsumerProtocolGroup {
 
     func join(
         _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
-        answer: @escaping (JoinGroupResponse) -> Void
+        reply: @escaping (JoinGroupResponse) -> Void
     ) {
         do throws(GroupError) {
             let subscription = try subscription(of: request)
@@ -23,7 +23,7 @@ extension ConsumerProtocolGroup {
             if before == nil { try checkSize() }
             // A new member first gets an id and then joins again with it (KIP-394).
             if request.memberId.isEmpty, request.groupInstanceId == nil, version >= 4 {
-                return answer(.failed(.memberIdRequired, memberId: id))
+                return reply(.failed(.memberIdRequired, memberId: id))
             }
             var member = before ?? ConsumerMember(
                 id: id, instance: request.groupInstanceId, rack: nil, clientID: "", clientHost: "",
@@ -32,12 +32,12 @@ extension ConsumerProtocolGroup {
             member.update(request, subscription, client)
             let owned = catalog.keys(subscription.ownedPartitions)
             try update(member, before: before, owned: owned, now: now) { after, code in
-                answer(code.isError ? .failed(code, memberId: id) : JoinGroupResponse(
+                reply(code.isError ? .failed(code, memberId: id) : JoinGroupResponse(
                     generationId: after.epoch, protocolType: request.protocolType,
                     protocolName: request.protocols.first?.name, leader: "", memberId: id, members: []))
             }
         } catch {
-            answer(.failed(error.code, memberId: request.memberId))
+            reply(.failed(error.code, memberId: request.memberId))
         }
     }
 
@@ -71,7 +71,7 @@ extension ConsumerProtocolGroup {
         return member
     }
 
-    func sync(_ request: SyncGroupRequest, now: Instant, answer: @escaping (SyncGroupResponse) -> Void) {
+    func sync(_ request: SyncGroupRequest, now: Instant, reply: @escaping (SyncGroupResponse) -> Void) {
         do throws(GroupError) {
             let member = try sender(request.memberId, request.groupInstanceId, request.generationId)
             let isOfType = request.protocolType.map { $0 == "consumer" } ?? true
@@ -86,9 +86,9 @@ extension ConsumerProtocolGroup {
                 version: member.classic?.version ?? 0, partitions: catalog.named(member.held))
             let response = SyncGroupResponse(
                 protocolType: "consumer", protocolName: request.protocolName, assignment: assignment.encoded())
-            advance(to: state) { answer($0.isError ? .failed($0) : response) }
+            advance(to: state) { reply($0.isError ? .failed($0) : response) }
         } catch {
-            answer(.failed(error.code))
+            reply(.failed(error.code))
         }
     }
 

@@ -9,19 +9,19 @@ extension ConsumerProtocolGroup {
     /// request, or a new id if the request has none.
     func heartbeat(
         _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: Instant,
-        answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
+        reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) {
         do throws(GroupError) {
-            if request.memberEpoch < 0 { return try leave(request, answer) }
-            try joinOrStay(request, id: id, client: client, rights: rights, now: now, answer)
+            if request.memberEpoch < 0 { return try leave(request, reply) }
+            try joinOrStay(request, id: id, client: client, rights: rights, now: now, reply)
         } catch {
-            answer(.failed(error.code, error.message))
+            reply(.failed(error.code, error.message))
         }
     }
 
     private func joinOrStay(
         _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: Instant,
-        _ answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
+        _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) throws(GroupError) {
         let owned = request.memberEpoch == 0 ? [] : request.topicPartitions.map(catalog.keys)
         let known = try find(request, id: id, owned: owned)
@@ -38,17 +38,17 @@ extension ConsumerProtocolGroup {
                 memberId: id, memberEpoch: after.epoch,
                 heartbeatIntervalMs: Int32(clamping: settings.consumerHeartbeatMilliseconds),
                 assignment: sendsAssignment ? catalog.partitions(after.held) : nil)
-            answer(code.isError ? .failed(code) : response)
+            reply(code.isError ? .failed(code) : response)
         }
     }
 
     /// Stores a member's subscription, and moves it one step towards its target assignment.
     /// - Parameter before: the member as it was before this request, or the member that it replaces; nil if it is new.
     /// - Parameter owned: partitions that the member says it owns; nil if it does not say.
-    /// - Parameter answer: receives the member after the step, and the result of writing it to the log.
+    /// - Parameter reply: receives the member after the step, and the result of writing it to the log.
     func update(
         _ member: ConsumerMember, before: ConsumerMember?, owned: [PartitionKey]?, now: Instant,
-        answer: @escaping (ConsumerMember, KafkaErrorCode) -> Void
+        reply: @escaping (ConsumerMember, KafkaErrorCode) -> Void
     ) throws(GroupError) {
         var next = state
         if let before, before.id != member.id { next.remove(before.id) }
@@ -64,7 +64,7 @@ extension ConsumerProtocolGroup {
         }
         next.reconcile(position, owned: owned)
         let after = next[position]
-        advance(to: next) { answer(after, $0) }
+        advance(to: next) { reply(after, $0) }
         if state.position(of: member.id) != nil {
             touch(after, now: now, restartsRebalanceTimeout: after.revoking != before?.revoking)
         }
@@ -122,7 +122,7 @@ extension ConsumerProtocolGroup {
     }
 
     private func leave(
-        _ request: ConsumerGroupHeartbeatRequest, _ answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
+        _ request: ConsumerGroupHeartbeatRequest, _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) throws(GroupError) {
         let found = request.instanceId.map(state.position(instance:)) ?? state.position(of: request.memberId)
         guard let found else { throw GroupError(code: .unknownMemberId) }
@@ -135,7 +135,7 @@ extension ConsumerProtocolGroup {
             remove([request.memberId], from: &next)
         }
         let response = ConsumerGroupHeartbeatResponse(memberId: request.memberId, memberEpoch: request.memberEpoch)
-        advance(to: next) { answer($0.isError ? .failed($0) : response) }
+        advance(to: next) { reply($0.isError ? .failed($0) : response) }
         pruneDeadlines()
     }
 

@@ -15,9 +15,9 @@ protocol CoordinatedGroup: AnyObject {
     /// Handles JoinGroup, and responds once the member is in the group. `version` is the version of the request.
     func join(
         _ request: JoinGroupRequest, version: Int16, client: GroupClient, now: Instant,
-        answer: @escaping (JoinGroupResponse) -> Void)
+        reply: @escaping (JoinGroupResponse) -> Void)
     /// Handles SyncGroup, and responds once the assignment is committed.
-    func sync(_ request: SyncGroupRequest, now: Instant, answer: @escaping (SyncGroupResponse) -> Void)
+    func sync(_ request: SyncGroupRequest, now: Instant, reply: @escaping (SyncGroupResponse) -> Void)
     func heartbeat(_ request: HeartbeatRequest, now: Instant) -> KafkaErrorCode
     /// Removes one member, found by its id or, if it is static, by its instance id.
     func leave(_ id: String, instance: String?, now: Instant) -> KafkaErrorCode

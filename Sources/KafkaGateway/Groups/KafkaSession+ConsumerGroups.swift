@@ -15,24 +15,24 @@ extension KafkaSession {
             return heartbeat(header, request) { [weak self] in self?.fill(ticket, header, $0) }
         }
         runOnLeader(header, frame: frame, timeoutMs: nil) { call in
-            call.session.heartbeat(header, request) { call.answer($0) }
+            call.session.heartbeat(header, request) { call.respond($0) }
         } refusal: { call in
-            call.answer(ConsumerGroupHeartbeatResponse.failed(.notCoordinator))
+            call.respond(ConsumerGroupHeartbeatResponse.failed(.notCoordinator))
         }
     }
 
     private func heartbeat(
         _ header: KafkaRequestHeader, _ request: ConsumerGroupHeartbeatRequest,
-        _ answer: @escaping (ConsumerGroupHeartbeatResponse) -> Void
+        _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) {
         if let refusal = rights.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal {
-            return answer(.failed(refusal))
+            return reply(.failed(refusal))
         }
         if !(request.subscribedTopicNames ?? []).allSatisfy({ rights.allow(.describe, .topic, $0) }) {
-            return answer(.failed(.topicAuthorizationFailed))
+            return reply(.failed(.topicAuthorizationFailed))
         }
         if let violation = request.violation(version: header.apiVersion) {
-            return answer(.failed(violation.code, violation.message))
+            return reply(.failed(violation.code, violation.message))
         }
         let coordinator = gateway.coordinator
         let group: ConsumerProtocolGroup
@@ -40,12 +40,12 @@ extension KafkaSession {
             group = try request.memberEpoch == 0
                 ? coordinator.findOrCreateConsumerGroup(request.groupId) : coordinator.consumerGroup(request.groupId)
         } catch {
-            return answer(.failed(error.code, error.message))
+            return reply(.failed(error.code, error.message))
         }
         let id = request.memberId.isEmpty ? gateway.newMemberID() : request.memberId
         let client = GroupClient(id: header.clientId?.text ?? "", host: "/" + link.client.host)
         let now = gateway.hub.now
-        group.heartbeat(request, id: id, client: client, rights: rights, now: now, answer: answer)
+        group.heartbeat(request, id: id, client: client, rights: rights, now: now, reply: reply)
         coordinator.finishMigration(group)
     }
 
@@ -54,9 +54,9 @@ extension KafkaSession {
     ) {
         let names = request.groupIds.uniqued { $0 }
         runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { call in
-            call.answer(call.session.describe(names, request, version: header.apiVersion))
+            call.respond(call.session.describe(names, request, version: header.apiVersion))
         } refusal: { call in
-            call.answer(ConsumerGroupDescribeResponse(groups: names.map {
+            call.respond(ConsumerGroupDescribeResponse(groups: names.map {
                 .init(errorCode: .notCoordinator, groupId: $0)
             }))
         }

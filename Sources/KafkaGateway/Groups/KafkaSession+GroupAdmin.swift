@@ -27,9 +27,9 @@ extension KafkaSession {
     func describeGroups(_ header: KafkaRequestHeader, _ request: DescribeGroupsRequest, frame: ByteSlice) {
         let names = request.groups.uniqued { $0 }
         runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { call in
-            call.answer(call.session.describe(names, request, version: header.apiVersion))
+            call.respond(call.session.describe(names, request, version: header.apiVersion))
         } refusal: { call in
-            call.answer(DescribeGroupsResponse(groups: names.map { .failed($0, .notCoordinator, state: "") }))
+            call.respond(DescribeGroupsResponse(groups: names.map { .failed($0, .notCoordinator, state: "") }))
         }
     }
 
@@ -56,7 +56,7 @@ extension KafkaSession {
         runOnLeader(header, frame: frame, timeoutMs: nil) { call in
             call.session.delete(names, call)
         } refusal: { call in
-            call.answer(DeleteGroupsResponse(results: names.map { .init(groupId: $0, errorCode: .notCoordinator) }))
+            call.respond(DeleteGroupsResponse(results: names.map { .init(groupId: $0, errorCode: .notCoordinator) }))
         }
     }
 
@@ -75,7 +75,7 @@ extension KafkaSession {
             let results = zip(names, codes).map { name, code in
                 DeleteGroupsResponse.Group(groupId: name, errorCode: tried[name] ?? code)
             }
-            call.answer(DeleteGroupsResponse(results: results))
+            call.respond(DeleteGroupsResponse(results: results))
         }
     }
 }

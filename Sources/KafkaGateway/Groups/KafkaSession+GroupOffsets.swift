@@ -28,14 +28,14 @@ extension KafkaSession {
             }
         }
         let code = refusal(of: request, offsets.map(\.key), version: header.apiVersion)
-        if code != .none { return respond(header, request.answer(items.map { _ in code })) }
+        if code != .none { return respond(header, request.response(items.map { _ in code })) }
         let ticket = reserve(holding: 0)
         gateway.hub.offsets.commit(offsets, group: request.groupId) { [weak self] result in
             let (committed, unknown): (KafkaErrorCode, Set<PartitionKey>) = switch result {
             case .success(let unknown): (.none, Set(unknown))
             case .failure(let error): (error.coordinatorCode, [])
             }
-            self?.fill(ticket, header, request.answer(items.map { item in
+            self?.fill(ticket, header, request.response(items.map { item in
                 guard let key = item.key else { return item.refusal }
                 return unknown.contains(key) ? .unknownTopicOrPartition : committed
             }))
@@ -91,19 +91,19 @@ extension KafkaSession {
         runOnLeader(header, frame: frame, timeoutMs: nil) { call in
             call.session.delete(request, call)
         } refusal: { call in
-            call.answer(OffsetDeleteResponse(errorCode: .notCoordinator, topics: []))
+            call.respond(OffsetDeleteResponse(errorCode: .notCoordinator, topics: []))
         }
     }
 
     private func delete(_ request: OffsetDeleteRequest, _ call: LeaderCall) {
         if let refusal = rights.refusal(.delete, .group, request.groupId) {
-            return call.answer(OffsetDeleteResponse(errorCode: refusal, topics: []))
+            return call.respond(OffsetDeleteResponse(errorCode: refusal, topics: []))
         }
         guard let group = gateway.coordinator.findAny(request.groupId) else {
-            return call.answer(OffsetDeleteResponse(errorCode: .groupIdNotFound, topics: []))
+            return call.respond(OffsetDeleteResponse(errorCode: .groupIdNotFound, topics: []))
         }
         guard let subscribed = group.subscribedTopics.map(Set.init) else {
-            return call.answer(OffsetDeleteResponse(errorCode: .nonEmptyGroup, topics: []))
+            return call.respond(OffsetDeleteResponse(errorCode: .nonEmptyGroup, topics: []))
         }
         let unauthorized = Set(request.topics.map(\.name).filter { !rights.allow(.read, .topic, $0) })
         let deletable = request.topics.filter { !subscribed.contains($0.name) && !unauthorized.contains($0.name) }
@@ -124,7 +124,7 @@ extension KafkaSession {
                             : isKnown ? .none : .unknownTopicOrPartition)
                 })
             }
-            call.answer(OffsetDeleteResponse(errorCode: code, topics: topics))
+            call.respond(OffsetDeleteResponse(errorCode: code, topics: topics))
         }
     }
 }
@@ -227,7 +227,7 @@ extension OffsetFetchRequest.Group {
 
 extension OffsetCommitRequest {
     /// Builds the response. `codes` has one error code for each partition, in the order of the request.
-    fileprivate func answer(_ codes: [KafkaErrorCode]) -> OffsetCommitResponse {
+    fileprivate func response(_ codes: [KafkaErrorCode]) -> OffsetCommitResponse {
         var codes = codes.makeIterator()
         return OffsetCommitResponse(topics: topics.map { topic in
             .init(name: topic.name, topicId: topic.topicId, partitions: topic.partitions.map {

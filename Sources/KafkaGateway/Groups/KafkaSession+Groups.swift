@@ -71,9 +71,9 @@ extension KafkaSession {
     /// error.
     func leaveGroup(_ header: KafkaRequestHeader, _ request: LeaveGroupRequest, frame: ByteSlice) {
         runOnLeader(header, frame: frame, timeoutMs: nil) { call in
-            call.answer(call.session.leave(request, version: header.apiVersion))
+            call.respond(call.session.leave(request, version: header.apiVersion))
         } refusal: { call in
-            call.answer(LeaveGroupResponse(errorCode: .notCoordinator))
+            call.respond(LeaveGroupResponse(errorCode: .notCoordinator))
         }
     }
 

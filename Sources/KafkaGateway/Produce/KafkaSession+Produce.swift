@@ -14,21 +14,21 @@ extension KafkaSession {
             if request.acks == 0 { return link.close(reason: "a produce request with acks=0 failed: \(code)") }
             return respond(header, failing(request, code))
         }
-        let throttle = link.chargeProduce(frame.count, isAnswered: request.acks != 0)
+        let throttle = link.chargeProduce(frame.count, hasResponse: request.acks != 0)
         writes.isTransactional = request.transactionalId != nil
         var task = ProduceTask(request, version: header.apiVersion, self)
-        let answer = task.run(header, frame: frame, throttleTimeMs: throttle)
+        let result = task.run(header, frame: frame, throttleTimeMs: throttle)
         if task.write.isUpgraded { gateway.metrics.upgradedAcks += 1 }
         if request.acks == 0 {
-            if answer.hasError { link.close(reason: "a produce request with acks=0 failed") }
+            if result.hasError { link.close(reason: "a produce request with acks=0 failed") }
             return
         }
         let timeout = Duration.milliseconds(max(request.timeoutMs, 1))
         guard let condition = task.write.condition(deadline: link.hub.now + timeout) else {
-            if request.transactionalId != nil, answer.hasError { return confirm(header, request, answer.response) }
-            return respond(header, answer.response)
+            if request.transactionalId != nil, result.hasError { return confirm(header, request, result.response) }
+            return respond(header, result.response)
         }
-        _ = responses.add(.produce(condition, answer))
+        _ = responses.add(.produce(condition, result))
         writes.wait(for: condition)
     }
 
@@ -143,8 +143,8 @@ extension KafkaSession: WriteTrackerDelegate {
     /// A response has only the topic's name, which a new topic may have taken by now. So every batch with the same
     /// partition and offset as a rejected batch fails, and the client resends it: a duplicate is better than a loss.
     package func onRejected(_ rejected: [RejectedItem], at index: UInt64) {
-        responses.changeProduces(at: index) { answer in
-            answer.failStored { [self] topic, partition, _ in
+        responses.changeProduces(at: index) { result in
+            result.failStored { [self] topic, partition, _ in
                 let exists = gateway.broker.topicNumber(named: topic.nameText) != nil
                 let isRejected = !exists || rejected.contains { $0.holds(partition.index, partition.baseOffset) }
                 return isRejected ? failure(partition.index, .unknownTopicOrPartition) : nil
@@ -153,9 +153,9 @@ extension KafkaSession: WriteTrackerDelegate {
     }
 
     package func failWrites(_ error: (AcknowledgementCondition) -> OperationError?) {
-        responses.failProduces(error) { [self] condition, answer, error in
+        responses.failProduces(error) { [self] condition, result, error in
             let code = KafkaErrorCode(error)
-            answer.failStored { topic, partition, origin in
+            result.failStored { topic, partition, origin in
                 if error != .notEnoughReplicasAfterAppend {
                     return failure(partition.index, recordGap(origin, topic, partition.index, code))
                 }

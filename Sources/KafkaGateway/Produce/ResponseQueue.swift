@@ -45,7 +45,7 @@ struct ResponseQueue {
         return ticket
     }
 
-    func isAnswered(_ ticket: Ticket) -> Bool {
+    func isReady(_ ticket: Ticket) -> Bool {
         guard let position = position(of: ticket) else { return ticket < firstTicket }
         if case .ready = slots[position] { return true }
         return false

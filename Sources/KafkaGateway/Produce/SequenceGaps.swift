@@ -64,7 +64,7 @@ struct SequenceGaps {
     mutating func record(_ code: KafkaErrorCode, to batch: BatchOrigin, at key: Key) -> KafkaErrorCode {
         var gap = gap(key, batch) ?? Gap(epoch: batch.epoch, first: batch.sequence, refusedEnd: batch.sequence)
         if isAhead(gap.first, of: batch.sequence) { gap.first = batch.sequence }
-        var answer = code
+        var result = code
         switch code {
         case .unknownProducerId, .outOfOrderSequenceNumber:
             guard code == .unknownProducerId || gap.awaitsRetry, !gap.hasRefused(batch.sequence), hasCapacity(key)
@@ -74,7 +74,7 @@ struct SequenceGaps {
                 return .outOfOrderSequenceNumber
             }
             gap.newest = batch.sequence
-            answer = .notLeaderOrFollower
+            result = .notLeaderOrFollower
         case _ where code.isRetriable:
             (gap.awaitsRetry, gap.newest) = (true, -1)
             if isAhead(gap.refusedEnd, of: batch.sequence) { gap.refusedEnd = batch.sequence }
@@ -88,7 +88,7 @@ struct SequenceGaps {
             }
         }
         if hasCapacity(key) { gaps[key] = gap }
-        return answer
+        return result
     }
 
     private func hasCapacity(_ key: Key) -> Bool { gaps.count < Self.maximumCount || gaps[key] != nil }

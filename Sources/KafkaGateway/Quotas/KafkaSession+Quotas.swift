@@ -14,7 +14,7 @@ extension KafkaSession {
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in alter(request, for: call) },
             refusal: { call in
-                call.answer(AlterClientQuotasResponse(entries: request.entries.map {
+                call.respond(AlterClientQuotasResponse(entries: request.entries.map {
                     .init(errorCode: call.reason.code, errorMessage: call.reason.message, entity: $0.entity)
                 }))
             })
@@ -35,7 +35,7 @@ extension KafkaSession {
         }
         proposeOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
             let results = plans.results(from: outcomes)
-            call.answer(AlterClientQuotasResponse(entries: zip(request.entries, results).map { entry, result in
+            call.respond(AlterClientQuotasResponse(entries: zip(request.entries, results).map { entry, result in
                 guard case .failure(let refusal) = result else { return .init(entity: entry.entity) }
                 return .init(errorCode: refusal.code, errorMessage: refusal.message, entity: entry.entity)
             }))

@@ -64,7 +64,7 @@ struct QuotaFilter {
     private var client: Match?
     private let isStrict: Bool
     /// Whether the filter asks for quotas by IP address. This broker has no such quotas, so the filter matches nothing.
-    private var asksForAddresses = false
+    private var filtersByAddress = false
 
     init(_ request: DescribeClientQuotasRequest) throws(ApiError) {
         isStrict = request.strict
@@ -77,7 +77,7 @@ struct QuotaFilter {
             switch component.entityType {
             case "user": user = match
             case "client-id": client = match
-            case "ip": asksForAddresses = true
+            case "ip": filtersByAddress = true
             default: throw ApiError(.unsupportedVersion, "quotas by '\(component.entityType)' are not supported")
             }
         }
@@ -97,7 +97,7 @@ struct QuotaFilter {
     }
 
     func accepts(_ entity: QuotaEntity) -> Bool {
-        !asksForAddresses && accepts(entity.user, user) && accepts(entity.client, client)
+        !filtersByAddress && accepts(entity.user, user) && accepts(entity.client, client)
     }
 
     private func accepts(_ name: QuotaEntity.Name?, _ match: Match?) -> Bool {

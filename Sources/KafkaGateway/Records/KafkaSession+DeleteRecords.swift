@@ -29,7 +29,7 @@ extension KafkaSession {
 /// One DeleteRecords request. Each partition either has its result at once, or needs a command in the log.
 private struct RecordDeletion {
     private enum Step {
-        case answered(DeleteRecordsResponse.Partition)
+        case ready(DeleteRecordsResponse.Partition)
         /// The result for this partition depends on the outcome of `commands[command]`.
         case proposed(Int32, command: Int)
     }
@@ -44,32 +44,32 @@ private struct RecordDeletion {
                 ?? (InternalTopics.contains(topic.name) ? .invalidTopicException : nil)
             let found = gateway.broker.topic(named: topic.name)
             var steps: [Step] = []
-            for asked in topic.partitions {
+            for requested in topic.partitions {
                 named += 1
                 let code = refusal ?? (named > gateway.settings.maximumItemsPerRequest ? .policyViolation : nil)
                 steps.append(
-                    code.map { .answered(.init(failing: asked.partitionIndex, $0)) } ?? step(asked, of: found))
+                    code.map { .ready(.init(failing: requested.partitionIndex, $0)) } ?? step(requested, of: found))
             }
             topics.append((topic.name, steps))
         }
     }
 
-    private mutating func step(_ asked: DeleteRecordsRequest.Partition, of topic: Topic?) -> Step {
-        let index = asked.partitionIndex
+    private mutating func step(_ requested: DeleteRecordsRequest.Partition, of topic: Topic?) -> Step {
+        let index = requested.partitionIndex
         guard let topic, index >= 0, Int(index) < topic.partitions.count else {
-            return .answered(.init(failing: index, .unknownTopicOrPartition))
+            return .ready(.init(failing: index, .unknownTopicOrPartition))
         }
         // As in Kafka, records of a topic that is only compacted cannot be deleted.
         if topic.settings.compacts, !topic.settings.deletesOldRecords {
-            return .answered(.init(failing: index, .policyViolation))
+            return .ready(.init(failing: index, .policyViolation))
         }
         let state = topic.partitions[Int(index)]
         // -1 stands for the end of the committed records. Records that are not committed yet stay.
-        let target = asked.offset == -1 ? state.endOffset : asked.offset
-        if target < 0 || target > state.endOffset { return .answered(.init(failing: index, .offsetOutOfRange)) }
+        let target = requested.offset == -1 ? state.endOffset : requested.offset
+        if target < 0 || target > state.endOffset { return .ready(.init(failing: index, .offsetOutOfRange)) }
         // Nothing to delete. Respond without a command, so that repeated requests do not fill the log.
         if target <= state.logStartOffset {
-            return .answered(.init(partitionIndex: index, lowWatermark: state.logStartOffset))
+            return .ready(.init(partitionIndex: index, lowWatermark: state.logStartOffset))
         }
         commands.append(.records(.delete(PartitionKey(topic: topic.number, partition: UInt32(index)), before: target)))
         return .proposed(index, command: commands.count - 1)
@@ -79,14 +79,14 @@ private struct RecordDeletion {
         DeleteRecordsResponse(topics: topics.map { name, steps in
             .init(name: name, partitions: steps.map { step in
                 switch step {
-                case .answered(let answer): answer
-                case .proposed(let index, let command): Self.answer(index, outcomes[command])
+                case .ready(let result): result
+                case .proposed(let index, let command): Self.result(index, outcomes[command])
                 }
             })
         })
     }
 
-    private static func answer(_ index: Int32, _ outcome: CommandBatch.Outcome) -> DeleteRecordsResponse.Partition {
+    private static func result(_ index: Int32, _ outcome: CommandBatch.Outcome) -> DeleteRecordsResponse.Partition {
         switch outcome {
         case .applied(.recordsDeleted(let logStart)): .init(partitionIndex: index, lowWatermark: logStart)
         case .applied(.refused(let error)): .init(failing: index, KafkaErrorCode(error))

@@ -11,14 +11,14 @@ final class OffsetLookup {
     private let version: Int16
     private let request: ListOffsetsRequest
     private let completion: (ListOffsetsResponse) -> Void
-    private var answered: [ListOffsetsResponse.Topic] = []
+    private var finishedTopics: [ListOffsetsResponse.Topic] = []
     private var partitions: [ListOffsetsResponse.Partition] = []
     private var topic = 0
     /// Partitions that the request has named so far.
     private var seen: Set<PartitionKey> = []
 
     private enum Step {
-        case answer(ListOffsetsResponse.Partition)
+        case result(ListOffsetsResponse.Partition)
         /// Search for the first record whose timestamp is at least `reaching`. Nil selects the largest timestamp.
         case search(PartitionKey, reaching: Int64?)
     }
@@ -43,68 +43,68 @@ final class OffsetLookup {
         })
     }
 
-    func run() { StepLoop.run(answerNextPartition) }
+    func run() { StepLoop.run(lookUpNextPartition) }
 
-    private func answerNextPartition(_ loop: StepLoop) {
-        guard topic < request.topics.count else { return completion(ListOffsetsResponse(topics: answered)) }
+    private func lookUpNextPartition(_ loop: StepLoop) {
+        guard topic < request.topics.count else { return completion(ListOffsetsResponse(topics: finishedTopics)) }
         let current = request.topics[topic]
         guard partitions.count < current.partitions.count else {
-            answered.append(.init(name: current.name, partitions: partitions))
+            finishedTopics.append(.init(name: current.name, partitions: partitions))
             partitions = []
             topic += 1
             return loop.next()
         }
         switch step(current.partitions[partitions.count], of: current.name) {
-        case .answer(let answer):
-            partitions.append(answer)
+        case .result(let result):
+            partitions.append(result)
             loop.next()
         case .search(let key, let timestamp): search(key, reaching: timestamp, loop)
         }
     }
 
-    private func step(_ asked: ListOffsetsRequest.Partition, of topic: String) -> Step {
-        let index = asked.partitionIndex
+    private func step(_ requested: ListOffsetsRequest.Partition, of topic: String) -> Step {
+        let index = requested.partitionIndex
         if let refusal = session.rights.refusal(.describe, .topic, topic) {
-            return .answer(.init(partitionIndex: index, errorCode: refusal))
+            return .result(.init(partitionIndex: index, errorCode: refusal))
         }
         let number = gateway.broker.topicNumber(named: topic)
         // As in Kafka, a repeated partition is an error: the same records could otherwise be read a million times.
         if let number, !seen.insert(PartitionKey(topic: number, partition: UInt32(bitPattern: index))).inserted {
-            return .answer(.init(partitionIndex: index, errorCode: .invalidRequest))
+            return .result(.init(partitionIndex: index, errorCode: .invalidRequest))
         }
         let state: PartitionState
         let key = PartitionKey(topic: number ?? 0, partition: UInt32(bitPattern: index))
         let ownCopy = request.replicaId == KafkaGateway.debuggingReplica
-        switch gateway.find(index, of: number, leaderEpoch: asked.currentLeaderEpoch, ownCopy: ownCopy) {
-        case .failed(let code): return .answer(.init(partitionIndex: index, errorCode: code))
+        switch gateway.find(index, of: number, leaderEpoch: requested.currentLeaderEpoch, ownCopy: ownCopy) {
+        case .failed(let code): return .result(.init(partitionIndex: index, errorCode: code))
         case .found(let found): state = found
         }
-        switch asked.timestamp {
+        switch requested.timestamp {
         case -3 where version < 7, -4 where version < 8, -5 where version < 9, -6 where version < 11:
-            return .answer(.init(partitionIndex: index, errorCode: .unsupportedVersion))
+            return .result(.init(partitionIndex: index, errorCode: .unsupportedVersion))
         case -1:
-            return .answer(
+            return .result(
                 .init(partitionIndex: index, offset: end(of: state), leaderEpoch: gateway.leaderEpoch))
         // Timestamp -2 asks for the first offset, -4 for the first on local disks. Here all records are on local disks.
         case -2, -4:
             let start = state.logStartOffset
-            return .answer(.init(partitionIndex: index, offset: start, leaderEpoch: epoch(at: start, state)))
+            return .result(.init(partitionIndex: index, offset: start, leaderEpoch: epoch(at: start, state)))
         // Timestamps -5 and -6 ask about remote storage, which has no records.
-        case -5, -6: return .answer(.init(partitionIndex: index))
-        case (-3)...: return .search(key, reaching: asked.timestamp == -3 ? nil : asked.timestamp)
-        default: return .answer(.init(partitionIndex: index, errorCode: .unsupportedVersion))
+        case -5, -6: return .result(.init(partitionIndex: index))
+        case (-3)...: return .search(key, reaching: requested.timestamp == -3 ? nil : requested.timestamp)
+        default: return .result(.init(partitionIndex: index, errorCode: .unsupportedVersion))
         }
     }
 
     private func search(_ key: PartitionKey, reaching timestamp: Int64?, _ loop: StepLoop) {
         let schedule: TimestampLookup.Scheduler = { [session] in session.gateway.lookups.add(session.link, $0) }
         TimestampLookup(session.replica, key, reaching: timestamp, schedule: schedule) { [self] outcome in
-            partitions.append(answer(outcome, of: key))
+            partitions.append(result(outcome, of: key))
             loop.next()
         }.run()
     }
 
-    private func answer(_ outcome: TimestampLookup.Outcome, of key: PartitionKey) -> ListOffsetsResponse.Partition {
+    private func result(_ outcome: TimestampLookup.Outcome, of key: PartitionKey) -> ListOffsetsResponse.Partition {
         let index = Int32(key.partition)
         switch outcome {
         case .found(let record):

@@ -16,8 +16,8 @@ extension KafkaSession {
         }
         guard mayBeStale(request), replica.leaderID != nil else { return respond(header, page(false)) }
         runOnLeader(
-            header, frame: frame, timeoutMs: nil, execute: { $0.answer(page(true)) },
-            refusal: { $0.answer(page(false)) })
+            header, frame: frame, timeoutMs: nil, execute: { $0.respond(page(true)) },
+            refusal: { $0.respond(page(false)) })
     }
 
     private func mayBeStale(_ request: DescribeTopicPartitionsRequest) -> Bool {
@@ -34,13 +34,13 @@ extension KafkaSession {
         let broker = gateway.broker
         var seen: Set<String> = []
         let topics: [DescribeLogDirsResponse.Topic]
-        if let asked = request.topics {
-            topics = asked.compactMap { asked in
+        if let requested = request.topics {
+            topics = requested.compactMap { requested in
                 // Describe each topic once, as Kafka does. A request that repeats a large topic would cost too much.
-                guard seen.insert(asked.name).inserted, let topic = broker.topic(named: asked.name) else {
+                guard seen.insert(requested.name).inserted, let topic = broker.topic(named: requested.name) else {
                     return nil
                 }
-                let numbers = Set(asked.partitions).filter { $0 >= 0 && Int($0) < topic.partitions.count }
+                let numbers = Set(requested.partitions).filter { $0 >= 0 && Int($0) < topic.partitions.count }
                 return numbers.isEmpty ? nil : .init(topic, numbers.sorted().map(Int.init))
             }
         } else {

@@ -10,7 +10,7 @@ extension KafkaSession {
             header, frame: frame, timeoutMs: request.timeoutMs,
             execute: { [self] call in createTopics(request, for: call) },
             refusal: { call in
-                call.answer(CreateTopicsResponse(topics: request.topics.map { Self.refused($0.name, call.reason) }))
+                call.respond(CreateTopicsResponse(topics: request.topics.map { Self.refused($0.name, call.reason) }))
             })
     }
 
@@ -29,7 +29,7 @@ extension KafkaSession {
                 case .success(let plan): plan.created(validated: request.validateOnly, gateway)
                 }
             }
-            call.answer(CreateTopicsResponse(topics: topics))
+            call.respond(CreateTopicsResponse(topics: topics))
         }
     }
 
@@ -60,56 +60,59 @@ extension KafkaSession {
             header, frame: frame, timeoutMs: request.timeoutMs,
             execute: { [self] call in deleteTopics(request, for: call) },
             refusal: { call in
-                call.answer(DeleteTopicsResponse(responses: request.topics.map { Self.refused($0, call.reason) }))
+                call.respond(DeleteTopicsResponse(responses: request.topics.map { Self.refused($0, call.reason) }))
             })
     }
 
     private func deleteTopics(_ request: DeleteTopicsRequest, for call: LeaderCall) {
         var numbers: Set<UInt32> = []
-        let plans = AdminItems(request.topics, limit: gateway.settings.maximumItemsPerRequest) { asked in
-            findDeletable(asked).flatMap {
+        let plans = AdminItems(request.topics, limit: gateway.settings.maximumItemsPerRequest) { requested in
+            findDeletable(requested).flatMap {
                 numbers.insert($0.number).inserted ? .success($0) : .failure(.repeatedTopic)
             }
         }
         propose(plans.commands { .topics(.delete($0.number)) }, for: call) { outcomes in
-            let responses = zip(request.topics, plans.results(from: outcomes)).map { asked, result in
+            let responses = zip(request.topics, plans.results(from: outcomes)).map { requested, result in
                 switch result {
-                case .failure(let refusal): Self.refused(asked, refusal)
+                case .failure(let refusal): Self.refused(requested, refusal)
                 case .success(let topic):
                     DeleteTopicsResponse.Topic(name: topic.name, topicId: KafkaUUID(topic.id))
                 }
             }
-            call.answer(DeleteTopicsResponse(responses: responses))
+            call.respond(DeleteTopicsResponse(responses: responses))
         }
     }
 
-    private func findDeletable(_ asked: DeleteTopicsRequest.Topic) -> Result<TopicReference, ApiError> {
-        let found = find(asked)
+    private func findDeletable(_ requested: DeleteTopicsRequest.Topic) -> Result<TopicReference, ApiError> {
+        let found = find(requested)
         // To learn that a topic id is unknown, a client needs no rights, because this reveals nothing.
-        guard let name = if case .success(let topic) = found { topic.name } else { asked.name }, !name.isEmpty else {
+        guard let name = if case .success(let topic) = found { topic.name } else { requested.name }, !name.isEmpty
+        else {
             return found
         }
         guard let refusal = rights.refusal(.delete, .topic, name) else { return found }
         return .failure(ApiError(unauthorized: refusal))
     }
 
-    private func find(_ asked: DeleteTopicsRequest.Topic) -> Result<TopicReference, ApiError> {
-        if let name = asked.name, !name.isEmpty || asked.topicId == .zero {
-            if asked.topicId != .zero {
+    private func find(_ requested: DeleteTopicsRequest.Topic) -> Result<TopicReference, ApiError> {
+        if let name = requested.name, !name.isEmpty || requested.topicId == .zero {
+            if requested.topicId != .zero {
                 return .failure(ApiError(.invalidRequest, "name the topic by its name or by its id, not by both"))
             }
             guard let topic = gateway.broker.topic(named: name) else { return .failure(.unknownTopic) }
             return .success(TopicReference(topic))
         }
-        if asked.topicId == .zero { return .failure(ApiError(.invalidRequest, "the topic has no name and no id")) }
-        guard let topic = gateway.broker.topic(id: TopicID(asked.topicId)) else {
+        if requested.topicId == .zero { return .failure(ApiError(.invalidRequest, "the topic has no name and no id")) }
+        guard let topic = gateway.broker.topic(id: TopicID(requested.topicId)) else {
             return .failure(ApiError(.unknownTopicId, "this node knows no topic with that id"))
         }
         return .success(TopicReference(topic))
     }
 
-    private static func refused(_ asked: DeleteTopicsRequest.Topic, _ refusal: ApiError) -> DeleteTopicsResponse.Topic {
-        .init(name: asked.name, topicId: asked.topicId, errorCode: refusal.code, errorMessage: refusal.message)
+    private static func refused(_ requested: DeleteTopicsRequest.Topic, _ refusal: ApiError)
+        -> DeleteTopicsResponse.Topic
+    {
+        .init(name: requested.name, topicId: requested.topicId, errorCode: refusal.code, errorMessage: refusal.message)
     }
 }
 
@@ -132,7 +135,7 @@ extension KafkaSession {
             header, frame: frame, timeoutMs: request.timeoutMs,
             execute: { [self] call in createPartitions(request, for: call) },
             refusal: { call in
-                call.answer(CreatePartitionsResponse(results: request.topics.map { Self.result($0, call.reason) }))
+                call.respond(CreatePartitionsResponse(results: request.topics.map { Self.result($0, call.reason) }))
             })
     }
 
@@ -148,7 +151,7 @@ extension KafkaSession {
                 case .success: Self.result(topic, nil)
                 }
             }
-            call.answer(CreatePartitionsResponse(results: results))
+            call.respond(CreatePartitionsResponse(results: results))
         }
     }
 
@@ -158,18 +161,18 @@ extension KafkaSession {
         .init(name: topic.name, errorCode: refusal?.code ?? .none, errorMessage: refusal?.message)
     }
 
-    private func plan(_ asked: CreatePartitionsRequest.Topic) -> Result<Command, ApiError> {
-        if let refusal = rights.refusal(.alter, .topic, asked.name) {
+    private func plan(_ requested: CreatePartitionsRequest.Topic) -> Result<Command, ApiError> {
+        if let refusal = rights.refusal(.alter, .topic, requested.name) {
             return .failure(ApiError(unauthorized: refusal))
         }
         let command: Command
         do {
-            command = try gateway.hub.topics.planPartitions(of: asked.name, total: Int(asked.count))
+            command = try gateway.hub.topics.planPartitions(of: requested.name, total: Int(requested.count))
         } catch {
             return .failure(ApiError(error))
         }
-        if let assignments = asked.assignments, let topic = gateway.broker.topic(named: asked.name) {
-            let added = Int(asked.count) - topic.partitions.count
+        if let assignments = requested.assignments, let topic = gateway.broker.topic(named: requested.name) {
+            let added = Int(requested.count) - topic.partitions.count
             if assignments.count != added {
                 return .failure(ApiError(
                     .invalidReplicaAssignment, "\(assignments.count) assignments for \(added) new partitions"))

@@ -35,9 +35,9 @@ struct PartitionPages {
             let limit = rights.areUnlimited ? remaining + 1 : .max
             names = gateway.broker.topicNames(from: start, limit: limit).filter { rights.allow(.describe, .topic, $0) }
         } else {
-            let asked = Set(request.topics.map(\.name))
-            if let cursor = request.cursor, !asked.contains(cursor.topicName) { return failing(.invalidRequest) }
-            names = asked.filter { $0 >= start }.sorted()
+            let requested = Set(request.topics.map(\.name))
+            if let cursor = request.cursor, !requested.contains(cursor.topicName) { return failing(.invalidRequest) }
+            names = requested.filter { $0 >= start }.sorted()
         }
         if let cursor = request.cursor, cursor.partitionIndex < 0 { return failing(.invalidRequest) }
         for name in names {

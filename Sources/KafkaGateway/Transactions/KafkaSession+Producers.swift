@@ -21,10 +21,10 @@ extension KafkaSession {
                     guard case .applied(.producer(let identity)) = outcomes[0] else {
                         return call.refuse(.noLeader)
                     }
-                    call.answer(InitProducerIdResponse(producerId: identity.id, producerEpoch: identity.epoch))
+                    call.respond(InitProducerIdResponse(producerId: identity.id, producerEpoch: identity.epoch))
                 }
             },
-            refusal: { $0.answer(Self.failed(.coordinatorLoadInProgress)) })
+            refusal: { $0.respond(Self.failed(.coordinatorLoadInProgress)) })
     }
 
     /// Error if the client may not get a producer id; otherwise nil. Without a transactional id, the right to write to

@@ -7,10 +7,10 @@ extension KafkaSession {
     func txnOffsetCommit(_ header: KafkaRequestHeader, _ request: TxnOffsetCommitRequest) {
         let (offsets, refused) = split(request)
         if let refusal = refusal(of: request, offsets.map(\.key)) {
-            return respond(header, request.answer { _, _ in refusal })
+            return respond(header, request.response { _, _ in refusal })
         }
         guard !offsets.isEmpty else {
-            return respond(header, request.answer { refused[TopicPartition(topic: $0, partition: $1)] ?? .none })
+            return respond(header, request.response { refused[TopicPartition(topic: $0, partition: $1)] ?? .none })
         }
         let ticket = reserve(holding: 0)
         let (name, group) = (request.transactionalId, request.groupId)
@@ -24,7 +24,7 @@ extension KafkaSession {
             if joins, gateway.transactions.isAbortable(name, producer, after: code) { code = .transactionAbortable }
             var unknown: Set<PartitionKey> = []
             if case .applied(.offsetsCommitted(let keys)) = outcomes.last { unknown = Set(keys) }
-            fill(ticket, header, request.answer { topic, partition in
+            fill(ticket, header, request.response { topic, partition in
                 if let refusal = refused[TopicPartition(topic: topic, partition: partition)] { return refusal }
                 let key = self.gateway.key(self.gateway.broker.topicNumber(named: topic), partition)
                 if key.map(unknown.contains) ?? true { return .unknownTopicOrPartition }
@@ -91,7 +91,7 @@ extension KafkaSession {
 }
 
 extension TxnOffsetCommitRequest {
-    fileprivate func answer(_ code: (String, Int32) -> KafkaErrorCode) -> TxnOffsetCommitResponse {
+    fileprivate func response(_ code: (String, Int32) -> KafkaErrorCode) -> TxnOffsetCommitResponse {
         TxnOffsetCommitResponse(topics: topics.map { topic in
             .init(name: topic.name, partitions: topic.partitions.map {
                 .init(partitionIndex: $0.partitionIndex, errorCode: code(topic.name, $0.partitionIndex))

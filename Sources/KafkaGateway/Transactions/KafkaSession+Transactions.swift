@@ -47,10 +47,10 @@ extension KafkaSession {
             InternalTopics.contains($0) || !rights.allow(.write, .topic, $0)
         })
         if let refusal = transactionRefusal(request.transactionalId, producer) {
-            return respond(header, request.answer { _, _ in refusal })
+            return respond(header, request.response { _, _ in refusal })
         }
         guard isComplete, unauthorized.isEmpty else {
-            return respond(header, request.answer { [gateway] topic, partition in
+            return respond(header, request.response { [gateway] topic, partition in
                 if unauthorized.contains(topic) { return .topicAuthorizationFailed }
                 let number = gateway.broker.topicNumber(named: topic)
                 return gateway.key(number, partition) == nil ? .unknownTopicOrPartition : .operationNotAttempted
@@ -61,7 +61,7 @@ extension KafkaSession {
             name: request.transactionalId, producer: producer, partitions: keys, group: nil))
         gateway.hub.propose([command]) { [weak self] outcomes in
             let code = outcomes[0].transactionCode(fencedFrom: 2, header)
-            self?.fill(ticket, header, request.answer { _, _ in code })
+            self?.fill(ticket, header, request.response { _, _ in code })
         }
     }
 
@@ -120,7 +120,7 @@ extension CommandBatch.Outcome {
 }
 
 extension AddPartitionsToTxnRequest {
-    fileprivate func answer(_ code: (String, Int32) -> KafkaErrorCode) -> AddPartitionsToTxnResponse {
+    fileprivate func response(_ code: (String, Int32) -> KafkaErrorCode) -> AddPartitionsToTxnResponse {
         AddPartitionsToTxnResponse(topics: topics.map { topic in
             .init(name: topic.name, partitions: topic.partitions.map {
                 .init(partitionIndex: $0, errorCode: code(topic.name, $0))

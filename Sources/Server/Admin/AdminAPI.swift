@@ -98,7 +98,7 @@ final class AdminAPI: AdminHandler {
         _ respond: @escaping Responder
     ) {
         let isSent = context.channel.send(path, body, to: replica.leaderID, timeout: timeout) {
-            respond($0 ?? AdminError.noAnswer.response)
+            respond($0 ?? AdminError.noResponse.response)
         }
         if !isSent { fallback(respond) }
     }

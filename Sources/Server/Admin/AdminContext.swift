@@ -123,9 +123,9 @@ extension AdminHandler {
     }
 
     /// Calls the closure for each gateway, and returns the first result that is not nil.
-    func firstReport<Value>(_ ask: (any Gateway) -> Value?) -> Value? {
+    func firstReport<Value>(_ report: (any Gateway) -> Value?) -> Value? {
         for gateway in hub.gateways {
-            if let value = ask(gateway) { return value }
+            if let value = report(gateway) { return value }
         }
         return nil
     }

@@ -26,7 +26,7 @@ struct AdminError: Error {
         AdminError(405, "bad-request", "\(path) takes \(expected.rawValue)")
     }
 
-    static let noAnswer = AdminError(
+    static let noResponse = AdminError(
         504, "no-answer", "the leader did not answer; it may have carried out the request")
 
     static let outcomeUnknown = AdminError(

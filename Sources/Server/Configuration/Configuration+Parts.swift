@@ -32,7 +32,7 @@ extension Configuration {
         var settings = GatewaySettings()
         settings.access = access.settings
         settings.idleMilliseconds = idleMilliseconds
-        settings.maximumUnreadBytes = unreadAnswerBytes
+        settings.maximumUnreadBytes = unreadResponseBytes
         return settings
     }
 }

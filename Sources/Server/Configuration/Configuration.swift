@@ -30,7 +30,7 @@ package struct Configuration: Sendable {
     /// Maximum number of client connections from one address; nil for half of the limit of one port.
     package var connectionsPerHost: Int?
     package var idleMilliseconds: Int
-    package var unreadAnswerBytes: Int
+    package var unreadResponseBytes: Int
     package var segmentBytes: Int
     package var minimumFreeBytes: Int
     package var cacheBytes: Int
@@ -67,7 +67,7 @@ package struct Configuration: Sendable {
             connectionsPerHost = try values.integer("max-connections-per-host", in: 1...1_000_000)
         }
         idleMilliseconds = try values.integer("connections-max-idle-ms", in: 1000...(1 << 40))
-        unreadAnswerBytes = try values.integer("unread-answer-bytes", in: (1 << 20)...(1 << 40))
+        unreadResponseBytes = try values.integer("unread-answer-bytes", in: (1 << 20)...(1 << 40))
         segmentBytes = try values.integer("segment-bytes", in: (1 << 20)...(1 << 31))
         minimumFreeBytes = try values.integer("min-free-bytes", in: 0...(1 << 60), default: 2 * segmentBytes)
         cacheBytes = try values.integer("cache-bytes", in: 0...(1 << 40))

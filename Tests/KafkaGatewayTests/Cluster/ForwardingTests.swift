@@ -125,7 +125,7 @@ struct ForwardingTests {
         InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 0).encodeFrame(
             into: &writer, version: 4, correlationId: 9)
         var reply: ByteSlice?
-        cluster.gateways[follower].hub.answerForwarded(forwarded(writer), by: cluster.gateways[follower]) { reply = $0 }
+        cluster.gateways[follower].hub.handleForwarded(forwarded(writer), by: cluster.gateways[follower]) { reply = $0 }
         cluster.settle()
         let frame = try #require(reply).dropFirst(4)
         let response = try InitProducerIdResponse.decode(frame: frame, version: 4)
@@ -142,7 +142,7 @@ struct ForwardingTests {
             var writer = ByteWriter()
             request.encodeFrame(into: &writer, version: SupportedApis[Request.apiKey].maximum, correlationId: 9)
             var reply: ByteSlice?
-            cluster.gateways[leader].hub.answerForwarded(forwarded(writer), by: cluster.gateways[leader]) { reply = $0 }
+            cluster.gateways[leader].hub.handleForwarded(forwarded(writer), by: cluster.gateways[leader]) { reply = $0 }
             cluster.settle()
             return reply
         }
@@ -153,7 +153,7 @@ struct ForwardingTests {
         #expect(reply(to: ApiVersionsRequest())?.isEmpty == true)
         #expect(reply(to: MetadataRequest(topics: nil))?.isEmpty == false)
         let gateway = cluster.gateways[leader]
-        gateway.hub.answerForwarded(ByteSlice([1, 2, 3]), by: gateway) { #expect($0.isEmpty) }
+        gateway.hub.handleForwarded(ByteSlice([1, 2, 3]), by: gateway) { #expect($0.isEmpty) }
         cluster.settle()
         #expect(cluster.gateways[leader].hub.connectionCount == 0)
         #expect(try cluster.connect().offset(of: -1, in: "t").offset == 0)

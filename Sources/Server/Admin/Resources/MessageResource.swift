@@ -54,10 +54,10 @@ final class MessageResource: AdminHandler {
         let query = try MessageQuery(&parameters)
         try parameters.finish()
         let topic = try topic(named: name)
-        let asked = try partitions(number, of: topic)
-        var numbers = Array(asked.prefix(Self.maximumPartitions))
-        if let key = query.key, numbers.count < asked.count {
-            let usual = Partitioner.partition(forKey: key, count: asked.count)
+        let requested = try partitions(number, of: topic)
+        var numbers = Array(requested.prefix(Self.maximumPartitions))
+        if let key = query.key, numbers.count < requested.count {
+            let usual = Partitioner.partition(forKey: key, count: requested.count)
             if usual >= numbers.count { numbers[numbers.count - 1] = usual }
         }
         guard max(from.count, before.count) <= numbers.count else {
@@ -72,7 +72,7 @@ final class MessageResource: AdminHandler {
             return (PartitionKey(topic: topic.number, partition: UInt32(number)), lower..<upper)
         }
         searches.append(MessageSearch(replica, query, ranges) { [self] found in
-            send(found + ["partitions": bounds, "partitionsLeftOut": asked.count - bounds.count], respond)
+            send(found + ["partitions": bounds, "partitionsLeftOut": requested.count - bounds.count], respond)
             // Start the next search in a later event loop turn. Otherwise searches that finish at once would recurse.
             context.loop.soon { [self] in
                 searches.removeFirst()

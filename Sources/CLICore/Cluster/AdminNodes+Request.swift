@@ -17,7 +17,7 @@ extension AdminNodes {
 
     /// Sends a request to one node after another, until a node responds or the time limit is reached. With a `body`,
     /// the request is a POST that changes state, and is never retried if it may have taken effect.
-    mutating func ask(_ path: String, posting body: JSONValue? = nil) throws(CommandError) -> JSONValue {
+    mutating func request(_ path: String, posting body: JSONValue? = nil) throws(CommandError) -> JSONValue {
         restart()
         var last = "no node answers"
         Progress.show("waiting for the cluster")
