@@ -57,7 +57,8 @@ private final class SingleRead: LongPollRequest {
         self.completion = completion
     }
 
-    /// An offset beyond the end is no error, because this node may not have applied the newest records yet.
+    /// Whether there are no readable records at `offset` yet. An offset beyond the end is not an error, because this
+    /// node may not have applied the newest records.
     var isAtEnd: Bool {
         guard case .success(let state) = partition else { return false }
         return offset >= end(of: state)

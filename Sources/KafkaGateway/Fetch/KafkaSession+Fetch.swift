@@ -44,9 +44,9 @@ extension KafkaSession {
         guard watch.isQuiet, replica.leader != nil, !link.hasFetchQuota else {
             return complete(fetch, fetch.searchAgain())
         }
-        if let answer = watch.emptyResponse {
-            var writer = ByteWriter(capacity: answer.count)
-            writer.bytes(answer)
+        if let empty = watch.emptyResponse {
+            var writer = ByteWriter(capacity: empty.count)
+            writer.bytes(empty)
             writer.patch(fetch.header.correlationId, at: 4)
             return fill(fetch.ticket, [.memory(writer.finish())])
         }
@@ -55,8 +55,8 @@ extension KafkaSession {
         if reader.bytes > 0 || reader.isSatisfied(by: fetch.request) { return complete(fetch, reader) }
         replica.reader.open([]) { [self] read in
             let pieces = reader.response(to: fetch.header, fetch.request, read, throttleTimeMs: 0)
-            if case .memory(let answer)? = pieces.first, answer.count <= PartitionWatch.maximumResponseBytes {
-                watch.emptyResponse = answer.detached()
+            if case .memory(let empty)? = pieces.first, empty.count <= PartitionWatch.maximumResponseBytes {
+                watch.emptyResponse = empty.detached()
             }
             fill(fetch.ticket, pieces)
         }
@@ -66,10 +66,10 @@ extension KafkaSession {
     func complete(_ fetch: FetchWait, _ reader: FetchReader) {
         guard !isClosed else { return }
         if !reader.missing.isEmpty { return load(reader.missing, fetch.ticket, fetch.header, fetch.request) }
-        answer(reader, fetch.ticket, fetch.header, fetch.request)
+        finishFetch(reader, fetch.ticket, fetch.header, fetch.request)
     }
 
-    private func answer(
+    private func finishFetch(
         _ reader: FetchReader, _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: FetchRequest
     ) {
         if reader.isOutOfRange { return confirmRange(ticket, header, request) }
@@ -120,7 +120,7 @@ extension KafkaSession {
                 guard waiting == 0, !isClosed else { return }
                 var reader = FetchReader(for: self, loaded: loaded)
                 reader.locate(request)
-                answer(reader, ticket, header, request)
+                finishFetch(reader, ticket, header, request)
             }
         }
     }
