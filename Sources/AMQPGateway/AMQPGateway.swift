@@ -60,7 +60,7 @@ package final class AMQPGateway: Gateway {
             name: "amqp", displayName: "AMQP", framing: .stream, placement: .leader, shutdown: .closeSessions)
     }
 
-    package var channel: ProtocolID { .amqp }
+    package var protocolID: ProtocolID { .amqp }
 
     package var listeners: [ClientListener] {
         AMQPListener.allCases.flatMap { [$0.listener(needsLogin: false), $0.listener(needsLogin: true)] }

@@ -7,7 +7,7 @@ import HoldfastNode
 package protocol Gateway: GatewayReporting {
     var descriptor: GatewayDescriptor { get }
     /// Identifies the protocol in requests that nodes pass on to the leader.
-    var channel: ProtocolID { get }
+    var protocolID: ProtocolID { get }
     /// All listeners that a node can have for clients of this protocol.
     var listeners: [ClientListener] { get }
 

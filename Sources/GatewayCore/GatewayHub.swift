@@ -75,7 +75,7 @@ package final class GatewayHub {
 
     package func add(_ gateway: any Gateway) {
         gateways.append(gateway)
-        node.serve(gateway.channel) { [unowned self, unowned gateway] request, reply in
+        node.serve(gateway.protocolID) { [unowned self, unowned gateway] request, reply in
             self.handleForwarded(request, by: gateway, reply)
         }
     }
@@ -115,7 +115,7 @@ package final class GatewayHub {
         _ connection: any ClientConnection, _ client: ClientIdentity, of gateway: any Gateway, isForwarded: Bool
     ) -> ClientLink {
         openedLinks += 1
-        let link = ClientLink(self, gateway.channel, connection, client, isForwarded: isForwarded)
+        let link = ClientLink(self, gateway.protocolID, connection, client, isForwarded: isForwarded)
         link.begin(gateway.makeSession(link))
         links[ObjectIdentifier(link)] = link
         return link

@@ -46,7 +46,7 @@ package final class KafkaGateway: Gateway {
             placement: .local, shutdown: .redirectClients)
     }
 
-    package var channel: ProtocolID { .kafka }
+    package var protocolID: ProtocolID { .kafka }
     package var listeners: [ClientListener] { KafkaListener.allCases.map(\.listener) }
 
     package func makeSession(_ link: ClientLink) -> any ClientSession { KafkaSession(self, link) }

@@ -12,7 +12,7 @@ extension LogStore {
     package func recordBootEpoch() throws(LogStoreError) {
         let creationTime = disk.creationTime(stateFile)
         let isReplaced = creationTime != state.creationTime && creationTime != 0 && state.creationTime != 0
-        let markers = try onDisk { () throws(DiskError) in try disk.bootMarkers(in: directory) }
+        let markers = try wrapDiskError { () throws(DiskError) in try disk.bootMarkers(in: directory) }
         if isReplaced || markers.contains(where: { $0 > state.bootEpochs.newestNumber }) { state.recordOldCopy() }
         state.creationTime = creationTime
         if !state.isBootEpochUnseen { state.bootEpochs.add(tag: entropy()) }

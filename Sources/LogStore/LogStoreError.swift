@@ -51,7 +51,7 @@ extension LogStoreError: CustomStringConvertible {
     }
 }
 
-func onDisk<Result>(_ body: () throws(DiskError) -> Result) throws(LogStoreError) -> Result {
+func wrapDiskError<Result>(_ body: () throws(DiskError) -> Result) throws(LogStoreError) -> Result {
     do {
         return try body()
     } catch {

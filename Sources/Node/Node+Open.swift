@@ -11,7 +11,7 @@ extension Node {
     package static func format(
         _ disk: any Disk, identity: NodeIdentity, settings: LogStoreSettings, entropy: any Entropy
     ) throws(NodeError) {
-        let present = try onDisk { () throws(DiskError) in try disk.list("") }
+        let present = try wrapDiskError { () throws(DiskError) in try disk.list("") }
         if let found = present.first(where: { NodeIdentity.fileNames.contains($0.name) || $0.name == groupDirectory }) {
             let hasIdentity = present.contains { NodeIdentity.fileNames.contains($0.name) }
             let advice = hasIdentity ? "" : " and no identity. If it was never in use, empty it and format it again"
@@ -24,10 +24,10 @@ extension Node {
         } catch {
             throw .log(error)
         }
-        try onDisk { () throws(DiskError) in try identity.write(to: disk) }
+        try wrapDiskError { () throws(DiskError) in try identity.write(to: disk) }
     }
 
-    static func onDisk<Result>(
+    static func wrapDiskError<Result>(
         _ body: () throws(DiskError) -> Result
     ) throws(NodeError) -> Result {
         do {

@@ -97,7 +97,7 @@ package final class Node {
             return
         }
         switch decoded.frame {
-        case .forward(let channel, let id, let request): serveForwarded(id: id, request, on: channel, from: peer)
+        case .forward(let protocolID, let id, let request): serveForwarded(id: id, request, on: protocolID, from: peer)
         case .forwardReply(let id, let reply): forwards.take(id: id, from: peer)?(reply)
         case .relay(let message, let position): relay?.receive(message, at: position, from: peer)
         default:
@@ -110,13 +110,13 @@ package final class Node {
         }
     }
 
-    /// Sets the handler for the requests on `channel` that other nodes forward to this node.
-    package func serve(_ channel: ProtocolID, _ handler: @escaping ForwardHandler) {
-        forwardHandlers[channel] = handler
+    /// Sets the handler for the requests of the protocol `protocolID` that other nodes forward to this node.
+    package func serve(_ protocolID: ProtocolID, _ handler: @escaping ForwardHandler) {
+        forwardHandlers[protocolID] = handler
     }
 
-    private func serveForwarded(id: UInt64, _ request: ByteSlice, on channel: ProtocolID, from peer: NodeID) {
-        guard let handler = forwardHandlers[channel] else {
+    private func serveForwarded(id: UInt64, _ request: ByteSlice, on protocolID: ProtocolID, from peer: NodeID) {
+        guard let handler = forwardHandlers[protocolID] else {
             return replica.consensus.send(.forwardReply(id: id, reply: .empty), to: peer)
         }
         handler(request) { [weak self] reply in
@@ -130,20 +130,20 @@ package final class Node {
     /// first. The leader may still have executed the request.
     /// - Returns: false if no leader is connected, or if too many bytes are queued for the leader.
     package func forwardToLeader(
-        _ request: ByteSlice, on channel: ProtocolID, deadline: Instant, _ respond: @escaping (ByteSlice?) -> Void
+        _ request: ByteSlice, on protocolID: ProtocolID, deadline: Instant, _ respond: @escaping (ByteSlice?) -> Void
     ) -> Bool {
-        replica.leaderID.map { forward(request, to: $0, on: channel, deadline: deadline, respond) } ?? false
+        replica.leaderID.map { forward(request, to: $0, on: protocolID, deadline: deadline, respond) } ?? false
     }
 
     /// Like `forwardToLeader`, for any other node.
     package func forward(
-        _ request: ByteSlice, to peer: NodeID, on channel: ProtocolID, deadline: Instant,
+        _ request: ByteSlice, to peer: NodeID, on protocolID: ProtocolID, deadline: Instant,
         _ respond: @escaping (ByteSlice?) -> Void
     ) -> Bool {
         guard peer != identity.node, connectedPeers.contains(peer), transport.hasCapacity(for: request.count, to: peer)
         else { return false }
         let id = forwards.add(peer: peer, deadline: deadline, respond)
-        replica.consensus.send(.forward(channel, id: id, request: request), to: peer)
+        replica.consensus.send(.forward(protocolID, id: id, request: request), to: peer)
         return true
     }
 

@@ -17,8 +17,8 @@ extension PeerFrame {
             writer.position(offer.position)
             offer.membership.encode(into: &writer.bytes)
             writer.bytes.uint64(chain)
-        case .forward(let channel, let id, let request):
-            writer.bytes.uint8(channel.rawValue)
+        case .forward(let protocolID, let id, let request):
+            writer.bytes.uint8(protocolID.rawValue)
             writer.bytes.uint64(id)
             writer.payload(request)
         case .forwardReply(let id, let reply):

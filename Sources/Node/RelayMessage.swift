@@ -44,7 +44,7 @@ package struct RelayPosition: RawRepresentable, Equatable {
 
 /// Identity and connection details of a client, from the node that has its socket.
 package struct RelayedIdentity: Equatable {
-    package let channel: ProtocolID
+    package let protocolID: ProtocolID
     package let host: String
     package let listener: String
     package let usesTLS: Bool
@@ -53,9 +53,9 @@ package struct RelayedIdentity: Equatable {
     package let user: String?
 
     package init(
-        channel: ProtocolID, host: String, listener: String, usesTLS: Bool, needsLogin: Bool, user: String?
+        protocolID: ProtocolID, host: String, listener: String, usesTLS: Bool, needsLogin: Bool, user: String?
     ) {
-        self.channel = channel
+        self.protocolID = protocolID
         self.host = host
         self.listener = listener
         self.usesTLS = usesTLS
@@ -82,7 +82,7 @@ extension RelayMessage {
         case .open(let stream, let term, let client):
             begin(.open, stream)
             writer.bytes.uint64(term)
-            writer.bytes.uint8(client.channel.rawValue)
+            writer.bytes.uint8(client.protocolID.rawValue)
             text(client.host)
             text(client.listener)
             for flag in [client.usesTLS, client.needsLogin, client.user != nil] { writer.bytes.uint8(flag ? 1 : 0) }
@@ -112,7 +112,7 @@ extension RelayMessage {
             self = .open(
                 stream: try reader.uint64(), term: try reader.uint64(),
                 RelayedIdentity(
-                    channel: ProtocolID(rawValue: try reader.uint8()), host: try text(), listener: try text(),
+                    protocolID: ProtocolID(rawValue: try reader.uint8()), host: try text(), listener: try text(),
                     usesTLS: try PeerFrame.flag(&reader), needsLogin: try PeerFrame.flag(&reader),
                     user: try PeerFrame.flag(&reader) ? try text() : nil))
         case .bytes: self = .bytes(stream: try reader.uint64(), [try reader.bytes(reader.remaining)])

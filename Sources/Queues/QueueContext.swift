@@ -25,7 +25,7 @@ final class QueueContext {
     }
 
     var now: Instant { clock.now }
-    /// Time on the clock of this node alone, in milliseconds since 1970.
+    /// Local wall-clock time, in milliseconds since 1970. It is not the agreed time of `ClusterClock`.
     var wallMilliseconds: Int64 { clock.wallMilliseconds }
     var broker: Broker { replica.broker }
     /// Whether the leader refuses new messages because disks are low on space.

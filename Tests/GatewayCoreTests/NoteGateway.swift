@@ -15,7 +15,7 @@ final class NoteGateway: Gateway {
     init(_ hub: GatewayHub) { hub.add(self) }
 
     var descriptor: GatewayDescriptor { GatewayDescriptor(name: "notes") }
-    var channel: ProtocolID { ProtocolID(rawValue: 200) }
+    var protocolID: ProtocolID { ProtocolID(rawValue: 200) }
     var listeners: [ClientListener] { [ClientListener(name: "notes")] }
 
     func makeSession(_ link: ClientLink) -> any ClientSession { NoteSession(link) }

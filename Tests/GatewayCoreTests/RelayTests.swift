@@ -13,7 +13,7 @@ private final class PipeGateway: Gateway {
     private(set) var sessions: [PipeSession] = []
 
     var descriptor: GatewayDescriptor { GatewayDescriptor(name: "pipe", placement: .leader) }
-    var channel: ProtocolID { ProtocolID(rawValue: 201) }
+    var protocolID: ProtocolID { ProtocolID(rawValue: 201) }
     var listeners: [ClientListener] { [] }
 
     func makeSession(_ link: ClientLink) -> any ClientSession {

@@ -7,7 +7,7 @@ import HoldfastPorts
 /// and the node can take more requests, and no quota is exceeded. While leadership changes, received frames wait.
 package final class ClientLink {
     package let hub: GatewayHub
-    package let channel: ProtocolID
+    package let protocolID: ProtocolID
     /// Sequence number of the link. The hub numbers its links in the order in which it opens them.
     let number: UInt64
     /// Whether the link serves a single request that another node has forwarded.
@@ -50,11 +50,11 @@ package final class ClientLink {
     private var offloadedBytes = 0 { didSet { hub.offloadedBytes += offloadedBytes - oldValue } }
 
     init(
-        _ hub: GatewayHub, _ channel: ProtocolID, _ connection: any ClientConnection, _ client: ClientIdentity,
+        _ hub: GatewayHub, _ protocolID: ProtocolID, _ connection: any ClientConnection, _ client: ClientIdentity,
         isForwarded: Bool
     ) {
         self.hub = hub
-        self.channel = channel
+        self.protocolID = protocolID
         number = hub.openedLinks
         activity = ClientActivity(lastSeen: hub.now)
         summary = ClientSummary(openedAt: hub.node.clock.wallMilliseconds, node: hub.node.identity.node)

@@ -43,7 +43,7 @@ extension GatewayHub {
         metrics.forwardedRequests += 1
         let forwarded = ForwardedRequest(client: request.link.client, frame: request.frame)
         let isSent = node.forwardToLeader(
-            forwarded.bytes, on: request.link.channel, deadline: request.deadline + Self.forwardingMargin
+            forwarded.bytes, on: request.link.protocolID, deadline: request.deadline + Self.forwardingMargin
         ) { reply in
             if let reply { request.respond(relayed: reply) } else { request.refuse(.unanswered) }
         }

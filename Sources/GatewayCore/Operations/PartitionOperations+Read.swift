@@ -89,7 +89,8 @@ private final class SingleRead: LongPollRequest {
         case .success(...offset): completion(.success(FetchedRecords(batches: [], nextOffset: offset)))
         case .success(let end):
             RangeReader(replica.reader, key, from: offset, to: end).next(maximumBytes: maximumBytes) { [self] stretch in
-                // Check the offset again. If it was deleted during a disk read, its aborted transactions are forgotten.
+                // `partition` checks the log start offset again. If the records were deleted during the read, the list
+                // of aborted transactions no longer covers them.
                 completion(partition.flatMap { records(in: stretch, of: $0) })
             }
         }

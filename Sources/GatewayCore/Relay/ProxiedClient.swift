@@ -63,7 +63,7 @@ final class ProxiedClient: ClientInput, RelayEndpoint {
         state = .opening(RelayStream(number: number, term: term, credit: 0, on: link, end: self))
         replacedSince = nil
         let identity = RelayedIdentity(
-            channel: gateway.channel, host: host, listener: listener.name, usesTLS: listener.usesTLS,
+            protocolID: gateway.protocolID, host: host, listener: listener.name, usesTLS: listener.usesTLS,
             needsLogin: listener.needsLogin, user: user)
         link.send(.open(stream: number, term: term, identity))
     }

@@ -79,7 +79,7 @@ final class Relay: RelayReceiver {
     private func accept(_ number: UInt64, term: UInt64, _ client: RelayedIdentity, over link: RelayLink) {
         closeStreamsOfEndedTerm()
         guard acceptsClients, term == hub.replica.term, link.streams[number] == nil,
-            let gateway = hub.gateways.first(where: { $0.channel == client.channel })
+            let gateway = hub.gateways.first(where: { $0.protocolID == client.protocolID })
         else { return link.send(.close(stream: number, isAbort: true, reason: "this node does not lead")) }
         servedTerm = term
         let connection = RelayedConnection(self, host: client.host)
@@ -183,7 +183,7 @@ extension GatewayHub {
 
     /// Closes the sessions of this node's clients of `gateway`, wherever they run, because this node stops.
     package func dismissClients(of gateway: any Gateway) {
-        for link in clients(where: { $0.channel == gateway.channel }) { link.dismiss(reason: "the node stops") }
+        for link in clients(where: { $0.protocolID == gateway.protocolID }) { link.dismiss(reason: "the node stops") }
         relay.announceStop()
     }
 }

@@ -212,8 +212,8 @@ extension ConsumerMember {
             rebalanceTimeoutMilliseconds: request.rebalanceTimeoutMs, topics: [], assignor: nil)
     }
 
-    /// Whether this static member's process is still in the group, so that no other process may replace it. Classic
-    /// members do not report a short absence, so another process may replace them at any time.
+    /// Whether this static member holds its instance id, so that no new process may take it. False after a temporary
+    /// leave (epoch -2). Always false for a classic member, because its protocol has no temporary leave.
     var holdsInstanceID: Bool { epoch != Self.staticLeaveEpoch && classic == nil }
 
     /// This static member with the id of its new process. It keeps its partitions and begins with epoch 0.

@@ -15,12 +15,12 @@ struct LogDirectory {
     /// half-created log is never used.
     func format(after base: LogPoint, settings: LogStoreSettings, entropy: () -> UInt64) throws(LogStoreError) {
         let salt = entropy()
-        let isEmpty = try onDisk { () throws(DiskError) in
+        let isEmpty = try wrapDiskError { () throws(DiskError) in
             if try !exists() { try disk.createDirectory(directory) }
             return try disk.list(directory).isEmpty
         }
         guard isEmpty else { throw .notEmpty(directory: directory) }
-        try onDisk { () throws(DiskError) in
+        try wrapDiskError { () throws(DiskError) in
             let unknown = EntryIdentity(termOnly: base.term)
             let header = SegmentHeader(
                 group: settings.group, first: base.index + 1, salt: salt, previousChainChecksum: base.chain,
@@ -40,7 +40,7 @@ struct LogDirectory {
     }
 
     func isFormatted() throws(LogStoreError) -> Bool {
-        try onDisk { () throws(DiskError) in
+        try wrapDiskError { () throws(DiskError) in
             guard try exists() else { return false }
             return try disk.list(directory).contains { $0.name == FileNames.state }
         }

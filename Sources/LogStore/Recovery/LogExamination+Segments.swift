@@ -65,7 +65,7 @@ extension LogExamination {
         let hasOffsetIndex = names.contains(FileNames.offsetIndex(first))
         let path = path(FileNames.segment(first))
         let disk = disk
-        let (heads, entry) = try onDisk { () throws(DiskError) in
+        let (heads, entry) = try wrapDiskError { () throws(DiskError) in
             let file = try disk.open(path, .readOnly)
             defer { disk.close(file) }
             var heads: [ByteSlice] = []
@@ -159,7 +159,7 @@ extension LogExamination {
         let segmentIndex = SegmentIndex(
             directory: directory, header: segment.header, count: Int(clamping: next.first - segment.header.first),
             lastChainChecksum: next.previousChainChecksum)
-        return try onDisk { () throws(DiskError) in
+        return try wrapDiskError { () throws(DiskError) in
             guard let summary = try segmentIndex.readSummary(disk), summary.end > SegmentHeader.regionSize,
                 summary.end <= segment.size, let records = isReleased ? [] : try segmentIndex.readAll(disk)
             else { return nil }
@@ -174,7 +174,7 @@ extension LogExamination {
         let chain = scan.lastChainChecksum ?? segments[number + 1].header.previousChainChecksum
         let segmentIndex = SegmentIndex(
             directory: directory, header: header, count: scan.count, lastChainChecksum: chain)
-        let records = try onDisk { [disk] () throws(DiskError) in try segmentIndex.readAll(disk) }
+        let records = try wrapDiskError { [disk] () throws(DiskError) in try segmentIndex.readAll(disk) }
         // Skip entries before the log's beginning. They may be damaged, and the log ignores them.
         let skipped = Int(max(state.begin.index + 1, header.first) - header.first)
         segments[number].hasWrongIndex = records?.dropFirst(skipped) != scan.records.dropFirst(skipped)
@@ -191,7 +191,7 @@ extension LogExamination {
         if chainBefore == 0 && segment.header.first > 1 {
             chainBefore = number > 0 ? segments[number - 1].scan.lastChainChecksum : nil
         }
-        return try onDisk { () throws(DiskError) in
+        return try wrapDiskError { () throws(DiskError) in
             let file = try disk.open(path, .readOnly)
             defer { disk.close(file) }
             var scanner = try SegmentScanner(

@@ -22,7 +22,7 @@ extension LogExamination {
     }
 
     private func checkSegmentIndex(_ path: String) throws(LogStoreError) {
-        let head = try onDisk { () throws(DiskError) in
+        let head = try wrapDiskError { () throws(DiskError) in
             try disk.reading(path) { (file: DiskFile) throws(DiskError) in
                 try disk.salvage(file, offset: 0, count: SegmentIndex.headerSize).bytes
             }
@@ -35,7 +35,7 @@ extension LogExamination {
     }
 
     private func checkOffsetIndex(_ path: String) throws(LogStoreError) {
-        let version = try onDisk { () throws(DiskError) in
+        let version = try wrapDiskError { () throws(DiskError) in
             try disk.reading(path) { (file: DiskFile) throws(DiskError) in
                 try formats.unknownOffsetIndexVersion(disk, file)
             }

@@ -57,7 +57,7 @@ struct LogExamination {
     mutating func run() throws(LogStoreError) {
         let directory = directory
         let disk = disk
-        let files = try onDisk { () throws(DiskError) in try disk.list(directory) }.filter { !$0.isDirectory }
+        let files = try wrapDiskError { () throws(DiskError) in try disk.list(directory) }.filter { !$0.isDirectory }
         guard files.contains(where: { $0.name == FileNames.state }) else {
             throw .notFormatted(path: path(FileNames.state))
         }
@@ -77,7 +77,7 @@ struct LogExamination {
     private mutating func readState() throws(LogStoreError) {
         let path = path(FileNames.state)
         let disk = disk
-        let found = try onDisk { () throws(DiskError) in
+        let found = try wrapDiskError { () throws(DiskError) in
             let file = try disk.open(path, .readOnly)
             defer { disk.close(file) }
             var found: [Salvage] = []
@@ -115,7 +115,7 @@ struct LogExamination {
             let disk = disk
             let path = path(file.name)
             let group = state.group
-            let content = try onDisk { () throws(DiskError) in
+            let content = try wrapDiskError { () throws(DiskError) in
                 try SnapshotFile.read(disk, path: path, group: group, keepsState: false)
             }
             if case .intact(_, let start) = content, let version = formats.unknownStateVersion(start) {

@@ -61,7 +61,7 @@ struct LogRecovery {
                 header.previousChainChecksum = chainBefore ?? 0
             }
             chainBefore = found.scan.lastChainChecksum
-            let file = try onDisk { () throws(DiskError) in try disk.open(path, .readWrite) }
+            let file = try wrapDiskError { () throws(DiskError) in try disk.open(path, .readWrite) }
             let segment = Segment(file: file, header: header)
             segment.positions = found.scan.records.map { $0.position }
             if let summary = found.scan.summary {
@@ -156,7 +156,7 @@ struct LogRecovery {
         let durableCount = scan.flushedMark < segment.first ? 0 : Int(scan.flushedMark - segment.first) + 1
         let end = segment.end
         let start = segment.positions.dropFirst(durableCount).first { $0.isKnown }?.headerOffset ?? end
-        try onDisk { () throws(DiskError) in
+        try wrapDiskError { () throws(DiskError) in
             if let unreadable = scan.unreadable, unreadable.end > start {
                 try disk.reclaim(segment.file, start..<unreadable.end)
             }
@@ -175,7 +175,7 @@ struct LogRecovery {
     /// Creates an empty segment after the last entry.
     private func addSegment() throws(LogStoreError) {
         let header = store.nextSegmentHeader()
-        let file = try onDisk { () throws(DiskError) in
+        let file = try wrapDiskError { () throws(DiskError) in
             try LogDirectory(disk, directory).createSegment(header: header, size: store.settings.segmentBytes)
         }
         store.segments.append(Segment(file: file, header: header))

@@ -32,12 +32,12 @@ package struct LogReplay {
         let segment = segments[segmentNumber]
         let path = directory + "/" + segment.name
         if loadedPositions == nil, let released = segment.released {
-            loadedPositions = try onDisk { [disk] () throws(DiskError) in try released.readPositions(disk).all }
+            loadedPositions = try wrapDiskError { [disk] () throws(DiskError) in try released.readPositions(disk).all }
         }
         let position = (loadedPositions ?? segment.positions)[Int(nextIndex - segment.first)]
         guard position.isKnown else { throw .damaged(path: path, index: nextIndex) }
         let index = nextIndex
-        let entry = try onDisk { () throws(DiskError) in
+        let entry = try wrapDiskError { () throws(DiskError) in
             try readEntry(position, of: segment, index: index)
         }
         guard let entry else { throw .damaged(path: path, index: nextIndex) }
@@ -57,7 +57,7 @@ package struct LogReplay {
         let positions = (loadedPositions ?? segment.positions).dropFirst(Int(index - segment.first)).prefix(2)
         nextIndex += 1
         let guessedTerm = term(index)
-        return try onDisk { () throws(DiskError) in
+        return try wrapDiskError { () throws(DiskError) in
             var window = try FileWindow(disk, segment.file, windowSize: EntryHeader.size)
             return try Self.salvageEntry(of: index, term: guessedTerm, at: Array(positions), in: &window)
         }

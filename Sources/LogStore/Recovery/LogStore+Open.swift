@@ -25,7 +25,7 @@ extension LogStore {
         examination.formats = formats
         try examination.run()
         let statePath = directory + "/" + FileNames.state
-        let stateFile = try onDisk { () throws(DiskError) in try disk.open(statePath, .readWrite) }
+        let stateFile = try wrapDiskError { () throws(DiskError) in try disk.open(statePath, .readWrite) }
         let store = LogStore(
             disk: disk, directory: directory, settings: settings, entropy: entropy, stateFile: stateFile,
             state: examination.state)
@@ -53,7 +53,7 @@ extension LogStore {
 
     /// Runs `operations` at once. Blocking; only for start-up and offline tools.
     func execute(_ operations: [DiskOperation]) throws(LogStoreError) {
-        try onDisk { () throws(DiskError) in
+        try wrapDiskError { () throws(DiskError) in
             for operation in operations { try operation.run(on: disk) }
         }
     }

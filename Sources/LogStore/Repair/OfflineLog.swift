@@ -43,7 +43,7 @@ package struct OfflineLog {
         try maintain()
         try store.execute(store.saveFlushedMark())
         let job = store.snapshotWriteJob(index: last.index, membership: membership) { state }
-        try onDisk { () throws(DiskError) in try job.work(store.disk) }
+        try wrapDiskError { () throws(DiskError) in try job.work(store.disk) }
     }
 
     private mutating func flush() throws(LogStoreError) {
@@ -57,7 +57,7 @@ package struct OfflineLog {
 
     private func maintain() throws(LogStoreError) {
         while let job = store.takeMaintenanceJob() {
-            try onDisk { () throws(DiskError) in try job.work(store.disk) }
+            try wrapDiskError { () throws(DiskError) in try job.work(store.disk) }
             try store.execute(store.onMaintenanceDone(job, failure: nil))
         }
     }

@@ -57,8 +57,9 @@ struct IndexFiles {
 
     mutating func scheduleRemoval(of path: String) { outdated.append(path) }
 
-    /// Job that removes the outdated files; nil if there are none, or while such a job runs. A job is used because
-    /// `DiskQueue.submit` could run too late, and remove a new index file with the same name.
+    /// Job that removes the outdated files; nil if there are none, or while such a job runs. No index file is
+    /// written until the job has ended. A removal through `DiskQueue.submit` could follow such a write, and delete the
+    /// new file.
     mutating func takeRemovalJob() -> MaintenanceJob? {
         if outdated.isEmpty || isRemoving { return nil }
         let (paths, directory) = (outdated, directory)

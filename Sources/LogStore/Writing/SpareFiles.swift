@@ -50,7 +50,7 @@ struct SpareFiles {
         for entry in files {
             lastNumber = max(lastNumber, FileNames.number(of: entry.name, suffix: FileNames.spareSuffix) ?? 0)
             if entry.size >= fileSize && !isFull {
-                let file = try onDisk { () throws(DiskError) in try disk.open(path(entry.name), .readWrite) }
+                let file = try wrapDiskError { () throws(DiskError) in try disk.open(path(entry.name), .readWrite) }
                 ready.append(SpareFile(file: file, name: entry.name))
             } else {
                 unused.append(entry.name)

@@ -2,8 +2,8 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 
-/// Time that decides when records and committed offsets expire. Expiry deletes data, so a majority of the clocks must
-/// agree.
+/// Time that decides when records and committed offsets expire. Expiry deletes data, so this is the time that the
+/// clocks of a majority of the voters have reached.
 package final class ClusterClock {
     private var clocks = PeerClocks()
 

@@ -35,7 +35,7 @@ extension NodeIdentity {
             }
         }
         guard let found else {
-            if try Node.onDisk({ () throws(DiskError) in try disk.has(ClusterImage.draftIdentity) }) {
+            if try Node.wrapDiskError({ () throws(DiskError) in try disk.has(ClusterImage.draftIdentity) }) {
                 throw .badIdentity("'holdfast recover' or 'holdfast restore' was interrupted; run that command again")
             }
             // A disk error is reported before any other fault: the file may be readable later.

@@ -26,7 +26,7 @@ final class QueueHistory {
     }
 
     private struct Message {
-        let unit: Int
+        let write: Int
         let channel: Int
         let queues: [Int]
         /// Time of the publication, in microseconds.
@@ -76,7 +76,7 @@ final class QueueHistory {
 
     private let queues: [QueueRules]
     private var messages: [Message] = []
-    private var units: [AtomicWrite] = []
+    private var writes: [AtomicWrite] = []
     private var states: [Copy: CopyState] = [:]
     /// Last message that was delivered in order on each path.
     private var latest: [DeliveryPath: Int] = [:]
@@ -118,8 +118,8 @@ final class QueueHistory {
 
     /// Begins a transaction, and returns its id.
     func begin() -> Int {
-        units.append(AtomicWrite(isTransaction: true, stage: .open))
-        return units.count - 1
+        writes.append(AtomicWrite(isTransaction: true, stage: .open))
+        return writes.count - 1
     }
 
     /// Registers a message, and returns its id. `queues` are the queues it may be routed to; `time` is in microseconds.
@@ -127,10 +127,10 @@ final class QueueHistory {
         on channel: Int, to queues: [Int], in transaction: Int? = nil, expirationMilliseconds: Int? = nil,
         at time: UInt64 = 0
     ) -> Int {
-        if transaction == nil { units.append(AtomicWrite(isTransaction: false, stage: .committing)) }
+        if transaction == nil { writes.append(AtomicWrite(isTransaction: false, stage: .committing)) }
         messages.append(
             Message(
-                unit: transaction ?? units.count - 1, channel: channel, queues: queues, time: time,
+                write: transaction ?? writes.count - 1, channel: channel, queues: queues, time: time,
                 expirationMilliseconds: expirationMilliseconds))
         return messages.count - 1
     }
@@ -148,16 +148,16 @@ final class QueueHistory {
         for queue in routes where isConfirmed && queues[queue].hasPriorities {
             unseen.append((Copy(message: message, queue: queue), nextTimestamp()))
         }
-        return ended(messages[message].unit, commits: isConfirmed)
+        return ended(messages[message].write, commits: isConfirmed)
     }
 
     /// Records that a client is about to commit the transaction.
-    func willCommit(_ transaction: Int) { units[transaction].stage = .committing }
+    func willCommit(_ transaction: Int) { writes[transaction].stage = .committing }
 
-    func ended(_ unit: Int, commits: Bool) -> String? {
-        units[unit].stage = commits ? .stored : .refused
-        if commits { return committed(units[unit].acks) }
-        return units[unit].isSeen ? "Q1: a message was refused after it had been delivered" : nil
+    func ended(_ write: Int, commits: Bool) -> String? {
+        writes[write].stage = commits ? .stored : .refused
+        if commits { return committed(writes[write].acks) }
+        return writes[write].isSeen ? "Q1: a message was refused after it had been delivered" : nil
     }
 
     // MARK: Consuming
@@ -222,7 +222,7 @@ final class QueueHistory {
         }
     }
 
-    func ack(_ copy: Copy, in transaction: Int) { units[transaction].acks.append(copy) }
+    func ack(_ copy: Copy, in transaction: Int) { writes[transaction].acks.append(copy) }
 
     /// Records that the acks of these copies are known to be committed.
     func committed(_ acks: [Copy]) -> String? {
@@ -243,16 +243,16 @@ final class QueueHistory {
         guard messages.indices.contains(copy.message), messages[copy.message].queues.contains(copy.queue) else {
             return "Q1: \(name(copy)) was never sent there"
         }
-        let number = messages[copy.message].unit
-        let unit = units[number]
-        if unit.stage == .open || unit.stage == .refused {
-            return unit.isTransaction
+        let number = messages[copy.message].write
+        let write = writes[number]
+        if write.stage == .open || write.stage == .refused {
+            return write.isTransaction
                 ? "Q7: \(name(copy)) is visible, but its transaction was not committed"
                 : "Q1: \(name(copy)) is visible, but was refused"
         }
         if queues[copy.queue].isExclusive { return nil }
-        units[number].isSeen = true
-        return unit.isSeen ? nil : committed(unit.acks)
+        writes[number].isSeen = true
+        return write.isSeen ? nil : committed(write.acks)
     }
 
     /// Checks the rules for redelivery. Uses only events from before the subscription, because a delivery from a
@@ -304,23 +304,23 @@ final class QueueHistory {
     /// Checks that every stored message was acked, rejected or dead-lettered. Call it when the queues are drained.
     func audit() -> String? {
         for (number, message) in messages.enumerated() {
-            let unit = units[message.unit]
-            guard unit.stage == .stored || unit.isSeen else { continue }
+            let write = writes[message.write]
+            guard write.stage == .stored || write.isSeen else { continue }
             for queue in message.queues where queues[queue].isLossless {
-                if let wrong = audit(Copy(message: number, queue: queue), of: unit) { return wrong }
+                if let wrong = audit(Copy(message: number, queue: queue), of: write) { return wrong }
             }
         }
         return nil
     }
 
-    private func audit(_ copy: Copy, of unit: AtomicWrite) -> String? {
+    private func audit(_ copy: Copy, of write: AtomicWrite) -> String? {
         let letter = Copy(message: copy.message, queue: copy.queue, isDead: true)
         if self[letter].seenAt != nil { return self[letter].isAcked ? nil : "Q4: \(name(letter)) does not come again" }
         let state = self[copy]
         if state.isAcked || state.isRejected && queues[copy.queue].deadLetters == .dropped { return nil }
         if state.isRejected { return "Q8: \(name(copy)) was rejected, but its dead letter is missing" }
         if state.seenAt != nil { return "Q4: \(name(copy)) was not acked, and does not come again" }
-        if unit.stage == .stored { return "Q1: \(name(copy)) was confirmed, but never arrives" }
+        if write.stage == .stored { return "Q1: \(name(copy)) was confirmed, but never arrives" }
         return "Q7: \(name(copy)) never arrives, although other parts of its publish or transaction are stored"
     }
 

@@ -48,7 +48,7 @@ extension PeerFrame {
             .forward(.admin, id: 2, request: ByteSlice([4])),
             .forward(.kafka, id: 1, request: ByteSlice([1, 2])), .forwardReply(id: 1, reply: ByteSlice([3])),
             .relay(.open(stream: 1, term: 2, RelayedIdentity(
-                channel: .kafka, host: "h", listener: "l", usesTLS: true, needsLogin: false, user: "u")),
+                protocolID: .kafka, host: "h", listener: "l", usesTLS: true, needsLogin: false, user: "u")),
                 position: .unknown),
             .relay(.bytes(stream: 1, [ByteSlice([1, 2])]), position: .unknown),
             .relay(.bytes(stream: 1, [ByteSlice([1, 2])]), position: RelayPosition(rawValue: 7)),

@@ -53,7 +53,7 @@ final class ConnectionResource: AdminHandler {
     /// Makes the row for connections that differ only in their ports. `links` has the oldest first.
     private func row(_ links: [ClientLink]) -> Document {
         let (client, summary) = (links[0].client, links[0].summary)
-        let gateway = hub.gateways.first { $0.channel == links[0].channel }
+        let gateway = hub.gateways.first { $0.protocolID == links[0].protocolID }
         var (received, sent) = (0, 0)
         for link in links {
             received += link.summary.receivedBytes

@@ -89,7 +89,7 @@ final class HostileClient: AMQPClient {
         case 4: publish(to: "rejects", ["x-death": .text("no array"), "CC": .array([.void]), "": .array([])])
         case 5: for _ in 0..<4 { publish(to: "capped", mayBeDropped: true) }
         case 6: for _ in 0..<4 { publish(to: "patient") }
-        case 7: publish(to: "ring\(random.below(HostileWorkload.rings))", mayBeDropped: true)
+        case 7: publish(to: "ring\(random.below(HostileWorkload.cycleQueueCount))", mayBeDropped: true)
         default: if bursts < 2 { burst() }
         }
         closeOnTimeout { [unowned self, last = pending.last?.message] in self.pending.contains { $0.message == last } }

@@ -8,7 +8,7 @@ final class HostileWorkload {
     static let prefix = "hostile."
     /// Queues that clients consume from. The leader empties the other queues by expiry and dead-lettering.
     static let consumed = ["work", "jobs", "rejects", "full", "capped", "brief"]
-    static let rings = 4
+    static let cycleQueueCount = 4
     /// Maximum number of messages in a run, so that the run does not get much longer.
     private static let maximumMessages = 250
 
@@ -59,7 +59,7 @@ final class HostileWorkload {
             for condition in 0..<40 { conditions[ByteString("c\(number).\(condition)")] = .void }
             methods.append(.queueBind(queue: name("work"), exchange: name("match"), key: "", arguments: conditions))
         }
-        for suffix in (0..<rings).map({ "ring\($0)" }) {
+        for suffix in (0..<cycleQueueCount).map({ "ring\($0)" }) {
             methods.append(queue(suffix, ["x-max-length": .int32(0), "x-dead-letter-exchange": .text(name("ring"))]))
             methods.append(.queueBind(queue: name(suffix), exchange: name("ring"), key: ""))
         }
