@@ -97,8 +97,8 @@ extension QueueManager {
     package func settle(_ receipt: Receipt, _ disposition: Disposition) { dispatcher.settle(receipt, disposition) }
 
     /// Acknowledges a message and appends `record` to a partition of an ordinary topic, in one log entry. If the topic
-    /// is deleted first, the message becomes ready again. A message of an exclusive queue is settled at once in any
-    /// case. Use `whenStored` to wait for the commit.
+    /// is deleted first, the message becomes ready again. Use `whenStored` to wait for the commit.
+    /// An exclusive queue throws `locked`: its messages are not in the log, so a failed move would lose one.
     ///
     /// The caller checks rights, quota and congestion, as for a publish. If this throws, the message stays unacked.
     package func move(_ receipt: Receipt, to partition: PartitionKey, as record: TopicRecord) throws(QueueError) {
@@ -106,6 +106,7 @@ extension QueueManager {
         guard let queue = registry.loaded[receipt.queue], !router.isBeingDeleted(queue.id) else {
             throw .broker(.unknownTopic)
         }
+        guard queue.owner == nil else { throw .locked(queue.name) }
         try writer.move(receipt.message, of: queue, to: partition, as: record)
         queue.alarm.onRemoved(receipt.offset..<receipt.offset + 1)
         queue.traffic.counters.acked += 1

@@ -143,7 +143,6 @@ final class MessageWriter {
         if batch.count > limit { throw .broker(.messageTooLarge(size: batch.count, limit: limit)) }
         log.ensureCapacity(for: batch.count)
         log.append(batch, to: key)
-        guard queue.owner == nil else { return log.settle(message.offset, in: queue) }
         log.settle(moved: message, in: queue, to: [key.topic], nil)
     }
 }

@@ -114,7 +114,7 @@ final class OutboxSender: Sender {
             var candidates = mandatory[...]
             for returned in connection.takeReturns() {
                 candidates = candidates.drop { $0.message != returned }
-                // It is safe to throw here: the next session reads from the progress message what was unroutable.
+                // An error loses nothing here: the progress message tells the next session what was unroutable.
                 guard let found = candidates.popFirst() else { throw SpoolError("a returned message is unknown") }
                 batch.returned.append(found.record)
             }
