@@ -67,7 +67,10 @@ extension BrokerState {
             changes.insert(PartitionKey(queue: topic))
         }
         let result = directory.apply(command, index: appliedIndex, defaults: configs.topicDefaults)
-        if case .delete(let topic) = command, directory.slot(topic) == nil { forgetOffsets(ofTopic: topic) }
+        if case .delete(let topic) = command, directory.slot(topic) == nil {
+            forgetOffsets(ofTopic: topic)
+            locks.remove(topic: topic)
+        }
         return result
     }
 

@@ -51,6 +51,10 @@ extension BrokerState {
             transactions.encodePreviousIDs(into: &snapshot)
             groups.encodeAssignmentEpochs(into: &snapshot)
         }
+        if level >= .delayedMessages {
+            locks.groups.encode(into: &snapshot)
+            access.keys.encode(into: &snapshot)
+        }
         return snapshot.finish()
     }
 
@@ -87,6 +91,10 @@ extension BrokerState {
         if level >= .transactionsV2 {
             try transactions.restorePreviousIDs(from: &reader)
             try groups.restoreAssignmentEpochs(from: &reader)
+        }
+        if level >= .delayedMessages {
+            locks = try LockTable(from: &reader)
+            access.keys = try NameTable(from: &reader)
         }
         try reader.requireEnd()
         directory.resolveSettings(defaults: configs.topicDefaults)

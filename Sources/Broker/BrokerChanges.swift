@@ -78,7 +78,7 @@ extension Command {
     var changedParts: BrokerChanges.Parts {
         switch self {
         case .records, .producers, .clock, .queues(.update), .routing: []
-        case .queues(.declare): .topics
+        case .queues(.declare), .queues(.declareInternal): .topics
         case .topics: [.topics, .offsets]
         case .transactions: [.transactions, .offsets]
         case .offsets, .groups: [.offsets, .groups]

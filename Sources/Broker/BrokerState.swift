@@ -13,6 +13,7 @@ struct BrokerState: Sendable {
     /// Topics that may have committed offsets. Deleting a topic that is not in this set needs no scan of the groups.
     var topicsWithOffsets: Set<UInt32> = []
     var groups = NameTable<ConsumerGroup>()
+    var locks = LockTable()
     var configs = ConfigTable()
     var quotas = QuotaTable()
     var access = AccessTable()

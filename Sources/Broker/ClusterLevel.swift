@@ -14,9 +14,11 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     /// Adds transaction version 2 (KIP-890), assignment epochs (KIP-1251), the stored `PriorityIndex` of queues, and
     /// the leader's status report on the voters.
     package static let transactionsV2 = ClusterLevel(rawValue: 4)
+    /// Adds internal queues, the `AttemptTable` of queues, partition locks, access keys, and offsets that never expire.
+    package static let delayedMessages = ClusterLevel(rawValue: 5)
 
     /// Levels that this build reads and writes.
-    package static let supported = first...transactionsV2
+    package static let supported = first...delayedMessages
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { "\(rawValue)" }
@@ -34,6 +36,9 @@ extension Command {
     package func refusal(at level: ClusterLevel) -> BrokerError? {
         let needed: ClusterLevel =
             switch self {
+            case .groups(.lock), .access(.setAccessKey), .queues(.declareInternal): .delayedMessages
+            case .queues(.update(let update)) where update.steps.contains(where: { !$0.attempts.isEmpty }):
+                .delayedMessages
             case .transactions(.end(let end)) where end.next == .bump: .transactionsV2
             case .groups(.change(let change)) where change.hasAssignmentEpochs: .transactionsV2
             case .records, .topics, .producers, .transactions, .offsets, .groups, .access, .configuration, .clock:

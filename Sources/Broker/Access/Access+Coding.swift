@@ -5,9 +5,9 @@ extension AclOperation: BinaryCodable {}
 extension ScramMechanism: BinaryCodable {}
 
 extension AclResource: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(type, isPrefix, name) }
+    package func encode(into writer: inout ByteWriter) { writer.write(type, isPrefix, name) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         type = try reader.read()
         isPrefix = try reader.read()
         name = try reader.read()
@@ -15,9 +15,9 @@ extension AclResource: BinaryCodable {
 }
 
 extension AclRule: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(principal, host, operation, isDenial) }
+    package func encode(into writer: inout ByteWriter) { writer.write(principal, host, operation, isDenial) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         principal = try reader.read()
         host = try reader.read()
         operation = try reader.read()
@@ -26,18 +26,18 @@ extension AclRule: BinaryCodable {
 }
 
 extension AclBinding: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(resource, rule) }
+    package func encode(into writer: inout ByteWriter) { writer.write(resource, rule) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         resource = try reader.read()
         rule = try reader.read()
     }
 }
 
 extension ScramCredential: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(salt, iterations, storedKey, serverKey) }
+    package func encode(into writer: inout ByteWriter) { writer.write(salt, iterations, storedKey, serverKey) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         salt = try reader.read()
         iterations = try reader.read()
         storedKey = try reader.read()

@@ -4,8 +4,11 @@ package enum AccessCommand: Equatable, Sendable {
     case add([AclBinding])
     /// Removes access rules. Rules that do not exist are ignored.
     case remove([AclBinding])
-    /// Sets the credential with which the user logs in by this mechanism. Nil removes it.
+    /// Sets the credential with which the user logs in by this mechanism. Nil removes it. A user without any
+    /// credential is deleted, and loses the access key, too.
     case setCredential(user: String, ScramMechanism, ScramCredential?)
+    /// Sets the secret with which the user signs requests. Nil removes it.
+    case setAccessKey(user: String, secret: ByteSlice?)
 }
 
 extension AccessCommand {
@@ -13,6 +16,7 @@ extension AccessCommand {
         case add = 23
         case remove = 24
         case setCredential = 25
+        case setAccessKey = 63
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -21,6 +25,7 @@ extension AccessCommand {
         case .remove(let bindings): writer.command(Kind.remove, bindings)
         case .setCredential(let user, let mechanism, let credential):
             writer.command(Kind.setCredential, user, mechanism, credential)
+        case .setAccessKey(let user, let secret): writer.command(Kind.setAccessKey, user, secret)
         }
     }
 
@@ -30,6 +35,7 @@ extension AccessCommand {
         case .remove: self = .remove(try reader.read())
         case .setCredential:
             self = .setCredential(user: try reader.read(), try reader.read(), try reader.read())
+        case .setAccessKey: self = .setAccessKey(user: try reader.read(), secret: try reader.read())
         }
     }
 }

@@ -121,9 +121,9 @@ extension AclTable {
 // MARK: - Snapshots
 
 extension AclTable.Entry: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(resource, rules) }
+    package func encode(into writer: inout ByteWriter) { writer.write(resource, rules) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         resource = try reader.read()
         rules = try reader.read()
         if rules.isEmpty || !rules.isAscending({ $0.precedes($1) }) { throw .badValue("order of rules", 0) }

@@ -60,9 +60,9 @@ package struct ScramUsers: Sendable {
 }
 
 extension ScramUsers.Entry: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(name, mechanism, credential) }
+    package func encode(into writer: inout ByteWriter) { writer.write(name, mechanism, credential) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         mechanism = try reader.read()
         credential = try reader.read()

@@ -1,27 +1,29 @@
 import HoldfastBytes
 
-/// A value in commands and snapshots. Numbers are big-endian. Texts, bytes and lists begin with their count (u32).
-protocol BinaryCodable {
+/// A value in commands, snapshots and calls between nodes. Numbers are big-endian. Texts, bytes and lists begin with
+/// their count (u32).
+package protocol BinaryCodable {
     func encode(into writer: inout ByteWriter)
     init(from reader: inout ByteReader) throws(DecodeError)
 }
 
 extension ByteWriter {
-    mutating func write<each Value: BinaryCodable>(_ value: repeat each Value) {
+    package mutating func write<each Value: BinaryCodable>(_ value: repeat each Value) {
         repeat (each value).encode(into: &self)
     }
 }
 
 extension ByteReader {
-    mutating func read<Value: BinaryCodable>() throws(DecodeError) -> Value { try Value(from: &self) }
+    package mutating func read<Value: BinaryCodable>() throws(DecodeError) -> Value { try Value(from: &self) }
 }
 
 extension BinaryCodable where Self: FixedWidthInteger {
-    func encode(into writer: inout ByteWriter) { writer.integer(self) }
-    init(from reader: inout ByteReader) throws(DecodeError) { self = try reader.integer(Self.self) }
+    package func encode(into writer: inout ByteWriter) { writer.integer(self) }
+    package init(from reader: inout ByteReader) throws(DecodeError) { self = try reader.integer(Self.self) }
 }
 
 extension UInt8: BinaryCodable {}
+extension UInt16: BinaryCodable {}
 extension UInt32: BinaryCodable {}
 extension UInt64: BinaryCodable {}
 extension Int16: BinaryCodable {}
@@ -29,9 +31,9 @@ extension Int32: BinaryCodable {}
 extension Int64: BinaryCodable {}
 
 extension BinaryCodable where Self: RawRepresentable<UInt8> {
-    func encode(into writer: inout ByteWriter) { writer.uint8(rawValue) }
+    package func encode(into writer: inout ByteWriter) { writer.uint8(rawValue) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         let raw = try reader.uint8()
         guard let value = Self(rawValue: raw) else { throw .badValue("\(Self.self)", Int64(raw)) }
         self = value
@@ -39,9 +41,9 @@ extension BinaryCodable where Self: RawRepresentable<UInt8> {
 }
 
 extension Bool: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.uint8(self ? 1 : 0) }
+    package func encode(into writer: inout ByteWriter) { writer.uint8(self ? 1 : 0) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         let value = try reader.uint8()
         if value > 1 { throw .badValue("flag", Int64(value)) }
         self = value == 1
@@ -49,45 +51,45 @@ extension Bool: BinaryCodable {
 }
 
 extension Optional: BinaryCodable where Wrapped: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(self != nil)
         self?.encode(into: &writer)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         self = try reader.read() as Bool ? try Wrapped(from: &reader) : nil
     }
 }
 
 extension String: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.uint32(UInt32(utf8.count))
         writer.text(self)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) { self = try reader.text(Int(try reader.uint32())) }
+    package init(from reader: inout ByteReader) throws(DecodeError) { self = try reader.text(Int(try reader.uint32())) }
 }
 
 extension ByteSlice: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.uint32(UInt32(count))
         writer.bytes(self)
     }
 
     /// Decodes the bytes into a copy. A slice would keep the whole log entry in memory.
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         self = try reader.bytes(Int(try reader.uint32())).detached()
     }
 }
 
 extension Array: BinaryCodable where Element: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.uint32(UInt32(count))
         for element in self { element.encode(into: &writer) }
     }
 
     /// Decodes a list. It reserves no memory in advance, because a damaged count could be huge.
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         self = []
         for _ in 0..<(try reader.uint32()) { append(try Element(from: &reader)) }
     }

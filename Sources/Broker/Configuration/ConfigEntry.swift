@@ -12,9 +12,9 @@ package struct ConfigEntry: Hashable, Sendable {
 }
 
 extension ConfigEntry: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(name, value) }
+    package func encode(into writer: inout ByteWriter) { writer.write(name, value) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         value = try reader.read()
     }

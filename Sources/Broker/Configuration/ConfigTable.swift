@@ -51,9 +51,9 @@ package struct ConfigTable: Sendable {
 }
 
 extension ConfigTable.Group: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(name, entries) }
+    package func encode(into writer: inout ByteWriter) { writer.write(name, entries) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         entries = try reader.read()
         if entries.isEmpty { throw .badValue("settings of a group", 0) }
@@ -95,14 +95,14 @@ extension [ConfigEntry] {
 }
 
 extension ConfigOwner: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         switch self {
         case .brokers: writer.write(false)
         case .group(let name): writer.write(true, name)
         }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         self = try reader.read() as Bool ? .group(try reader.read()) : .brokers
     }
 }

@@ -48,7 +48,7 @@ package struct Binding: Comparable, Sendable {
 }
 
 extension Binding: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         switch destination {
         case .queue(let id): writer.write(key, false, id)
         case .exchange(let name): writer.write(key, true, name)
@@ -56,7 +56,7 @@ extension Binding: BinaryCodable {
         packed.encode(into: &writer)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
             key: try reader.read(),
             destination: try reader.read() as Bool ? .exchange(try reader.read()) : .queue(try reader.read()),

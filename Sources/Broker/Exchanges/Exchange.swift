@@ -79,9 +79,11 @@ package struct ExchangeDeclaration: Equatable, Sendable {
 }
 
 extension ExchangeDeclaration: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(name, type, isDurable, isAutoDelete, isInternal, owned) }
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(name, type, isDurable, isAutoDelete, isInternal, owned)
+    }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         type = try reader.read()
         isDurable = try reader.read()

@@ -4,6 +4,8 @@ extension BrokerState {
         case .store(let generation): groups[slot(ofGroup: generation.group)].store(generation, now: clock)
         case .change(let change): groups[slot(ofGroup: change.group)].apply(change, now: clock)
         case .delete(let name): return deleteGroup(name)
+        case .lock(let group, let client, let taken, let released):
+            locks.lock(group: group, client: client, taken: taken.filter(directory.hasPartition), released: released)
         }
         return .done
     }
@@ -14,12 +16,13 @@ extension BrokerState {
     }
 
     private mutating func deleteGroup(_ name: String) -> ApplyResult {
-        guard hasGroup(name) else { return .refused(.unknownGroup) }
+        guard hasGroup(name) || locks.groups.slot(name) != nil else { return .refused(.unknownGroup) }
         if let slot = groups.slot(name) {
             if groups[slot].memberCount > 0 { return .refused(.groupNotEmpty) }
             groups.remove(slot)
         }
         if let slot = offsets.slot(name) { offsets.remove(slot) }
+        locks.remove(group: name)
         return .done
     }
 }

@@ -1,9 +1,9 @@
 import HoldfastBytes
 
 extension ConsumerGroup: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(generation, membership, emptySince) }
+    package func encode(into writer: inout ByteWriter) { writer.write(generation, membership, emptySince) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         generation = try reader.read()
         membership = try reader.read()
         emptySince = try reader.read()
@@ -11,11 +11,11 @@ extension ConsumerGroup: BinaryCodable {
 }
 
 extension GroupGeneration: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(group, number, protocolType, protocolName, leader, members)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         group = try reader.read()
         number = try reader.read()
         protocolType = try reader.read()
@@ -26,13 +26,13 @@ extension GroupGeneration: BinaryCodable {
 }
 
 extension GroupMember: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(
             id, instance, clientID, clientHost, rebalanceTimeoutMilliseconds, sessionTimeoutMilliseconds, subscription,
             assignment)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         id = try reader.read()
         instance = try reader.read()
         clientID = try reader.read()
@@ -45,11 +45,11 @@ extension GroupMember: BinaryCodable {
 }
 
 extension ConsumerMembershipChange: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(group, epoch, assignor, changed, removed, replacesAll)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         group = try reader.read()
         epoch = try reader.read()
         assignor = try reader.read()
@@ -60,9 +60,9 @@ extension ConsumerMembershipChange: BinaryCodable {
 }
 
 extension ConsumerMembership: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(epoch, assignor, members) }
+    package func encode(into writer: inout ByteWriter) { writer.write(epoch, assignor, members) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(epoch: try reader.read(), assignor: try reader.read())
         let members: [ConsumerMember] = try reader.read()
         if !members.isAscending({ $0.id < $1.id }) { throw .badValue("order of members", 0) }
@@ -71,13 +71,13 @@ extension ConsumerMembership: BinaryCodable {
 }
 
 extension ConsumerMember: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(
             id, instance, rack, clientID, clientHost, rebalanceTimeoutMilliseconds, topics, pattern, assignor, epoch,
             previousEpoch, held, revoking, target, classic)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         id = try reader.read()
         instance = try reader.read()
         rack = try reader.read()
@@ -97,9 +97,9 @@ extension ConsumerMember: BinaryCodable {
 }
 
 extension AssignmentEpoch: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(key, epoch) }
+    package func encode(into writer: inout ByteWriter) { writer.write(key, epoch) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         key = try reader.read()
         epoch = try reader.read()
     }
@@ -130,9 +130,9 @@ extension NameTable<ConsumerGroup> {
 }
 
 extension ClassicMemberMetadata: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(sessionTimeoutMilliseconds, protocols, version) }
+    package func encode(into writer: inout ByteWriter) { writer.write(sessionTimeoutMilliseconds, protocols, version) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         sessionTimeoutMilliseconds = try reader.read()
         protocols = try reader.read()
         version = try reader.read()
@@ -140,9 +140,9 @@ extension ClassicMemberMetadata: BinaryCodable {
 }
 
 extension ClassicProtocol: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(name, subscription) }
+    package func encode(into writer: inout ByteWriter) { writer.write(name, subscription) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         subscription = try reader.read()
     }

@@ -5,8 +5,11 @@ package enum GroupCommand: Equatable, Sendable {
     case store(GroupGeneration)
     /// Stores a change of a group that uses the consumer protocol (KIP-848).
     case change(ConsumerMembershipChange)
-    /// Deletes a group and its committed offsets. Refused if the group has members.
+    /// Deletes a group with its committed offsets and its locks. Refused if the group has members.
     case delete(String)
+    /// Frees those of the partitions `released` that `client` holds. Then gives it the partitions `taken`, whoever
+    /// holds them: the leader has decided that. Partitions that do not exist are ignored.
+    case lock(group: String, client: String, taken: [PartitionKey], released: [PartitionKey])
 }
 
 extension GroupCommand {
@@ -16,6 +19,7 @@ extension GroupCommand {
         case change = 14
         /// Like `change`, followed by the assignment epochs of each changed member.
         case changeWithEpochs = 60
+        case lock = 62
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -26,6 +30,8 @@ extension GroupCommand {
             for member in change.changed { writer.write(member.assignmentEpochs) }
         case .change(let change): writer.command(Kind.change, change)
         case .delete(let group): writer.command(Kind.delete, group)
+        case .lock(let group, let client, let taken, let released):
+            writer.command(Kind.lock, group, client, taken, released)
         }
     }
 
@@ -39,6 +45,10 @@ extension GroupCommand {
             if !change.hasAssignmentEpochs { throw .badValue("number of assignment epochs", 0) }
             self = .change(change)
         case .delete: self = .delete(try reader.read())
+        case .lock:
+            self = .lock(
+                group: try reader.read(), client: try reader.read(), taken: try reader.read(),
+                released: try reader.read())
         }
     }
 }

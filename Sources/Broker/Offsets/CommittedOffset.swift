@@ -2,6 +2,9 @@ import HoldfastBytes
 
 /// The next offset that a consumer group will read in a partition.
 package struct CommittedOffset: Equatable, Sendable {
+    /// Value of `metadata` with which an offset never expires, from `ClusterLevel.delayedMessages` on.
+    package static let permanentMetadata = "hf.keep"
+
     package let key: PartitionKey
     package let offset: Int64
     /// Leader epoch of the record before `offset`; -1 if the client sent none.
@@ -20,6 +23,10 @@ package struct CommittedOffset: Equatable, Sendable {
         self.leaderEpoch = leaderEpoch
         self.metadata = metadata
         self.committedAt = committedAt
+    }
+
+    func isExpired(before time: Int64, at level: ClusterLevel) -> Bool {
+        committedAt < time && (level < .delayedMessages || metadata != Self.permanentMetadata)
     }
 }
 
@@ -54,9 +61,9 @@ extension [CommittedOffset] {
 }
 
 extension CommittedOffset: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(key, offset, leaderEpoch, metadata, committedAt) }
+    package func encode(into writer: inout ByteWriter) { writer.write(key, offset, leaderEpoch, metadata, committedAt) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         key = try reader.read()
         offset = try reader.read()
         leaderEpoch = try reader.read()

@@ -32,9 +32,9 @@ package struct GroupOffsets: Equatable, Sendable, Named {
 }
 
 extension GroupOffsets: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(name, createdAt, offsets) }
+    package func encode(into writer: inout ByteWriter) { writer.write(name, createdAt, offsets) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         createdAt = try reader.read()
         offsets = try reader.read()

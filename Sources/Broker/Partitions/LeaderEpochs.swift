@@ -45,18 +45,18 @@ package struct LeaderEpochs: Hashable, Sendable {
 }
 
 extension LeaderEpochs.Start: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(epoch, offset) }
+    package func encode(into writer: inout ByteWriter) { writer.write(epoch, offset) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         epoch = try reader.read()
         offset = try reader.read()
     }
 }
 
 extension LeaderEpochs: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(starts) }
+    package func encode(into writer: inout ByteWriter) { writer.write(starts) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         starts = try reader.read()
         if !starts.isAscending({ $0.epoch < $1.epoch }) { throw .badValue("order of leader epochs", 0) }
     }

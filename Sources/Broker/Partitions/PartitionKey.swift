@@ -16,9 +16,9 @@ package struct PartitionKey: Hashable, Comparable, Sendable {
 }
 
 extension PartitionKey: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(topic, partition) }
+    package func encode(into writer: inout ByteWriter) { writer.write(topic, partition) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         topic = try reader.read()
         partition = try reader.read()
     }

@@ -11,9 +11,9 @@ package struct ProducerIdentity: Hashable, Sendable {
 }
 
 extension ProducerIdentity: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(id, epoch) }
+    package func encode(into writer: inout ByteWriter) { writer.write(id, epoch) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         id = try reader.read()
         epoch = try reader.read()
     }

@@ -50,9 +50,9 @@ struct ProducerRegistry: Sendable {
 }
 
 extension ProducerRegistry.Entry: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(epoch, allocatedAt) }
+    package func encode(into writer: inout ByteWriter) { writer.write(epoch, allocatedAt) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         epoch = try reader.read()
         allocatedAt = try reader.read()
     }

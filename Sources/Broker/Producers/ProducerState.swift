@@ -66,12 +66,12 @@ package struct ProducerState: Sendable {
 }
 
 extension ProducerState: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(id, epoch, lastTimestamp, lastIndex, firstStored, UInt8(count))
         for position in 0..<count { writer.write(batch(position)) }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         let (id, epoch): (Int64, Int16) = (try reader.read(), try reader.read())
         let (timestamp, index): (Int64, UInt64) = (try reader.read(), try reader.read())
         let firstStored: Int32 = try reader.read()

@@ -6,13 +6,28 @@ extension PartitionKey {
 }
 
 extension Broker {
-    package var queueCount: Int { directory.queueCount }
+    /// Number of queues, without the internal ones.
+    package var queueCount: Int { directory.queueCount - directory.internalQueues.count }
+    /// Number of ranges in the attempt tables of all queues. The leader limits it.
+    package var attemptCount: Int { directory.attemptTotal }
+    /// Topic numbers of the internal queues, ascending.
+    package var internalQueues: [UInt32] { directory.internalQueues }
     /// Memory of the queues, by the user who has declared them.
     package var queueUsage: SharedUsage<ByteString> { directory.queueUsage }
     package var routing: RoutingTable { _read { yield state.routing } }
 
-    /// State of the queue whose topic has this number; nil for other topics. Release the result before `apply`, to
-    /// avoid a copy-on-write.
+    /// Partition of the internal queue with this name; nil if that queue was not declared yet.
+    package func internalQueue(named name: ByteString) -> PartitionKey? {
+        directory.number(ofInternalQueue: name).map(PartitionKey.init(queue:))
+    }
+
+    /// Whether the topic stores the messages of a queue, which may be internal.
+    package func storesQueue(_ number: UInt32) -> Bool {
+        directory.queueCount > 0 && directory.slot(number).map { directory.topics[$0].settings.isQueue } ?? false
+    }
+
+    /// State of the queue whose topic has this number, which may be internal; nil for other topics. Release the result
+    /// before `apply`, to avoid a copy-on-write.
     package func queue(ofTopic number: UInt32) -> QueueState? {
         directory.slot(number).flatMap { directory.topics[$0].queue }
     }

@@ -3,6 +3,7 @@ extension BrokerState {
         switch command {
         case .declare(let declaration, let id):
             return directory.declare(declaration, id: id, index: appliedIndex)
+        case .declareInternal(let name): return directory.declareInternal(name)
         case .update(let update):
             let rejected = produce(update.table, &changes)
             let refusing = Set(rejected.map(\.key.topic))

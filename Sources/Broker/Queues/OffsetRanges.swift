@@ -172,14 +172,14 @@ package struct OffsetRanges: Equatable, Sendable {
 
 extension OffsetRanges: BinaryCodable {
     /// Encodes the set as the number of ranges (u32), then the bounds of each range.
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         let start = writer.count
         writer.uint32(0)
         for range in ranges { writer.write(range.lowerBound, range.upperBound) }
         writer.patch(UInt32((writer.count - start - 4) / 16), at: start)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         var end: Int64 = -1
         for _ in 0..<(try reader.uint32()) {
             let (lower, upper) = (try reader.int64(), try reader.int64())

@@ -135,12 +135,12 @@ extension PriorityIndex.Cover: BinaryCodable {
 }
 
 extension PriorityIndex: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(end, unread, UInt32(levels.count))
         for level in levels { writer.write(level.priority, level.cover) }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         end = try reader.read()
         unread = try reader.read()
         for _ in 0..<(try reader.uint32()) {

@@ -3,6 +3,9 @@ import HoldfastBytes
 /// Commands for queues. `TopicCommand.delete` deletes a queue.
 package enum QueueCommand: Equatable, Sendable {
     case declare(QueueDeclaration, id: TopicID)
+    /// Creates an *internal queue*, in which the broker keeps messages for itself. Its name is not a topic's name, and
+    /// it has no `TopicID`, so no client can refer to it. It is never deleted. Does nothing if the queue exists.
+    case declareInternal(ByteString)
     /// Appends batches, which follow the command in the log entry, and settles messages.
     case update(QueueUpdate)
 }
@@ -10,16 +13,21 @@ package enum QueueCommand: Equatable, Sendable {
 extension QueueCommand {
     enum Kind: UInt8 {
         case declare = 29
+        case declareInternal = 61
     }
 
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .declare(let declaration, let id): writer.command(Kind.declare, declaration, id)
+        case .declareInternal(let name): writer.command(Kind.declareInternal, name)
         case .update(let update): writer.bytes(update.encode())
         }
     }
 
     init(_ kind: Kind, from reader: inout ByteReader) throws(DecodeError) {
-        self = .declare(try reader.read(), id: try reader.read())
+        switch kind {
+        case .declare: self = .declare(try reader.read(), id: try reader.read())
+        case .declareInternal: self = .declareInternal(try reader.read())
+        }
     }
 }

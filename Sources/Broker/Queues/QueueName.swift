@@ -42,9 +42,9 @@ package struct QueueName: Hashable, Comparable, Sendable {
 }
 
 extension QueueName: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(host, name) }
+    package func encode(into writer: inout ByteWriter) { writer.write(host, name) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         host = try reader.read()
         name = try reader.read()
     }
@@ -52,12 +52,14 @@ extension QueueName: BinaryCodable {
 
 /// Names and routing keys are stored with a length of one byte.
 extension ByteString: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.uint8(UInt8(count))
         writer.bytes(bytes)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) { self.init(try reader.bytes(Int(try reader.uint8()))) }
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(try reader.bytes(Int(try reader.uint8())))
+    }
 }
 
 extension FieldTable: BinaryCodable {}

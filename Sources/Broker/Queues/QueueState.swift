@@ -43,6 +43,8 @@ package struct QueueState: Equatable, Sendable {
         package static let wasConsumed = Marks(rawValue: 1)
         /// A message with the property `expiration` was published to the queue.
         package static let hasExpiry = Marks(rawValue: 2)
+        /// `QueueCommand.declareInternal` has created the queue. No `QueueUpdate` may set this flag.
+        static let isInternal = Marks(rawValue: 4)
     }
 
     package let declaration: QueueDeclaration
@@ -55,31 +57,62 @@ package struct QueueState: Equatable, Sendable {
     /// A recent copy of the leader's priority index, so that the next leader need not read all messages. It is stored
     /// only from `ClusterLevel.transactionsV2` on.
     package internal(set) var priorities: PriorityIndex?
+    /// Attempts of unsettled messages, from `ClusterLevel.delayedMessages` on.
+    package internal(set) var attempts = AttemptTable()
 
     init(_ declaration: QueueDeclaration) { self.declaration = declaration }
+
+    /// Applies a step, except for its moves. `stored` has the offsets from the log start to the end of the partition.
+    mutating func apply(_ step: QueueUpdate.Step, stored: Range<Int64>) {
+        deliveredLimit = max(deliveredLimit, step.deliveredLimit)
+        marks.formUnion(step.marks)
+        if let new = step.priorities { priorities = new }
+        for var attempt in step.attempts.ranges {
+            var rest = attempt.offsets.clamped(to: stored)
+            while case let start = settled.firstAbsent(from: rest.lowerBound), start < rest.upperBound {
+                attempt.offsets = start..<min(settled.first(from: start) ?? .max, rest.upperBound)
+                attempts.set(attempt)
+                rest = attempt.offsets.upperBound..<rest.upperBound
+            }
+        }
+        settle(step.settled, stored: stored)
+    }
+
+    mutating func settle(_ offsets: OffsetRanges, stored: Range<Int64>) {
+        for range in offsets.ranges {
+            settled.insert(range.clamped(to: stored))
+            if !attempts.isEmpty { attempts.remove(range) }
+        }
+    }
 }
 
 extension QueueState.Marks {
     /// Bit in the encoded marks which says that a `PriorityIndex` follows them.
     private static let indexBit: UInt8 = 0x80
+    /// Bit in the encoded marks which says that an `AttemptTable` follows them, after the `PriorityIndex`.
+    private static let attemptsBit: UInt8 = 0x40
 
-    func encode(into writer: inout ByteWriter, with priorities: PriorityIndex?) {
-        writer.uint8(rawValue | (priorities == nil ? 0 : Self.indexBit))
+    func encode(into writer: inout ByteWriter, with priorities: PriorityIndex?, _ attempts: AttemptTable) {
+        writer.uint8(rawValue | (priorities == nil ? 0 : Self.indexBit) | (attempts.isEmpty ? 0 : Self.attemptsBit))
         priorities?.encode(into: &writer)
+        if !attempts.isEmpty { attempts.encode(into: &writer) }
     }
 
-    static func read(from reader: inout ByteReader) throws(DecodeError) -> (Self, PriorityIndex?) {
+    static func read(from reader: inout ByteReader) throws(DecodeError) -> (Self, PriorityIndex?, AttemptTable) {
         let byte = try reader.uint8()
-        let marks = Self(rawValue: byte & ~indexBit)
-        guard marks.isSubset(of: [.wasConsumed, .hasExpiry]) else { throw .badValue("marks of a queue", Int64(byte)) }
-        return (marks, byte & indexBit == 0 ? nil : try PriorityIndex(from: &reader))
+        let marks = Self(rawValue: byte & ~indexBit & ~attemptsBit)
+        guard marks.isSubset(of: [.wasConsumed, .hasExpiry, .isInternal]) else {
+            throw .badValue("marks of a queue", Int64(byte))
+        }
+        let priorities = byte & indexBit == 0 ? nil : try PriorityIndex(from: &reader)
+        return (marks, priorities, byte & attemptsBit == 0 ? AttemptTable() : try AttemptTable(from: &reader))
     }
 }
 
 extension QueueDeclaration: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(name, isDurable, isAutoDelete, owned) }
+    package func encode(into writer: inout ByteWriter) { writer.write(name, isDurable, isAutoDelete, owned) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         isDurable = try reader.read()
         isAutoDelete = try reader.read()
@@ -90,17 +123,17 @@ extension QueueDeclaration: BinaryCodable {
 extension QueueState: BinaryCodable {
     /// Encodes the state. Priorities leave many gaps in `settled`, so a queue with a priority index encodes `settled`
     /// last, in the more compact span format.
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(declaration, deliveredLimit, priorities == nil ? settled : OffsetRanges())
-        marks.encode(into: &writer, with: priorities)
+        marks.encode(into: &writer, with: priorities, attempts)
         if priorities != nil { settled.encodeSpans(into: &writer) }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         declaration = try reader.read()
         deliveredLimit = try reader.read()
         settled = try reader.read()
-        (marks, priorities) = try Marks.read(from: &reader)
+        (marks, priorities, attempts) = try Marks.read(from: &reader)
         if priorities != nil { settled = try OffsetRanges(spansFrom: &reader) }
     }
 }

@@ -15,6 +15,8 @@ package struct QueueUpdate: Equatable, Sendable {
         package var marks: QueueState.Marks = []
         /// New value of `QueueState.priorities`; nil keeps the old one.
         package var priorities: PriorityIndex?
+        /// New values for `QueueState.attempts`. Those of settled offsets are ignored.
+        package var attempts = AttemptTable()
 
         package init(queue: UInt32) { self.queue = queue }
     }
@@ -63,24 +65,25 @@ package struct QueueUpdate: Equatable, Sendable {
 }
 
 extension QueueUpdate.Step: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(queue, settled, moves, deliveredLimit)
-        marks.encode(into: &writer, with: priorities)
+        marks.encode(into: &writer, with: priorities, attempts)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         queue = try reader.read()
         settled = try reader.read()
         moves = try reader.read()
         deliveredLimit = try reader.read()
-        (marks, priorities) = try QueueState.Marks.read(from: &reader)
+        (marks, priorities, attempts) = try QueueState.Marks.read(from: &reader)
+        if marks.contains(.isInternal) { throw .badValue("marks of a queue", Int64(marks.rawValue)) }
     }
 }
 
 extension QueueUpdate.Move: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(offsets, targets) }
+    package func encode(into writer: inout ByteWriter) { writer.write(offsets, targets) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         offsets = try reader.read()
         targets = try reader.read()
     }

@@ -21,7 +21,8 @@ package struct ReadyMessages: Sendable {
         }
     }
 
-    /// Number of times that clients have requeued a message since this node became leader.
+    /// Number of times that clients have requeued a message. Of the requeues at earlier leaders, only the failures
+    /// are known.
     package struct Attempts: Equatable, Sendable {
         package var requeues: Int32 = 0
         /// Requeues that count towards the delivery limit.
@@ -43,6 +44,8 @@ package struct ReadyMessages: Sendable {
     private var redeliveredBelow: Int64 = 0
     /// Ready messages that clients have requeued, by offset.
     private var requeued: [Int64: Attempts] = [:]
+    /// Failed deliveries that earlier leaders have logged.
+    private var logged = AttemptTable()
 
     /// Committed value of `QueueState.deliveredLimit`.
     private var deliveredLimit = Int64.max
@@ -82,12 +85,14 @@ package struct ReadyMessages: Sendable {
         proposed = queue.deliveredLimit
         end = partition.logStartOffset
         if let last = queue.settled.last { (ready, end) = (queue.settled.complement(in: end..<last), last + 1) }
+        logged = queue.attempts
         update(queue, partition)
     }
 
     /// Brings the view up to date with the applied entries. Returns the number of ready messages that Kafka's
     /// DeleteRecords has removed.
     @discardableResult package mutating func update(_ queue: QueueState, _ partition: PartitionState) -> Int64 {
+        if !logged.isEmpty { logged.remove(0..<partition.logStartOffset) }
         deliveredLimit = queue.deliveredLimit
         start = partition.logStartOffset
         extend(to: partition.lastStableOffset)
@@ -178,7 +183,11 @@ package struct ReadyMessages: Sendable {
         ready.remove(message.offset)
         if priorities != nil { taken.insert(message.offset..<message.offset + 1) }
         if message.offset < measuredBelow { measured = (measured.count - 1, measured.bytes - Int64(message.size)) }
-        return requeued.isEmpty ? nil : requeued.removeValue(forKey: message.offset)
+        if !requeued.isEmpty, let attempts = requeued.removeValue(forKey: message.offset) { return attempts }
+        guard !logged.isEmpty, let count = logged[message.offset]?.count else { return nil }
+        var attempts = Attempts()
+        (attempts.requeues, attempts.failures) = (Int32(clamping: count), Int32(clamping: count))
+        return attempts
     }
 
     /// Removes offsets that have no message, such as those of transaction markers, from the ready offsets.

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastRecords
 
 extension Topic {
     /// Fixed settings of every queue's topic. They turn off retention and compaction, so only settling removes
@@ -23,6 +24,7 @@ extension Topic {
         self.init(
             number: number, id: id, name: queue.declaration.name.topicName, recreatedAt: recreatedAt,
             overrides: Self.queueOverrides, settings: Self.queueSettings, partitions: [partition], queue: queue)
+        settings.isInternal = queue.marks.contains(.isInternal)
     }
 }
 
@@ -32,7 +34,7 @@ extension TopicDirectory {
         if declaration.name.name.isEmpty { return .refused(.invalidTopicName(name, .empty)) }
         if number(named: name) != nil { return .refused(.topicExists(name: name)) }
         if id == .zero || id == .metadata || number(id: id) != nil { return .refused(.invalidTopicID) }
-        if queueCount >= limits.queues || nextNumber >= Self.maximumNumbers {
+        if queueCount - internalQueues.count >= limits.queues || nextNumber >= Self.maximumNumbers {
             return .refused(.tooMany("queues", limit: limits.queues))
         }
         let number = nextNumber
@@ -41,18 +43,27 @@ extension TopicDirectory {
         return .topicCreated(number: number)
     }
 
+    mutating func declareInternal(_ name: ByteString) -> ApplyResult {
+        if number(ofInternalQueue: name) != nil { return .done }
+        if internalQueues.count >= limits.internalQueues || nextNumber >= Self.maximumNumbers {
+            return .refused(.tooMany("internal queues", limit: limits.internalQueues))
+        }
+        var queue = QueueState(
+            QueueDeclaration(
+                name: QueueName(host: "", name: name), isDurable: true, isAutoDelete: false, arguments: FieldTable()))
+        queue.marks = .isInternal
+        insert(Topic(queue, number: nextNumber, id: .zero, recreatedAt: 0, PartitionState()))
+        return .done
+    }
+
     /// Applies one queue's changes from a `QueueUpdate`. `moved` has the offsets of messages that were copied to other
     /// topics; they are settled, too. Does nothing if the queue was deleted meanwhile.
     mutating func apply(_ step: QueueUpdate.Step, moved: [OffsetRanges]) {
-        guard let slot = slot(step.queue), let deliveredLimit = topics[slot].queue?.deliveredLimit else { return }
-        topics[slot].queue?.deliveredLimit = max(deliveredLimit, step.deliveredLimit)
-        topics[slot].queue?.marks.formUnion(step.marks)
-        if let priorities = step.priorities { topics[slot].queue?.priorities = priorities }
+        guard let slot = slot(step.queue), let before = topics[slot].queue?.attempts.ranges.count else { return }
         let stored = topics[slot].partitions[0].logStartOffset..<topics[slot].partitions[0].endOffset
-        for range in step.settled.ranges { topics[slot].queue?.settled.insert(range.clamped(to: stored)) }
-        for offsets in moved {
-            for range in offsets.ranges { topics[slot].queue?.settled.insert(range.clamped(to: stored)) }
-        }
+        topics[slot].queue?.apply(step, stored: stored)
+        for offsets in moved { topics[slot].queue?.settle(offsets, stored: stored) }
+        attemptTotal += (topics[slot].queue?.attempts.ranges.count ?? 0) - before
         dropSettled(of: step.queue)
     }
 
@@ -62,6 +73,10 @@ extension TopicDirectory {
         let logStart = topics[slot].partitions[0].logStartOffset
         guard let start = topics[slot].queue?.settled.firstAbsent(from: logStart) else { return }
         topics[slot].queue?.settled.remove(0..<start)
+        if let before = topics[slot].queue?.attempts.ranges.count, before > 0 {
+            topics[slot].queue?.attempts.remove(0..<start)
+            attemptTotal += (topics[slot].queue?.attempts.ranges.count ?? 0) - before
+        }
         if topics[slot].queue?.priorities?.end ?? .max <= start { topics[slot].queue?.priorities = nil }
         _ = topics[slot].partitions[0].trim(before: start)
     }

@@ -40,7 +40,7 @@ extension QuotaEntity {
 }
 
 extension QuotaEntity: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         for name in [user, client] {
             switch name {
             case nil: writer.uint8(0)
@@ -50,7 +50,7 @@ extension QuotaEntity: BinaryCodable {
         }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         user = try Self.name(from: &reader)
         client = try Self.name(from: &reader)
         if user == nil && client == nil { throw .badValue("quota entity", 0) }

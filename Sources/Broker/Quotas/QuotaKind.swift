@@ -22,9 +22,9 @@ package struct QuotaChange: Hashable, Sendable {
 extension QuotaKind: BinaryCodable {}
 
 extension QuotaChange: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(kind, bits) }
+    package func encode(into writer: inout ByteWriter) { writer.write(kind, bits) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         kind = try reader.read()
         bits = try reader.read()
     }

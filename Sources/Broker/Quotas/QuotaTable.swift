@@ -50,18 +50,18 @@ package struct QuotaTable: Sendable {
 }
 
 extension QuotaTable.Value: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(kind, bits) }
+    package func encode(into writer: inout ByteWriter) { writer.write(kind, bits) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         kind = try reader.read()
         bits = try reader.read()
     }
 }
 
 extension QuotaTable.Entry: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(entity, values) }
+    package func encode(into writer: inout ByteWriter) { writer.write(entity, values) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         entity = try reader.read()
         values = try reader.read()
         if values.isEmpty || !values.isAscending({ $0.kind.rawValue < $1.kind.rawValue }) {

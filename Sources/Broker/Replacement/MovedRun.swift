@@ -93,9 +93,9 @@ extension StorageMarks: BinaryCodable {
 }
 
 extension CleaningState: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(through, begun, tombstoneOffset, tombstoneTime) }
+    package func encode(into writer: inout ByteWriter) { writer.write(through, begun, tombstoneOffset, tombstoneTime) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         through = try reader.read()
         begun = try reader.read()
         tombstoneOffset = try reader.read()

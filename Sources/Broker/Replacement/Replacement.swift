@@ -112,11 +112,11 @@ package struct Replacement: Equatable, Sendable {
 }
 
 extension Replacement.Part: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(key, generation, baseOffset, nextOffset, rowCount, storedIndex, purpose)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         key = try reader.read()
         generation = try reader.read()
         baseOffset = try reader.read()
@@ -138,7 +138,7 @@ extension Replacement.Part: BinaryCodable {
 }
 
 extension Replacement.Purpose: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         switch self {
         case .move: writer.uint8(0)
         case .cleaning: writer.uint8(1)
@@ -146,7 +146,7 @@ extension Replacement.Purpose: BinaryCodable {
         }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         switch try reader.uint8() {
         case 0: self = .move
         case 1: self = .cleaning
@@ -157,9 +157,9 @@ extension Replacement.Purpose: BinaryCodable {
 }
 
 extension Replacement.Cleaning: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(through, time, hasTombstones, removedTombstones) }
+    package func encode(into writer: inout ByteWriter) { writer.write(through, time, hasTombstones, removedTombstones) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         through = try reader.read()
         time = try reader.read()
         hasTombstones = try reader.read()

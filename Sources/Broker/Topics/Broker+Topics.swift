@@ -1,10 +1,14 @@
 /// Lookups of topics. A `Topic` shares memory with the broker: release it before `apply`, to avoid a copy-on-write.
+///
+/// No lookup by name or id, no list and no count has the internal queues, unless its name begins with "stored". Neither
+/// do the lookups by number that return nil for a missing topic.
 extension Broker {
     /// Number that the next new topic or queue gets.
     package var nextTopicNumber: UInt32 { directory.nextNumber }
     package func topic(named name: String) -> Topic? { topicNumber(named: name).flatMap(topic(number:)) }
     package func topic(id: TopicID) -> Topic? { topicNumber(id: id).flatMap(topic(number:)) }
-    package func topic(number: UInt32) -> Topic? { directory.slot(number).map { directory.topics[$0] } }
+    package func topic(number: UInt32) -> Topic? { directory.visibleSlot(number).map { directory.topics[$0] } }
+    package func storedTopic(number: UInt32) -> Topic? { directory.slot(number).map { directory.topics[$0] } }
 
     // Cheaper lookups, which do not copy the topic.
 
@@ -12,13 +16,15 @@ extension Broker {
     package func topicNumber(named name: String) -> UInt32? { directory.number(named: name) }
     package func topicNumber(id: TopicID) -> UInt32? { directory.number(id: id) }
     package func topicID(ofTopic number: UInt32) -> TopicID? {
-        directory.slot(number).map { directory.topics[$0].id }
+        directory.visibleSlot(number).map { directory.topics[$0].id }
     }
-    package func name(ofTopic number: UInt32) -> String? { directory.slot(number).map { directory.topics[$0].name } }
+    package func name(ofTopic number: UInt32) -> String? {
+        directory.visibleSlot(number).map { directory.topics[$0].name }
+    }
 
     /// Whether the topic stores the messages of a queue; nil if there is no such topic.
     package func isQueue(topic number: UInt32) -> Bool? {
-        directory.slot(number).map { directory.topics[$0].queue != nil }
+        directory.visibleSlot(number).map { directory.topics[$0].queue != nil }
     }
 
     /// Size of the topic in records and in bytes. The settled messages of a queue are not counted in `records`.
@@ -34,6 +40,9 @@ extension Broker {
     }
 
     package func partitionCount(ofTopic number: UInt32) -> Int? {
+        directory.visibleSlot(number).map { directory.topics[$0].partitions.count }
+    }
+    package func storedPartitionCount(ofTopic number: UInt32) -> Int? {
         directory.slot(number).map { directory.topics[$0].partitions.count }
     }
     /// Settings of the topic; the defaults if there is no such topic.
@@ -50,17 +59,18 @@ extension Broker {
     /// Number of topics whose `min.insync.replicas` passes the test.
     package func topicCount(whereMinimumCopies isCounted: (Int) -> Bool) -> Int {
         let all = directory.topics
-        return all.indices.count { isCounted(all[$0].settings.minimumInsyncReplicas) }
+        return all.indices.count { !all[$0].settings.isInternal && isCounted(all[$0].settings.minimumInsyncReplicas) }
     }
     /// Numbers of all topics, sorted by the topics' names.
     package var topicNumbers: [UInt32] { directory.numbersByName }
+    package var storedTopicNumbers: [UInt32] { directory.numbersByName + directory.internalQueues }
     /// Numbers of the topics whose names are `name` or sort after it, sorted by name.
     package func topicNumbers(from name: String) -> ArraySlice<UInt32> {
         directory.numbersByName[directory.namePosition(of: name)...]
     }
 
-    package var topicCount: Int { directory.topics.count }
-    package var partitionCount: Int { directory.partitionTotal }
+    package var topicCount: Int { directory.numbersByName.count }
+    package var partitionCount: Int { directory.partitionTotal - directory.internalQueues.count }
 
     /// Names of at most `limit` topics, sorted. Names that sort before `name` are left out.
     package func topicNames(from name: String, limit: Int) -> [String] { directory.names(from: name, limit: limit) }

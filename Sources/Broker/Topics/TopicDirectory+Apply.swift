@@ -19,7 +19,7 @@ extension TopicDirectory {
         case .addPartitions(let topic, let total):
             validateAddPartitions(topic, total: total).map { .refused($0) } ?? .done
         case .configure(let topic, let changes, _): validateConfigure(topic, changes).map { .refused($0) } ?? .done
-        case .delete(let topic): slot(topic) == nil ? .refused(.unknownTopic) : .done
+        case .delete(let topic): visibleSlot(topic) == nil ? .refused(.unknownTopic) : .done
         }
     }
 
@@ -65,7 +65,7 @@ extension TopicDirectory {
     }
 
     private mutating func delete(_ topic: UInt32, index: UInt64) -> ApplyResult {
-        guard let slot = slot(topic) else { return .refused(.unknownTopic) }
+        guard let slot = visibleSlot(topic) else { return .refused(.unknownTopic) }
         remove(slot: slot, at: index)
         return .done
     }

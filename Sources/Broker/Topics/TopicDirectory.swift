@@ -21,6 +21,7 @@ struct TopicDirectory: Sendable {
         var partitions = 200_000
         /// Maximum number of queues. Queues count neither as topics nor as partitions.
         var queues = 250_000
+        var internalQueues = 1_000
     }
 
     var limits = Limits()
@@ -29,10 +30,15 @@ struct TopicDirectory: Sendable {
     /// Partitions that may have part of their offset index in memory. This list may differ between nodes.
     var unsealed: [PartitionKey] = []
     private(set) var slots = TopicSlots()
-    /// Numbers of all topics, sorted by the topics' names.
+    /// Numbers of all topics except internal queues, sorted by the topics' names.
     private(set) var numbersByName: [UInt32] = []
     private(set) var partitionTotal = 0
+    /// Number of queues, including the internal ones.
     private(set) var queueCount = 0
+    /// Topic numbers of the internal queues, ascending.
+    private(set) var internalQueues: [UInt32] = []
+    /// Number of ranges in the attempt tables of all queues.
+    var attemptTotal = 0
     /// Memory of the queues, by the user who has declared them.
     private(set) var queueUsage = SharedUsage<ByteString>()
     /// Deleted topics, in the order of their deletion.
@@ -42,10 +48,16 @@ struct TopicDirectory: Sendable {
     private var numberOfName: [String: UInt32] = [:]
     private var numberOfMetricName: [String: UInt32] = [:]
     private var numberOfID: [TopicID: UInt32] = [:]
+    private var numberOfInternalQueue: [ByteString: UInt32] = [:]
 
     var nextNumber: UInt32 { UInt32(slots.count) }
 
     func slot(_ number: UInt32) -> Int? { slots[number] }
+
+    /// Like `slot`, but nil for an internal queue.
+    func visibleSlot(_ number: UInt32) -> Int? { slots[number].flatMap { topics[$0].settings.isInternal ? nil : $0 } }
+
+    func number(ofInternalQueue name: ByteString) -> UInt32? { numberOfInternalQueue[name] }
 
     /// Number of the topic with this name. A name that is too long for a topic is not hashed, to save time.
     func number(named name: String) -> UInt32? {
@@ -67,26 +79,33 @@ struct TopicDirectory: Sendable {
     }
 
     private mutating func register(_ topic: Topic) {
-        numbersByName.insert(topic.number, at: namePosition(of: topic.name))
+        if let queue = topic.queue, topic.settings.isInternal {
+            internalQueues.append(topic.number)
+            numberOfInternalQueue[queue.declaration.name.name] = topic.number
+        } else {
+            numbersByName.insert(topic.number, at: namePosition(of: topic.name))
+            numberOfName[topic.name] = topic.number
+            numberOfID[topic.id] = topic.number
+        }
         slots[topic.number] = topics.count
-        numberOfName[topic.name] = topic.number
-        if let queue = topic.queue { count(queue.declaration, sign: 1) }
+        if let queue = topic.queue { count(queue, sign: 1) }
         if topic.queue == nil { numberOfMetricName[TopicName.metricName(of: topic.name)] = topic.number }
-        numberOfID[topic.id] = topic.number
         partitionTotal += topic.partitions.count
         topics.append(topic)
     }
 
-    private mutating func count(_ queue: QueueDeclaration, sign: Int) {
+    private mutating func count(_ queue: QueueState, sign: Int) {
         queueCount += sign
-        queueUsage.add(sign * queue.memoryBytes, to: queue.owner)
+        attemptTotal += sign * queue.attempts.ranges.count
+        if queue.marks.contains(.isInternal) { return }
+        queueUsage.add(sign * queue.declaration.memoryBytes, to: queue.declaration.owner)
     }
 
     mutating func remove(slot: Int, at index: UInt64) {
         let topic = topics[slot]
         numbersByName.remove(at: namePosition(of: topic.name))
         numberOfName[topic.name] = nil
-        if let queue = topic.queue { count(queue.declaration, sign: -1) }
+        if let queue = topic.queue { count(queue, sign: -1) }
         if topic.queue == nil { numberOfMetricName[TopicName.metricName(of: topic.name)] = nil }
         numberOfID[topic.id] = nil
         partitionTotal -= topic.partitions.count
@@ -141,9 +160,14 @@ struct TopicDirectory: Sendable {
     /// Adds a topic from a snapshot. Returns false if its number was never assigned, or if it is a duplicate.
     mutating func restore(_ topic: Topic) -> Bool {
         let isFree = slot(topic.number) == nil && Int(topic.number) < slots.count
-        guard isFree, number(named: topic.name) == nil, number(id: topic.id) == nil,
-            topic.queue != nil || number(collidingWith: topic.name) == nil
-        else { return false }
+        let isUnique =
+            if let queue = topic.queue, topic.settings.isInternal {
+                number(ofInternalQueue: queue.declaration.name.name) == nil
+            } else {
+                number(named: topic.name) == nil && number(id: topic.id) == nil
+                    && (topic.queue != nil || number(collidingWith: topic.name) == nil)
+            }
+        guard isFree, isUnique else { return false }
         register(topic)
         return true
     }

@@ -24,9 +24,9 @@ package struct TopicID: Hashable, Sendable {
 }
 
 extension TopicID: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(high, low) }
+    package func encode(into writer: inout ByteWriter) { writer.write(high, low) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         high = try reader.read()
         low = try reader.read()
     }

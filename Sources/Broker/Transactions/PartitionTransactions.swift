@@ -68,18 +68,20 @@ extension RecordBatchHeader {
 }
 
 extension PartitionTransactions.Open: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(producer, firstOffset) }
+    package func encode(into writer: inout ByteWriter) { writer.write(producer, firstOffset) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         producer = try reader.read()
         firstOffset = try reader.read()
     }
 }
 
 extension PartitionTransactions.Aborted: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(producer, firstOffset, lastOffset, lastStableOffset) }
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(producer, firstOffset, lastOffset, lastStableOffset)
+    }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         producer = try reader.read()
         firstOffset = try reader.read()
         lastOffset = try reader.read()

@@ -34,13 +34,13 @@ extension TransactionDirectory {
 extension Transaction.Phase: BinaryCodable {}
 
 extension Transaction: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(
             name, producer, previous?.epoch ?? -1, timeoutMilliseconds, phase, partitions, groups, startIndex,
             startedAt, updatedAt)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         producer = try reader.read()
         let previousEpoch: Int16 = try reader.read()
@@ -60,9 +60,9 @@ extension Transaction: BinaryCodable {
 }
 
 extension Transaction.GroupOffsets: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(group, offsets) }
+    package func encode(into writer: inout ByteWriter) { writer.write(group, offsets) }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         group = try reader.read()
         offsets = try reader.read()
         if !offsets.isSorted { throw .badValue("order of offsets", 0) }

@@ -51,7 +51,7 @@ package struct TransactionEnd: Equatable, Sendable {
 }
 
 extension TransactionEnd.Next: BinaryCodable {
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         switch self {
         case .keep: writer.uint8(0)
         case .fence: writer.uint8(1)
@@ -60,7 +60,7 @@ extension TransactionEnd.Next: BinaryCodable {
         }
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    package init(from reader: inout ByteReader) throws(DecodeError) {
         switch try reader.uint8() {
         case 0: self = .keep
         case 1: self = .fence

@@ -128,7 +128,7 @@ struct RepairedLog {
             if case .refused(.topicExists) = result { isOrderKnown = false }
             for row in rows where state.partition(row.key)?.endOffset ?? 0 < row.offsets.upperBound {
                 let isNew = row.key.topic >= state.nextTopicNumber
-                if !isNew, state.partitionCount(ofTopic: row.key.topic) == nil { continue }
+                if !isNew, !state.hasTopic(row.key.topic) { continue }
                 if isNew, isOrderKnown, unnamedTopics.count < damage.unknown.count {
                     throw MissingTopicError(entry: lost)
                 }
@@ -178,9 +178,10 @@ struct RepairedLog {
         }
         for (key, var offsets) in needed.sorted(by: { $0.key < $1.key }) {
             for settled in (state.queue(ofTopic: key.topic)?.settled ?? .init()).ranges { offsets.remove(settled) }
-            guard !offsets.isEmpty, let topic = state.topic(number: key.topic) else { continue }
+            guard !offsets.isEmpty, let topic = state.storedTopic(number: key.topic) else { continue }
+            let queue = topic.settings.isInternal ? "internal queue" : "queue"
             let location =
-                topic.queue == nil ? "topic \(topic.name), partition \(key.partition)" : "queue \(topic.name)"
+                topic.queue == nil ? "topic \(topic.name), partition \(key.partition)" : "\(queue) \(topic.name)"
             damage.losses.append("lost: \(LogDamage.words(Array(offsets.ranges), "offset", "offsets")) of \(location)")
         }
         for number in unnamedTopics.indices {

@@ -166,7 +166,7 @@ package final class Leader {
         if admission.openBytes + batches.count > context.settings.maximumEntryBytes { flushOpenEntry() }
         guard isActive else { return nil }
         var now = appender.nextTimestamp
-        if machine.broker.queueCount > 0, machine.broker.queue(ofTopic: key.topic) != nil {
+        if machine.broker.storesQueue(key.topic) {
             guard let queues = queueService else { return nil }
             guard queues.takesRecords(at: key) else { return .rejected(.queueFull) }
             now = max(now, queues.arrivalTime)

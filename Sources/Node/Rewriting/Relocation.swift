@@ -25,7 +25,7 @@ final class Relocation: RewriteTask {
     /// deleted.
     static func emptyingSegments(through end: UInt64, _ rewriter: Rewriter, _ replica: Replica) -> Relocation {
         let broker = replica.broker
-        let keys = broker.topicNumbers.flatMap { broker.partitions(ofTopic: $0, within: end) }
+        let keys = broker.storedTopicNumbers.flatMap { broker.partitions(ofTopic: $0, within: end) }
         return Relocation(rewriter, replica, keys) { $0.movable($1, within: end) }
     }
 

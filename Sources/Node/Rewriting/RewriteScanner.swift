@@ -26,7 +26,7 @@ struct RewriteScanner {
         segments = replica.log.sealedSegments(through: replica.appliedIndex)
         lastIndexes = segments.map(\.last)
         liveBytes = Array(repeating: 0, count: segments.count)
-        topics = replica.broker.topicNumbers
+        topics = replica.broker.storedTopicNumbers
         time = replica.settings.isSpool ? nil : replica.clusterClock.agreedMilliseconds
     }
 
@@ -35,7 +35,7 @@ struct RewriteScanner {
         var left = Self.batchGroupsPerTick
         while topic < topics.count, left > 0 {
             left -= Self.batchGroupsPerPartition
-            if partition < replica.broker.partitionCount(ofTopic: topics[topic]) ?? 0 {
+            if partition < replica.broker.storedPartitionCount(ofTopic: topics[topic]) ?? 0 {
                 left -= scan(replica.broker, partition..<partition + 1)
                 partition += 1
             } else {

@@ -55,7 +55,7 @@ def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(new_cluster):
         cluster.change("upgrade")
     roll(cluster.nodes[2:], NEW)
     cluster.change("upgrade")
-    wait_until(lambda: all(node.status()["level"] == 4 for node in cluster.nodes), 20, "level 4")
+    wait_until(lambda: all(node.status()["level"] == 5 for node in cluster.nodes), 20, "level 5")
     for node in cluster.nodes:
         with Client(node.amqp_port) as client:
             client.channel.queue_declare("jobs")
@@ -64,7 +64,7 @@ def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(new_cluster):
     late = cluster.nodes[0]
     restart(late, OLD)
     late.wait_gone(30)
-    assert "the cluster is at level 4, but this node supports only levels 1 to 2" in late.log_tail(3)
+    assert "the cluster is at level 5, but this node supports only levels 1 to 2" in late.log_tail(3)
     roll([late], NEW)
     finish_and_judge(cluster, writer)
     with Client(late.amqp_port) as client:

@@ -1,0 +1,112 @@
+import HoldfastBytes
+
+/// Gives a partition to one client of a consumer group. The time at which a lock ends is known only to the leader.
+package struct PartitionLock: Equatable, Sendable {
+    package let key: PartitionKey
+    /// Id of the client that holds the lock.
+    package let client: String
+
+    fileprivate var memoryBytes: Int { 64 + client.utf8.count }
+}
+
+/// The locks of one consumer group.
+package struct GroupLocks: Equatable, Sendable, Named {
+    package let name: String
+    /// Locks, sorted by partition.
+    package private(set) var locks = ChunkedArray<PartitionLock>()
+    /// Approximate memory of `locks`, in bytes.
+    private var lockBytes = 0
+
+    fileprivate init(name: String) { self.name = name }
+
+    var memoryBytes: Int { name.utf8.count + 256 + lockBytes }
+
+    /// Id of the client that holds the partition; nil if it is free.
+    package func holder(of key: PartitionKey) -> String? {
+        locks.element(at: locks.lowerBound { $0.key < key }).flatMap { $0.key == key ? $0.client : nil }
+    }
+
+    fileprivate mutating func put(_ lock: PartitionLock) {
+        remove(from: lock.key) { $0.key == lock.key }
+        locks.insert(lock, at: locks.lowerBound { $0.key < lock.key })
+        lockBytes += lock.memoryBytes
+    }
+
+    /// Removes the locks from partition `first` on, up to the first lock for which `isRemoved` is false.
+    fileprivate mutating func remove(from first: PartitionKey, while isRemoved: (PartitionLock) -> Bool) {
+        var position = locks.lowerBound { $0.key < first }
+        while let lock = locks.element(at: position), isRemoved(lock) {
+            lockBytes -= lock.memoryBytes
+            position = locks.remove(at: position)
+        }
+    }
+}
+
+extension GroupLocks: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(name, UInt32(locks.count))
+        for lock in locks { writer.write(lock.key, lock.client) }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        name = try reader.read()
+        for _ in 0..<(try reader.uint32()) {
+            let lock = PartitionLock(key: try reader.read(), client: try reader.read())
+            if let last = locks.last, last.key >= lock.key { throw .badValue("order of locks", 0) }
+            put(lock)
+        }
+        if locks.isEmpty { throw .badValue("number of locks", 0) }
+    }
+}
+
+/// The locks of all groups. A group without locks has no element.
+struct LockTable: Sendable {
+    private(set) var groups = NameTable<GroupLocks>()
+    /// Number of locks in all groups.
+    private(set) var count = 0
+    /// Topics that may have locks. Deleting a topic that is not in this set needs no scan of the groups.
+    private var topics: Set<UInt32> = []
+
+    init() {}
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        groups = try NameTable(from: &reader)
+        count = groups.elements.reduce(0) { $0 + $1.locks.count }
+        topics = Set(groups.elements.lazy.flatMap(\.locks).map(\.key.topic))
+    }
+
+    /// Applies `GroupCommand.lock`.
+    mutating func lock(group: String, client: String, taken: [PartitionKey], released: [PartitionKey]) {
+        for key in taken { topics.insert(key.topic) }
+        update(groups.slot(group) ?? groups.insert(GroupLocks(name: group))) { locks in
+            for key in released { locks.remove(from: key) { $0.key == key && $0.client == client } }
+            for key in taken { locks.put(PartitionLock(key: key, client: client)) }
+        }
+    }
+
+    mutating func remove(group: String) {
+        if let slot = groups.slot(group) { update(slot) { $0 = GroupLocks(name: group) } }
+    }
+
+    mutating func remove(topic: UInt32) {
+        guard topics.remove(topic) != nil else { return }
+        for slot in groups.elements.indices.reversed() {
+            update(slot) { $0.remove(from: PartitionKey(topic: topic, partition: 0)) { $0.key.topic == topic } }
+        }
+    }
+
+    private mutating func update(_ slot: Int, _ change: (inout GroupLocks) -> Void) {
+        count -= groups.elements[slot].locks.count
+        change(&groups[slot])
+        count += groups.elements[slot].locks.count
+        if groups.elements[slot].locks.isEmpty { groups.remove(slot) }
+    }
+}
+
+extension Broker {
+    /// The group's locks; nil if it has none.
+    package func locks(ofGroup name: String) -> GroupLocks? { state.locks.groups[name] }
+    /// Locks of all groups that have any. The order is the same on all nodes.
+    package var allLocks: [GroupLocks] { state.locks.groups.elements }
+    package var lockCount: Int { state.locks.count }
+}
