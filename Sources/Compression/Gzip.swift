@@ -7,7 +7,9 @@ enum Gzip {
     /// zlib's argument `windowBits`: the largest window (15), plus 16 to select the gzip header and trailer.
     private static let windowBits: Int32 = 31
 
-    static func decompress(_ body: ByteSlice, into output: inout Output) throws(CompressionError) {
+    static func decompress(
+        _ body: ByteSlice, windowBits: Int32 = windowBits, into output: inout Output
+    ) throws(CompressionError) {
         var stream = z_stream()
         let size = Int32(MemoryLayout<z_stream>.size)
         guard inflateInit2_(&stream, windowBits, ZLIB_VERSION, size) == Z_OK else { throw .damaged(.gzip) }
@@ -33,7 +35,7 @@ enum Gzip {
         }
     }
 
-    static func compress(_ body: ByteSlice) throws(CompressionError) -> ByteSlice {
+    static func compress(_ body: ByteSlice, windowBits: Int32 = windowBits) throws(CompressionError) -> ByteSlice {
         var stream = z_stream()
         let size = Int32(MemoryLayout<z_stream>.size)
         guard

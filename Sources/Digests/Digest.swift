@@ -1,13 +1,16 @@
 import HoldfastBytes
 import HoldfastCOpenSSL
 
-/// SHA-2 hashes, and two functions that are based on them: HMAC (RFC 2104) and PBKDF2 (RFC 8018).
+/// SHA hashes, and two functions that are based on them: HMAC (RFC 2104) and PBKDF2 (RFC 8018).
 package enum Digest: Sendable {
+    /// Only for HMAC, where a protocol demands it: SHA-1 does not resist collisions.
+    case sha1
     case sha256
     case sha512
 
     package var size: Int {
         switch self {
+        case .sha1: 20
         case .sha256: 32
         case .sha512: 64
         }
@@ -15,6 +18,7 @@ package enum Digest: Sendable {
 
     private var algorithm: OpaquePointer? {
         switch self {
+        case .sha1: EVP_sha1()
         case .sha256: EVP_sha256()
         case .sha512: EVP_sha512()
         }
