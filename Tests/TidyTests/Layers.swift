@@ -34,7 +34,10 @@ enum Layers {
             "KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node",
         ],
         "AMQPGateway": ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node", "Queues"],
-        "RocketMQGateway": ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node", "Queues"],
+        "RocketMQGateway": [
+            "RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node",
+            "Queues",
+        ],
         "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
         "Server": cores.union(codecs).union(gateways).union([
             "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess",

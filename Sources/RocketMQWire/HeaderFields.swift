@@ -1,0 +1,149 @@
+import HoldfastBytes
+
+/// The named values of a header, which RocketMQ calls `extFields`. Each value is text. If a name occurs twice, its
+/// first value counts. A literal makes fields: `["topic": name, "queueId": 3]`.
+package struct HeaderFields: Equatable, Sendable, ExpressibleByDictionaryLiteral {
+    /// Maximum number of fields in a received header. A lookup reads all fields before the one that it finds.
+    static let maximumCount = 128
+
+    /// The fields in the layout of the binary header: name length (u16), name, value length (u32), value.
+    let bytes: ByteSlice
+
+    init(bytes: ByteSlice) { self.bytes = bytes }
+
+    init(validating bytes: ByteSlice) throws(DecodeError) {
+        var reader = ByteReader(bytes)
+        var count = 0
+        while !reader.isAtEnd {
+            count += 1
+            guard count <= Self.maximumCount else { throw .badValue("the number of fields", Int64(count)) }
+            try reader.skip(Int(try reader.uint16()))
+            try reader.skip(Int(try reader.int32()))
+        }
+        self.bytes = bytes
+    }
+
+    package init(dictionaryLiteral elements: (StaticString, any FieldValue)...) {
+        var writer = ByteWriter(capacity: elements.count * 32)
+        for (name, value) in elements { writer.field(name, value) }
+        bytes = writer.finish()
+    }
+
+    /// These fields, and then those of `other`.
+    package func appending(_ other: HeaderFields) -> HeaderFields {
+        var writer = ByteWriter(capacity: bytes.count + other.bytes.count)
+        writer.bytes(bytes)
+        writer.bytes(other.bytes)
+        return HeaderFields(bytes: writer.finish())
+    }
+
+    /// Positions of the name and the value of the field that begins at `position`.
+    static func field(at position: Int, in bytes: UnsafeRawBufferPointer) -> (name: Range<Int>, value: Range<Int>) {
+        let nameEnd = position + 2 + Int(bytes.loadUnaligned(fromByteOffset: position, as: UInt16.self).bigEndian)
+        let valueEnd = nameEnd + 4 + Int(bytes.loadUnaligned(fromByteOffset: nameEnd, as: UInt32.self).bigEndian)
+        return ((position + 2)..<nameEnd, (nameEnd + 4)..<valueEnd)
+    }
+
+    /// The raw value of a field; nil if the header has no such field.
+    package subscript(name: StaticString) -> ByteSlice? {
+        let buffer = bytes.unsafeBytes
+        defer { withExtendedLifetime(bytes) {} }
+        var position = 0
+        while position < buffer.count {
+            let (key, value) = Self.field(at: position, in: buffer)
+            if UnsafeRawBufferPointer(rebasing: buffer[key]).equals(name) {
+                return bytes.slice(value.lowerBound, value.count)
+            }
+            position = value.upperBound
+        }
+        return nil
+    }
+
+    /// All fields, in the order of the header.
+    package var all: [(name: ByteString, value: ByteSlice)] {
+        var fields: [(name: ByteString, value: ByteSlice)] = []
+        var position = 0
+        while position < bytes.count {
+            let (name, value) = bytes.withUnsafeBytes { Self.field(at: position, in: $0) }
+            let key = ByteString(bytes.slice(name.lowerBound, name.count))
+            fields.append((key, bytes.slice(value.lowerBound, value.count)))
+            position = value.upperBound
+        }
+        return fields
+    }
+
+    /// The value of a field; nil if the header has no such field. Throws if the value is not a `Value`.
+    package func optional<Value: FieldValue>(
+        _ name: StaticString, as type: Value.Type = Value.self
+    ) throws(RocketMQError) -> Value? {
+        guard let raw = self[name] else { return nil }
+        if let value = Value(field: raw) { return value }
+        // Some clients send an empty text where they have no value.
+        if raw.isEmpty { return nil }
+        throw .malformed("the header field \(name) cannot be \"\(raw.slice(0, min(raw.count, 40)).text)\"")
+    }
+
+    /// The value of a field. Throws if the header has no such field, or if the value is not a `Value`.
+    package func required<Value: FieldValue>(
+        _ name: StaticString, as type: Value.Type = Value.self
+    ) throws(RocketMQError) -> Value {
+        guard let value: Value = try optional(name) else { throw .malformed("the header field \(name) is missing") }
+        return value
+    }
+}
+
+/// A type that the value of a header field can have.
+package protocol FieldValue {
+    /// Reads the text of a field; nil if the text is not a value of this type.
+    init?(field: ByteSlice)
+    func writeField(into writer: inout ByteWriter)
+}
+
+extension FieldValue where Self: FixedWidthInteger & SignedInteger {
+    package init?(field: ByteSlice) {
+        guard let value = field.decimal else { return nil }
+        self.init(exactly: value)
+    }
+
+    package func writeField(into writer: inout ByteWriter) { writer.decimal(Int64(self)) }
+}
+
+extension Int: FieldValue {}
+extension Int32: FieldValue {}
+extension Int64: FieldValue {}
+
+extension Bool: FieldValue {
+    /// C++ clients write "1" and "0".
+    package init?(field: ByteSlice) {
+        self = field.equals("true") || field.equals("1")
+        guard self || field.equals("false") || field.equals("0") else { return nil }
+    }
+
+    package func writeField(into writer: inout ByteWriter) { writer.literal(self ? "true" : "false") }
+}
+
+extension String: FieldValue {
+    package init?(field: ByteSlice) {
+        self = field.text
+        // Decoding has replaced invalid bytes, so two different names could become one.
+        guard withUTF8({ text in field.withUnsafeBytes { $0.elementsEqual(text) } }) else { return nil }
+    }
+
+    package func writeField(into writer: inout ByteWriter) { writer.text(self) }
+}
+
+extension ByteSlice: FieldValue {
+    package init?(field: ByteSlice) { self = field }
+    package func writeField(into writer: inout ByteWriter) { writer.bytes(self) }
+}
+
+extension ByteWriter {
+    mutating func field(_ name: StaticString, _ value: some FieldValue) {
+        uint16(UInt16(name.utf8CodeUnitCount))
+        literal(name)
+        uint32(0)
+        let start = count
+        value.writeField(into: &self)
+        patch(UInt32(count - start), at: start - 4)
+    }
+}

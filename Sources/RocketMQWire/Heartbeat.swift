@@ -1,0 +1,175 @@
+import HoldfastBytes
+
+/// Body of a heartbeat (34): all producers and consumers of one client.
+package struct Heartbeat: RemotingBody {
+    package var clientID: String
+    package var producerGroups: [String]
+    package var consumers: [Consumer]
+    /// True in the short form of 5.x's heartbeat V2, whose consumers list no subscriptions. A client uses that form
+    /// only after a response with the field `IS_SUPPORT_HEART_BEAT_V2`.
+    package var omitsSubscriptions = false
+
+    package init(clientID: String, producerGroups: [String] = [], consumers: [Consumer] = []) {
+        self.clientID = clientID
+        self.producerGroups = producerGroups
+        self.consumers = consumers
+    }
+
+    package init(json: JSONValue) throws(RocketMQError) {
+        clientID = try json.requiredText("clientID")
+        producerGroups = json["producerDataSet"]?.elements.compactMap { $0["groupName"]?.text } ?? []
+        consumers = try json.list("consumerDataSet")
+        omitsSubscriptions = json["withoutSub"]?.flag ?? false
+    }
+
+    package var json: JSONValue {
+        .object([
+            ("clientID", .string(clientID)), ("consumerDataSet", .list(consumers)),
+            ("producerDataSet", .array(producerGroups.map { .object([("groupName", .string($0))]) })),
+            ("withoutSub", .bool(omitsSubscriptions)),
+        ])
+    }
+}
+
+extension Heartbeat {
+    /// The consumer of one group. C++ clients write a case of the enums below as its position, so their order is fixed.
+    package struct Consumer: RemotingBody {
+        package enum Kind: String, CaseIterable, Sendable {
+            case pull = "CONSUME_ACTIVELY"
+            case push = "CONSUME_PASSIVELY"
+            case pop = "CONSUME_POP"
+        }
+
+        package enum Model: String, CaseIterable, Sendable {
+            /// Each consumer reads all partitions, and stores its offsets itself.
+            case broadcasting = "BROADCASTING"
+            case clustering = "CLUSTERING"
+        }
+
+        /// The place where the consumer begins if its group has no offset. The client applies this rule itself.
+        package enum Start: String, CaseIterable, Sendable {
+            case lastOffset = "CONSUME_FROM_LAST_OFFSET"
+            case lastOffsetOrMinimum = "CONSUME_FROM_LAST_OFFSET_AND_FROM_MIN_WHEN_BOOT_FIRST"
+            case minOffset = "CONSUME_FROM_MIN_OFFSET"
+            case maxOffset = "CONSUME_FROM_MAX_OFFSET"
+            case firstOffset = "CONSUME_FROM_FIRST_OFFSET"
+            case timestamp = "CONSUME_FROM_TIMESTAMP"
+        }
+
+        package var group: String
+        package var kind: Kind
+        package var model: Model
+        package var start: Start
+        package var subscriptions: [Subscription]
+
+        package init(
+            group: String, kind: Kind = .push, model: Model = .clustering, start: Start = .lastOffset,
+            subscriptions: [Subscription]
+        ) {
+            self.group = group
+            self.kind = kind
+            self.model = model
+            self.start = start
+            self.subscriptions = subscriptions
+        }
+
+        package init(json: JSONValue) throws(RocketMQError) {
+            group = try json.requiredText("groupName")
+            kind = Self.choice(json["consumeType"]) ?? .push
+            model = Self.choice(json["messageModel"]) ?? .clustering
+            start = Self.choice(json["consumeFromWhere"]) ?? .lastOffset
+            subscriptions = try json.list("subscriptionDataSet")
+        }
+
+        /// Reads a case by its position or by its name. Older Go clients write names such as "BroadCasting".
+        private static func choice<Choice: CaseIterable & RawRepresentable<String>>(_ json: JSONValue?) -> Choice? {
+            if let name = json?.text { return Choice(rawValue: name.uppercased()) }
+            return Choice.allCases.enumerated().first { Int64($0.offset) == json?.int }?.element
+        }
+
+        package var json: JSONValue {
+            .object([
+                ("consumeFromWhere", .string(start.rawValue)), ("consumeType", .string(kind.rawValue)),
+                ("groupName", .string(group)), ("messageModel", .string(model.rawValue)),
+                ("subscriptionDataSet", .list(subscriptions)),
+            ])
+        }
+    }
+}
+
+/// A consumer's interest in one topic.
+package struct Subscription: RemotingBody {
+    package var topic: String
+    /// The filter; a `TagExpression` if `filtersByTag` is true.
+    package var expression: String
+    /// "TAG" or "SQL92".
+    package var expressionType: String
+    /// A number that grows when the client changes the subscription.
+    package var version: Int64
+
+    package init(topic: String, expression: String = "*", expressionType: String = "TAG", version: Int64 = 0) {
+        self.topic = topic
+        self.expression = expression
+        self.expressionType = expressionType
+        self.version = version
+    }
+
+    package init(json: JSONValue) throws(RocketMQError) {
+        topic = try json.requiredText("topic")
+        expression = json["subString"]?.text ?? "*"
+        expressionType = json["expressionType"]?.text.flatMap { $0.isEmpty ? nil : $0 } ?? "TAG"
+        // C++ clients write the version as a string.
+        version = json["subVersion"].flatMap { $0.int ?? $0.text.flatMap { Int64($0) } } ?? 0
+    }
+
+    package var filtersByTag: Bool { expressionType == "TAG" }
+
+    package var json: JSONValue {
+        .object([
+            ("expressionType", .string(expressionType)), ("subString", .string(expression)),
+            ("subVersion", .integer(version)), ("topic", .string(topic)),
+        ])
+    }
+}
+
+/// Body of the request that checks whether the broker can run a filter (46). Java sends it for SQL filters.
+package struct CheckClientRequest: RemotingBody {
+    package var group: String
+    package var subscription: Subscription
+
+    package init(json: JSONValue) throws(RocketMQError) {
+        group = try json.requiredText("group")
+        subscription = try Subscription(json: json["subscriptionData"] ?? .null)
+    }
+
+    package var json: JSONValue { .object([("group", .string(group)), ("subscriptionData", subscription.json)]) }
+}
+
+/// A filter such as "a || b", which passes the messages with one of these tags. "*" passes all messages.
+package struct TagExpression: Equatable, Sendable {
+    /// The tags that pass; empty if all messages pass.
+    private var tags: Set<String> = []
+
+    /// Reads an expression. One without any tag passes all messages, as the clients' own filters do.
+    package init(_ expression: String) {
+        guard expression != "*" else { return }
+        let bytes = Array(expression.utf8)
+        var (start, position) = (0, 0)
+        while start < bytes.count {
+            guard position == bytes.count || bytes[position...].starts(with: "||".utf8) else {
+                position += 1
+                continue
+            }
+            var tag = bytes[start..<position].drop { $0 <= UInt8(ascii: " ") }
+            while let last = tag.last, last <= UInt8(ascii: " ") { tag.removeLast() }
+            if !tag.isEmpty { tags.insert(String(decoding: tag, as: UTF8.self)) }
+            position += 2
+            start = position
+        }
+    }
+
+    package var matchesAll: Bool { tags.isEmpty }
+
+    /// True if a message with this property `TAGS` passes.
+    package func matches(_ tag: ByteSlice?) -> Bool { matchesAll || tag.map { tags.contains($0.text) } == true }
+}

@@ -1,0 +1,186 @@
+import HoldfastBytes
+
+/// A body in JSON.
+package protocol RemotingBody: Equatable, Sendable {
+    init(json: JSONValue) throws(RocketMQError)
+    var json: JSONValue { get }
+}
+
+extension RemotingBody {
+    package init(body: ByteSlice) throws(RocketMQError) { try self.init(json: try JSONValue(body: body)) }
+
+    package var body: ByteSlice { ByteSlice(utf8: json.encoded) }
+}
+
+extension JSONValue {
+    /// Maximum size of a received JSON body, in bytes. A heartbeat with 4,000 subscriptions fits.
+    package static let maximumBodyBytes = 1 << 20
+
+    package init(body: ByteSlice) throws(RocketMQError) {
+        guard body.count <= Self.maximumBodyBytes else {
+            throw .malformed("the JSON body has \(body.count) bytes; the limit is \(Self.maximumBodyBytes)")
+        }
+        do { try self.init(parsing: body.text) } catch { throw .malformed("the body is \(error)") }
+    }
+
+    /// The text of a member that must exist.
+    package func requiredText(_ name: String) throws(RocketMQError) -> String {
+        guard let text = self[name]?.text else { throw .malformed("the body has no text \(name)") }
+        return text
+    }
+
+    func requiredInt32(_ name: String) throws(RocketMQError) -> Int32 {
+        guard let value = self[name]?.int.flatMap({ Int32(exactly: $0) }) else {
+            throw .malformed("the body has no 32-bit integer \(name)")
+        }
+        return value
+    }
+
+    /// The elements of a member. Clients leave out an empty list, or write null.
+    func list<Element: RemotingBody>(_ name: String) throws(RocketMQError) -> [Element] {
+        try (self[name]?.elements ?? []).map { element throws(RocketMQError) in try Element(json: element) }
+    }
+
+    static func list(_ elements: [some RemotingBody]) -> JSONValue { .array(elements.map(\.json)) }
+}
+
+/// A partition as clients name it. RocketMQ calls it a message queue.
+package struct MessageQueue: RemotingBody, Hashable {
+    package var topic: String
+    package var brokerName: String
+    package var partition: Int32
+
+    package init(topic: String, brokerName: String, partition: Int32) {
+        self.topic = topic
+        self.brokerName = brokerName
+        self.partition = partition
+    }
+
+    package init(json: JSONValue) throws(RocketMQError) {
+        topic = try json.requiredText("topic")
+        brokerName = try json.requiredText("brokerName")
+        partition = try json.requiredInt32("queueId")
+    }
+
+    package var json: JSONValue {
+        .object([
+            ("brokerName", .string(brokerName)), ("queueId", .integer(Int64(partition))), ("topic", .string(topic)),
+        ])
+    }
+}
+
+/// Body of the requests that lock (41) and unlock (42) partitions.
+package struct LockRequest: RemotingBody {
+    package var group: String
+    package var clientID: String
+    package var queues: [MessageQueue]
+
+    package init(group: String, clientID: String, queues: [MessageQueue]) {
+        self.group = group
+        self.clientID = clientID
+        self.queues = queues
+    }
+
+    package init(json: JSONValue) throws(RocketMQError) {
+        group = try json.requiredText("consumerGroup")
+        clientID = try json.requiredText("clientId")
+        queues = try json.list("mqSet")
+    }
+
+    package var json: JSONValue {
+        .object([("clientId", .string(clientID)), ("consumerGroup", .string(group)), ("mqSet", .list(queues))])
+    }
+}
+
+/// Body of the response to a lock request.
+package struct LockResponse: RemotingBody {
+    /// The requested partitions that the client holds now.
+    package var queues: [MessageQueue]
+
+    package init(queues: [MessageQueue]) { self.queues = queues }
+    package init(json: JSONValue) throws(RocketMQError) { queues = try json.list("lockOKMQSet") }
+    package var json: JSONValue { .object([("lockOKMQSet", .list(queues))]) }
+}
+
+/// Body of the response to the request for a group's members (38).
+package struct ConsumerList: RemotingBody {
+    package var clientIDs: [String]
+
+    package init(clientIDs: [String]) { self.clientIDs = clientIDs }
+    package init(json: JSONValue) { clientIDs = json["consumerIdList"]?.elements.compactMap(\.text) ?? [] }
+    package var json: JSONValue { .object([("consumerIdList", .array(clientIDs.map { .string($0) }))]) }
+}
+
+/// Body of the response to the request for a topic's route (105).
+package struct TopicRoute: RemotingBody {
+    /// One broker name, with the address of its master and its share of the topic.
+    package struct Broker: Equatable, Sendable {
+        package var name: String
+        /// Host and port, as "host:port".
+        package var address: String
+        package var partitionCount: Int32
+        package var permission: Permission
+
+        package init(name: String, address: String, partitionCount: Int32, permission: Permission) {
+            self.name = name
+            self.address = address
+            self.partitionCount = partitionCount
+            self.permission = permission
+        }
+    }
+
+    package struct Permission: OptionSet, Sendable {
+        package let rawValue: Int32
+        package init(rawValue: Int32) { self.rawValue = rawValue }
+
+        /// The topic is a template for new topics.
+        package static let inherit = Permission(rawValue: 1)
+        package static let write = Permission(rawValue: 2)
+        package static let read = Permission(rawValue: 4)
+    }
+
+    package var cluster: String
+    package var brokers: [Broker]
+
+    package init(cluster: String, brokers: [Broker]) {
+        self.cluster = cluster
+        self.brokers = brokers
+    }
+
+    /// Reads a route as `json` writes it: both lists name the brokers in the same order.
+    package init(json: JSONValue) throws(RocketMQError) {
+        let addresses = json["brokerDatas"]?.elements ?? []
+        cluster = addresses.first?["cluster"]?.text ?? ""
+        brokers = []
+        for (broker, share) in zip(addresses, json["queueDatas"]?.elements ?? []) {
+            brokers.append(
+                Broker(
+                    name: try broker.requiredText("brokerName"),
+                    address: try (broker["brokerAddrs"] ?? .null).requiredText("0"),
+                    partitionCount: try share.requiredInt32("writeQueueNums"),
+                    permission: Permission(rawValue: try share.requiredInt32("perm"))))
+        }
+    }
+
+    package var json: JSONValue {
+        let shares = brokers.map { broker -> JSONValue in
+            let count = JSONValue.integer(Int64(broker.partitionCount))
+            return .object([
+                ("brokerName", .string(broker.name)), ("perm", .integer(Int64(broker.permission.rawValue))),
+                ("readQueueNums", count), ("topicSysFlag", .integer(0)), ("writeQueueNums", count),
+            ])
+        }
+        return .object([
+            ("brokerDatas", .array(brokers.map(addresses(of:)))), ("filterServerTable", .object([])),
+            ("queueDatas", .array(shares)),
+        ])
+    }
+
+    /// The entry of a broker in a route, and in the description of the cluster. A master has the id 0.
+    package func addresses(of broker: Broker) -> JSONValue {
+        .object([
+            ("brokerAddrs", .object([("0", .string(broker.address))])), ("brokerName", .string(broker.name)),
+            ("cluster", .string(cluster)),
+        ])
+    }
+}
