@@ -72,6 +72,13 @@ extension Replica {
     /// Like `transferLeadership`; returns only whether the transfer has begun.
     package func beginTransfer(to target: NodeID) -> Bool { transfer.begin(to: target) == .started }
 
+    /// Sends the commit index to the followers at once, if this node leads. Otherwise they learn it with the next entry
+    /// or heartbeat. Call this when consumers at other nodes wait for the records that were just applied.
+    package func announceCommit() {
+        consensus.raft.announceCommit()
+        consensus.drain()
+    }
+
     /// Like `Leader.readBarrier`. `respond` gets false at once if this node has no `leader`.
     package func readBarrier(_ respond: @escaping (Bool) -> Void) {
         guard let leader else { return respond(false) }
