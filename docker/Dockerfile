@@ -36,10 +36,11 @@ ENV SWIFT_BACKTRACE=enable=no
 ENV HOLDFAST_DATA=/data
 ENV HOLDFAST_KAFKA_LISTEN=0.0.0.0:9092
 ENV HOLDFAST_AMQP_LISTEN=0.0.0.0:5672
+ENV HOLDFAST_ROCKETMQ_LISTEN=0.0.0.0:9876
 ENV HOLDFAST_PEER_LISTEN=0.0.0.0:7001
 ENV HOLDFAST_ADMIN_LISTEN=0.0.0.0:8081
-# Ports for Kafka clients, RabbitMQ clients, the other nodes, and for metrics, health checks and administration.
-EXPOSE 9092 5672 7001 8081
+# Ports for Kafka, RabbitMQ and RocketMQ clients, the other nodes, and for metrics, health checks and administration.
+EXPOSE 9092 5672 9876 7001 8081
 # At SIGTERM a node hands over leadership, flushes its log and exits with code 0.
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 \

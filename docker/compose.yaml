@@ -10,6 +10,7 @@
 # A node refuses to start on an empty volume, so a lost volume is noticed. `format` refuses a volume with data.
 # Clients on this machine connect to 127.0.0.1:9092, :9093 and :9094, the addresses that the nodes advertise.
 # RabbitMQ clients connect to 127.0.0.1:5672, :5673 or :5674.
+# RocketMQ clients use 127.0.0.1:9876, :9877 and :9878 as their name servers.
 
 name: holdfast
 
@@ -54,6 +55,7 @@ x-environment: &environment
   HOLDFAST_PEERS: "1=node1:7001,2=node2:7001,3=node3:7001"
   # Clients of this machine reach a container from the address of Docker's bridge, not from loopback.
   HOLDFAST_AMQP_REMOTE_GUESTS: "true"
+  HOLDFAST_ROCKETMQ_REMOTE_GUESTS: "true"
   # For commands in a container: docker compose exec node1 /holdfast cluster transfer --to 2
   HOLDFAST_KEY_FILE: /data/cluster.key
 
@@ -79,8 +81,9 @@ services:
       <<: *environment
       HOLDFAST_NODE_ID: "1"
       HOLDFAST_KAFKA_ADVERTISE: "127.0.0.1:9092"
+      HOLDFAST_ROCKETMQ_ADVERTISE: "127.0.0.1:9876"
     volumes: ["data1:/data"]
-    ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672", "127.0.0.1:8081:8081"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672", "127.0.0.1:9876:9876", "127.0.0.1:8081:8081"]
 
   node2:
     <<: *node
@@ -88,8 +91,9 @@ services:
       <<: *environment
       HOLDFAST_NODE_ID: "2"
       HOLDFAST_KAFKA_ADVERTISE: "127.0.0.1:9093"
+      HOLDFAST_ROCKETMQ_ADVERTISE: "127.0.0.1:9877"
     volumes: ["data2:/data"]
-    ports: ["127.0.0.1:9093:9092", "127.0.0.1:5673:5672", "127.0.0.1:8082:8081"]
+    ports: ["127.0.0.1:9093:9092", "127.0.0.1:5673:5672", "127.0.0.1:9877:9876", "127.0.0.1:8082:8081"]
 
   node3:
     <<: *node
@@ -97,8 +101,9 @@ services:
       <<: *environment
       HOLDFAST_NODE_ID: "3"
       HOLDFAST_KAFKA_ADVERTISE: "127.0.0.1:9094"
+      HOLDFAST_ROCKETMQ_ADVERTISE: "127.0.0.1:9878"
     volumes: ["data3:/data"]
-    ports: ["127.0.0.1:9094:9092", "127.0.0.1:5674:5672", "127.0.0.1:8083:8081"]
+    ports: ["127.0.0.1:9094:9092", "127.0.0.1:5674:5672", "127.0.0.1:9878:9876", "127.0.0.1:8083:8081"]
 
 volumes:
   data1:

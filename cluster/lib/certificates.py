@@ -51,11 +51,19 @@ SSL, SASL, SASL_SSL = 10, 20, 30
 
 
 class TLSNode(Node):
-    """A node with a second AMQP port, for TLS."""
+    """A node with second ports for AMQP and for RocketMQ, with TLS."""
 
     @property
     def tls_port(self):
         return self.amqp_port + 10
+
+    @property
+    def rocketmq_tls_port(self):
+        return self.rocketmq_port + 10
+
+    def rocketmq_options(self):
+        plain = super().rocketmq_options()
+        return plain and [*plain, "--rocketmq-tls-listen", f"{self.host}:{self.rocketmq_tls_port}"]
 
     def amqp_options(self):
         return [*super().amqp_options(), "--amqp-tls-listen", f"{self.host}:{self.tls_port}"]

@@ -56,9 +56,9 @@ def start_time(pid):
 
 
 @cache
-def speaks_amqp(binary):
-    """Whether a build of holdfast has the setting amqp-listen. Older builds would refuse the flag."""
-    return "--amqp-listen" in subprocess.run([str(binary), "serve", "--help"], capture_output=True, text=True).stdout
+def has_flag(binary, flag):
+    """Whether `holdfast serve` of a build has `flag`. An older build refuses the flags of newer protocols."""
+    return flag in subprocess.run([str(binary), "serve", "--help"], capture_output=True, text=True).stdout
 
 
 class Node:
@@ -74,6 +74,7 @@ class Node:
         ports = cluster.shape.ports
         self.kafka_port = ports.of("kafka", number)
         self.amqp_port = ports.of("amqp", number)
+        self.rocketmq_port = ports.of("rocketmq", number)
         self.peer_port = ports.of("peer", number)
         self.admin_port = ports.of("admin", number)
         self.child = None
@@ -93,6 +94,10 @@ class Node:
     @property
     def amqp(self):
         return f"{self.host}:{self.amqp_port}"
+
+    @property
+    def rocketmq(self):
+        return f"{self.host}:{self.rocketmq_port}"
 
     @property
     def admin(self):
@@ -117,11 +122,14 @@ class Node:
             str(self.cluster.binary), "serve", "--data", str(self.data), "--node-id", str(self.number),
             "--kafka-listen", self.bootstrap, "--peer-listen", f"{self.host}:{self.peer_port}",
             "--admin-listen", self.admin, "--peers", shape.address_list("peer"), *self.amqp_options(),
-            *self.cluster.serve_options,
+            *self.rocketmq_options(), *self.cluster.serve_options,
         ]
 
     def amqp_options(self):
-        return ["--amqp-listen", f"{self.host}:{self.amqp_port}"] if speaks_amqp(self.cluster.binary) else []
+        return ["--amqp-listen", self.amqp] if has_flag(self.cluster.binary, "--amqp-listen") else []
+
+    def rocketmq_options(self):
+        return ["--rocketmq-listen", self.rocketmq] if has_flag(self.cluster.binary, "--rocketmq-listen") else []
 
     def format(self):
         """Formats the node if that was never done. A node whose data has gone since is not formatted again, because it

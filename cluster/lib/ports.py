@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from errors import ClusterError
 
 # Names of the ports in messages, by field of `Ports`
-KINDS = {"kafka": "Kafka", "amqp": "AMQP", "peer": "peer", "admin": "admin"}
+KINDS = {"kafka": "Kafka", "amqp": "AMQP", "rocketmq": "RocketMQ", "peer": "peer", "admin": "admin"}
 # A temporary cluster has a block of consecutive ports, 10 for each of these: Kafka, Kafka with TLS, with logins, with
-# both, AMQP, AMQP with TLS, peers, admin. So clusters side by side only need different blocks.
-FIRST_PORT, BLOCK = 10000, 80
+# both, AMQP, AMQP with TLS, peers, admin, RocketMQ, RocketMQ with TLS. So clusters side by side only need different
+# blocks.
+FIRST_PORT, BLOCK = 10000, 100
 
 
 def port_is_free(port):
@@ -29,12 +30,15 @@ class Ports:
     peer: int = 7001
     admin: int = 8081
     offset: int = 0
-    # None keeps the usual distance to the Kafka port, so clusters with different Kafka ports do not collide.
+    # For these two, None keeps the usual distance to the Kafka port. So clusters with different Kafka ports do not
+    # collide.
     amqp: int | None = None
+    rocketmq: int | None = None
 
     def __post_init__(self):
-        if self.amqp is None:
-            object.__setattr__(self, "amqp", self.kafka - Ports.kafka + 5672)
+        for kind, usual in (("amqp", 5672), ("rocketmq", 9876)):
+            if getattr(self, kind) is None:
+                object.__setattr__(self, kind, self.kafka - Ports.kafka + usual)
 
     def of(self, kind, node):
         return getattr(self, kind) + self.offset + node - 1
@@ -57,5 +61,5 @@ def free_ports(offset):
     for candidate in range(offset, min(offset + 100 * BLOCK, 65536 - FIRST_PORT - BLOCK), BLOCK):
         if all(map(port_is_free, range(FIRST_PORT + candidate, FIRST_PORT + candidate + BLOCK))):
             return Ports(kafka=FIRST_PORT, amqp=FIRST_PORT + 40, peer=FIRST_PORT + 60, admin=FIRST_PORT + 70,
-                         offset=candidate)
+                         rocketmq=FIRST_PORT + 80, offset=candidate)
     raise ClusterError(f"no free ports found from offset {offset} on; choose another --port-offset")

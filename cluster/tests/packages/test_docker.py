@@ -87,7 +87,9 @@ def test_compose_and_image_agree():
         assert {"read_only": True, "cap_drop": ["ALL"]}.items() <= node.items()
         published = [port.rpartition(":")[2] for port in node["ports"]]
         assert set(published) <= set(stated["EXPOSE"].split())
-        assert f"{node['environment']['HOLDFAST_KAFKA_ADVERTISE']}:9092" in node["ports"]
+        for protocol in ("KAFKA", "ROCKETMQ"):
+            port = stated["ENV"][f"HOLDFAST_{protocol}_LISTEN"].removeprefix("0.0.0.0:")
+            assert f"{node['environment'][f'HOLDFAST_{protocol}_ADVERTISE']}:{port}" in node["ports"]
     assert set(compose()["volumes"]) == {"data1", "data2", "data3"}
     assert compose()["x-cluster-id"] != compose()["x-cluster-id"], "the file has no constant cluster id"
 

@@ -7,7 +7,7 @@ import pytest
 
 from nodes import REPOSITORY, free_ports
 from port_blocks import next_offset
-from ports import KINDS
+from ports import KINDS, Ports, port_is_free
 
 COMMANDS = sorted(path for path in (REPOSITORY / "cluster").iterdir() if path.is_file() and not path.suffix)
 
@@ -51,6 +51,11 @@ def test_scripts_pass_shellcheck():
     assert done.returncode == 0, done.stdout
 
 
+def test_the_ports_of_other_protocols_move_with_the_kafka_port():
+    assert [Ports().of("rocketmq", node) for node in (1, 2, 3)] == [9876, 9877, 9878]
+    assert Ports(kafka=19092) == Ports(kafka=19092, amqp=15672, rocketmq=19876)
+
+
 @pytest.mark.slow(seconds=15)
 def test_up_down_kill_and_start_can_be_repeated(scratch):
     ports = free_ports(next_offset())
@@ -66,8 +71,8 @@ def test_up_down_kill_and_start_can_be_repeated(scratch):
         for _ in range(2):
             done = script("up")
             assert done.returncode == 0, done.stderr
-            assert f"127.0.0.1:{ports.of('kafka', 3)}" in done.stdout and "kcat" in done.stdout
-            assert f"127.0.0.1:{ports.of('amqp', 3)}" in done.stdout
+            assert all(f"127.0.0.1:{ports.of(kind, 3)}" in done.stdout for kind in KINDS) and "kcat" in done.stdout
+        assert not any(port_is_free(port) for _, _, port in ports.all(3))
         assert script("status").returncode == 0
         assert "not between" not in script("kill", "leader").stdout
         assert script("status").returncode == 1

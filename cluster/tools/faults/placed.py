@@ -47,8 +47,14 @@ class PlacedNode(Node):
             *network.prefix(f"n{self.number}"), *self.wrapper, str(self.cluster.binary), "serve",
             "--data", str(self.data), "--node-id", str(self.number), "--kafka-listen", f"{self.host}:{self.kafka_port}",
             "--peer-listen", f"{self.host}:{self.peer_port}", "--admin-listen", self.admin, "--peers", peers,
-            "--kafka-advertise", self.bootstrap, *self.amqp_options(), *self.cluster.serve_options,
+            "--kafka-advertise", self.bootstrap, *self.amqp_options(), *self.rocketmq_options(),
+            *self.cluster.serve_options,
         ]
+
+    def rocketmq_options(self):
+        """Clients in other namespaces are remote guests."""
+        listen = super().rocketmq_options()
+        return listen and [*listen, "--rocketmq-remote-guests", "true"]
 
     def metric(self, name):
         """Value of a metric without labels, which must be a whole number."""

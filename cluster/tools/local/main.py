@@ -11,6 +11,7 @@ from arguments import whole
 from keys import key_file
 from nodes import (Cluster, ClusterError, Ports, Shape, default_root, lock, name_flag,
                    port_is_free, require_binary, wait_until)
+from ports import KINDS
 
 
 def environment_number(name, default):
@@ -66,9 +67,11 @@ def add_up_arguments(parser):
         parser.add_argument(f"--{kind}-port", type=whole,
                             help=f"{words}; node N uses this + N - 1 "
                                  f"(default {getattr(Ports, kind)}, or CLUSTER_{kind.upper()}_PORT)")
-    parser.add_argument("--amqp-port", type=whole,
-                        help="AMQP port of node 1; node N uses this + N - 1 "
-                             f"(default {Ports().amqp}, moved as far as the Kafka port is; or CLUSTER_AMQP_PORT)")
+    for kind in ("amqp", "rocketmq"):
+        parser.add_argument(f"--{kind}-port", type=whole,
+                            help=f"{KINDS[kind]} port of node 1; node N uses this + N - 1 (default "
+                                 f"{getattr(Ports(), kind)}, moved as far as the Kafka port is; or "
+                                 f"CLUSTER_{kind.upper()}_PORT)")
     parser.add_argument("--port-offset", type=whole,
                         help="added to every port (default 0, or CLUSTER_PORT_OFFSET)")
 
@@ -101,7 +104,8 @@ def wanted_ports(arguments, existing):
                  pick(arguments.peer_port, "CLUSTER_PEER_PORT", "peer"),
                  pick(arguments.admin_port, "CLUSTER_ADMIN_PORT", "admin"),
                  pick(arguments.port_offset, "CLUSTER_PORT_OFFSET", "offset"),
-                 pick(arguments.amqp_port, "CLUSTER_AMQP_PORT", "amqp"))
+                 pick(arguments.amqp_port, "CLUSTER_AMQP_PORT", "amqp"),
+                 pick(arguments.rocketmq_port, "CLUSTER_ROCKETMQ_PORT", "rocketmq"))
 
 
 def check_unchanged(arguments, shape, ports):
@@ -156,11 +160,11 @@ def report_used_ports(cluster):
 
 
 def print_endpoints(cluster, leader):
-    print(f"\n{'node':<6}{'Kafka':<18}{'AMQP':<18}{'peers':<18}{'admin (/metrics, /status)':<28}pid")
+    print(f"\n{'node':<6}{'Kafka':<18}{'AMQP':<18}{'RocketMQ':<18}{'peers':<18}{'admin (/metrics, /status)':<28}pid")
     for node in cluster.nodes:
         mark = "  leader" if node is leader else ""
-        print(f"{node.number:<6}{node.bootstrap:<18}{node.amqp:<18}{'127.0.0.1:' + str(node.peer_port):<18}"
-              f"{'http://' + node.admin:<28}{node.pid}{mark}")
+        print(f"{node.number:<6}{node.bootstrap:<18}{node.amqp:<18}{node.rocketmq:<18}"
+              f"{'127.0.0.1:' + str(node.peer_port):<18}{'http://' + node.admin:<28}{node.pid}{mark}")
     name = name_flag(cluster.directory)
     print(f"\nPage for the browser: http://{cluster.nodes[0].admin}/ (every node serves it)\n"
           f"Token for changes:    {cluster.binary} token --key-file {key_file(cluster)}\n"
