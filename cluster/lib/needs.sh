@@ -157,9 +157,17 @@ require_swift() {
     esac
 }
 
-# Succeeds if .venv/ has the Python clients of requirements.txt.
+# Prints the RocketMQ clients for this machine. Their wheels contain a C++ library, and on Linux exist only for x86-64.
+# Other machines skip the tests that need them.
+rocketmq_clients() {
+    [ "$(uname -m)" != x86_64 ] || printf '%s\n' rocketmq-client-python==0.5.0rc2 rocketmq==0.4.4
+}
+
+python_clients() { cat "$repository/cluster/lib/requirements.txt" && rocketmq_clients; }
+
+# Succeeds if .venv/ has the Python clients.
 have_venv() {
-    cmp -s "$repository/cluster/lib/requirements.txt" "$venv/requirements.installed" &&
+    [ -f "$venv/requirements.installed" ] && [ "$(python_clients)" = "$(cat "$venv/requirements.installed")" ] &&
         "$venv/bin/python3" -c '' 2>/dev/null
 }
 
@@ -170,13 +178,18 @@ have_quick_tools() { have_venv && have_package kcat && have_package openssl; }
 # changed or an earlier installation was interrupted.
 require_venv() {
     require_packages python3 python3-venv
-    local list="$repository/cluster/lib/requirements.txt" stamp="$venv/requirements.installed"
+    local client pip=("$venv/bin/python3" -m pip install --quiet --disable-pip-version-check)
     ! have_venv || return 0
     say "installing the Python clients into .venv/"
     python3 -m venv --clear "$venv" || fail "python3 -m venv failed"
-    "$venv/bin/python3" -m pip install --quiet --disable-pip-version-check -r "$list" >&2 \
+    "${pip[@]}" -r "$repository/cluster/lib/requirements.txt" >&2 \
         || fail "pip could not install the packages in cluster/lib/requirements.txt"
-    cp "$list" "$stamp"
+    # Both RocketMQ clients are imported as `rocketmq`, so each gets a folder for PYTHONPATH: .venv/rocketmq/PACKAGE.
+    for client in $(rocketmq_clients); do
+        "${pip[@]}" --only-binary :all: --no-deps --target "$venv/rocketmq/${client%==*}" "$client" >&2 \
+            || fail "pip could not install $client"
+    done
+    python_clients >"$venv/requirements.installed"
 }
 
 # build TARGET...: builds programs in the release build.

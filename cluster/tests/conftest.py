@@ -15,6 +15,7 @@ from amqp_client import Client
 from clusters import follower, kafka_ports
 from nodes import REPOSITORY, Cluster, default_root, ephemeral_cluster, require_binary
 from port_blocks import SHARED_OFFSET, next_offset
+from rocketmq_clients import Clients
 from wire import create_topic
 
 # Members of the consumer protocol get these times from the broker. Classic members have the same in these tests.
@@ -50,7 +51,7 @@ def pytest_runtest_setup(item):
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
-    """Adds the ends of the nodes' logs to the report of a failed test."""
+    """Adds the ends of the logs of nodes and RocketMQ clients to the report of a failed test."""
     report = (yield).get_result()
     if report.failed:
         fixtures = getattr(item, "funcargs", {}).values()
@@ -58,6 +59,8 @@ def pytest_runtest_makereport(item, call):
             if isinstance(value, Cluster):
                 for node in value.nodes:
                     report.sections.append((f"log of node {node.number} ends", node.log_tail(12)))
+            if isinstance(value, Clients):
+                report.sections += [(f"log of {client} ends", client.log_tail()) for client in value.started]
 
 
 @pytest.fixture(scope="session")
@@ -176,3 +179,10 @@ def amqp(amqp_port):
         yield made
     with Client(amqp_port) as cleaner:
         cleaner.remove_all(made.names)
+
+
+@pytest.fixture
+def rocketmq(scratch):
+    """Starts producers and consumers of RocketMQ's Python packages. They end with the test."""
+    with Clients(scratch) as clients:
+        yield clients

@@ -18,9 +18,11 @@ import threading
 import time
 from pathlib import Path
 
+from remoting import Connection
+
 PLAN = json.load(sys.stdin)
 PATIENCE = 30
-SETTINGS = ("KAFKA_LISTEN", "AMQP_LISTEN", "PEER_LISTEN", "ADMIN_LISTEN")
+SETTINGS = ("KAFKA_LISTEN", "AMQP_LISTEN", "ROCKETMQ_LISTEN", "PEER_LISTEN", "ADMIN_LISTEN")
 
 
 def address(name):
@@ -81,6 +83,7 @@ class Container:
             self.environment[f"HOLDFAST_{setting}"] = f"{address(name)}:{port}"
         # Clients run in the same namespaces and reach the nodes by name.
         self.environment["HOLDFAST_KAFKA_ADVERTISE"] = f"{name}:9092"
+        self.environment["HOLDFAST_ROCKETMQ_ADVERTISE"] = f"{name}:9876"
         self.health = [word.replace("127.0.0.1", address(name)) for word in PLAN["health"]]
 
     def start(self, words, **options):
@@ -157,6 +160,9 @@ def main():
     wait_healthy(containers)
     code, output, errors = containers[1].run([*client, "consume", "--bootstrap", "node3:9092", "--topic", "jail"])
     check(code == 0 and output.splitlines() == sent, "consume", code, errors, output[:200])
+    with Connection(9876, address("node2")) as rocketmq:
+        brokers, first = rocketmq.brokers("jail"), rocketmq.pull("jail").messages()[0]
+    check(brokers["holdfast-0"] == "node2:9876" and first.body == b"record 0", "a RocketMQ client", brokers, first)
     codes = [container.stop() for container in containers]
     check(codes == [0, 0, 0], "exit codes at SIGTERM", codes)
     owners = {path.lstat().st_uid for container in containers for path in (container.root / "data").rglob("*")}
