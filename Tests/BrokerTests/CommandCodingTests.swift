@@ -114,6 +114,11 @@ struct CommandCodingTests {
         .routing(.delete(Self.name, ifUnused: true)),
         .routing(.bind(source: Self.name, Binding(key: "k.#", destination: .queue(7), arguments: ["a": .void]))),
         .routing(.unbind(source: Self.name, Binding(key: "", destination: .exchange("e"), arguments: [:]))),
+        .queues(.declareInternal("é")),
+        .queues(.update(withAttempts)),
+        .groups(.lock(group: "é", client: "c", taken: [PartitionKey(queue: 1)], released: [PartitionKey(queue: 2)])),
+        .access(.setAccessKey(user: "é", secret: ByteSlice([1, 2]))),
+        .access(.setAccessKey(user: "", secret: nil)),
     ]
 
     @Test(arguments: [2, 3, 4]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
@@ -135,6 +140,13 @@ struct CommandCodingTests {
         step.priorities?.extend(to: 9)
         step.priorities?.read(0..<2, priority: 3)
         return QueueUpdate(steps: [step])
+    }()
+
+    private static let withAttempts: QueueUpdate = {
+        var update = withPriorities
+        update.steps[0].attempts.set(Attempt(1..<4, count: 2, due: 9))
+        update.steps[0].attempts.set(Attempt(4..<5, count: .max))
+        return update
     }()
 
     private static let name = QueueName(host: "é", name: ByteString([0xff, 0]))

@@ -163,6 +163,53 @@ struct QueueTests {
         #expect(settings.retentionMilliseconds == -1 && !settings.compacts)
     }
 
+    @Test func attemptsAgreeWithADictionary() throws {
+        var (table, twin, random) = (AttemptTable(), [Int64: UInt32](), SplitMix64(seed: 4))
+        for _ in 0..<1_000 {
+            let (start, count) = (Int64(random.below(40)), UInt32(random.below(3)))
+            let range = start..<start + Int64(random.below(9))
+            if count == 0 { table.remove(range) } else { table.set(Attempt(range, count: count, due: 5)) }
+            for offset in range { twin[offset] = count == 0 ? nil : count }
+            #expect((0..<50).allSatisfy { table[$0]?.count == twin[$0] })
+            #expect(table.ranges.count == twin.count { twin[$0.key - 1] != $0.value })
+        }
+    }
+
+    @Test func onlyUnsettledMessagesHaveAttempts() throws {
+        var leader = Leader()
+        let queue = try leader.declare("q")
+        leader.update([(queue, 10)])
+        try leader.settle(queue, 0..<1, 3..<4, deliveredLimit: 10)
+        var step = QueueUpdate.Step(queue: queue)
+        step.attempts.set(Attempt(0..<50, count: 2, due: 7))
+        step.settled.insert(6..<7)
+        leader.update([], [step])
+        try leader.apply()
+        try leader.reload()
+        #expect(leader.broker.queue(ofTopic: queue)?.attempts.ranges.map(\.offsets) == [1..<3, 4..<6, 7..<10])
+        try leader.run(.records(.delete(PartitionKey(queue: queue), before: 5)))
+        #expect(leader.broker.queue(ofTopic: queue)?.attempts[5] == Attempt(5..<6, count: 2, due: 7))
+        var view = try leader.view(queue)
+        #expect(view.deliver(.init(offset: 5, size: 0, priority: 0)).attempts.failures == 2)
+        #expect(leader.broker.attemptCount == 2)
+        try leader.run(.topics(.delete(queue)))
+        #expect(leader.broker.attemptCount == 0)
+    }
+
+    @Test func noLookupFindsAnInternalQueue() throws {
+        var leader = Leader()
+        for name: ByteString in ["q", "q", "r"] { #expect(try leader.run(.queues(.declareInternal(name))) == .done) }
+        let visible = try leader.declare("q", host: "")
+        try leader.reload()
+        let broker = leader.broker
+        #expect(broker.internalQueue(named: "q") == PartitionKey(queue: 0) && broker.storedTopicNumbers == [2, 0, 1])
+        #expect(broker.topicNumbers == [visible] && broker.topicNumber(named: "/q") == visible)
+        #expect(broker.topicNumber(named: "/r") == nil && broker.topicNumber(id: .zero) == nil)
+        #expect(broker.topic(number: 0) == nil && broker.name(ofTopic: 0) == nil && broker.isQueue(topic: 0) == nil)
+        #expect([broker.topicCount, broker.queueCount, broker.partitionCount] == [1, 1, 1])
+        #expect(try leader.run(.topics(.delete(0))) == .refused(.unknownTopic))
+    }
+
     @Test func queuesNeedTheirLevel() {
         var leader = Leader()
         leader.broker.level = .quotas

@@ -1,0 +1,101 @@
+import HoldfastBytes
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastBroker
+
+extension Leader {
+    /// Replaces the broker by one that is restored from its snapshot.
+    mutating func reload() throws {
+        let digest = broker.digest()
+        broker = try Broker(snapshot: .joined(broker.encodeSnapshot()))
+        #expect(broker.digest() == digest)
+    }
+
+    fileprivate mutating func lock(_ group: String, _ client: String, _ taken: [Int], released: [Int] = []) throws {
+        try run(.groups(.lock(group: group, client: client, taken: taken.map(key), released: released.map(key))))
+    }
+
+    fileprivate func holders(_ group: String) -> [String] {
+        broker.locks(ofGroup: group)?.locks.map { "\($0.key.topic)\($0.key.partition)\($0.client)" } ?? []
+    }
+}
+
+/// The partition whose topic and index are the two digits of `number`.
+private func key(_ number: Int) -> PartitionKey {
+    PartitionKey(topic: UInt32(number / 10), partition: UInt32(number % 10))
+}
+
+struct LockAndKeyTests {
+    private var leader = Leader()
+
+    init() throws {
+        for name in ["a", "b"] { try leader.createTopic(name, partitions: 2) }
+    }
+
+    @Test mutating func locksEndWithTheirHolderTopicOrGroup() throws {
+        try leader.lock("g", "x", [11, 0, 1, 5, 20])
+        try leader.lock("h", "x", [0])
+        try leader.lock("g", "y", [1, 10], released: [0])
+        try leader.reload()
+        #expect(leader.holders("g") == ["00x", "01y", "10y", "11x"] && leader.broker.lockCount == 5)
+        try leader.lock("g", "x", [], released: [11])
+        try leader.run(.topics(.delete(0)))
+        #expect(leader.holders("g") == ["10y"] && leader.broker.allLocks.count == 1)
+        #expect(try leader.run(.groups(.delete("g"))) == .done)
+        #expect(leader.broker.lockCount == 0 && leader.broker.state.locks.groups.memoryBytes == 0)
+    }
+
+    @Test mutating func locksCountAgainstTheMemoryLimit() throws {
+        try leader.lock("g", "x", [0])
+        let (broker, used) = (leader.broker, leader.broker.state.locks.groups.memoryBytes)
+        func isRefused(_ group: String, _ client: String, _ taken: [Int], limit: Int) -> Bool {
+            let command = GroupCommand.lock(group: group, client: client, taken: taken.map(key), released: [key(0)])
+            return broker.memoryLimitError(for: .groups(command), limit: limit) != nil
+        }
+        #expect(isRefused("g", "x", [1], limit: used) && !isRefused("g", "x", [1], limit: used + 1))
+        #expect(isRefused("h", "x", [1], limit: 2 * used) && !isRefused("h", "x", [1], limit: 2 * used + 2))
+        #expect(!isRefused("g", "y", [0], limit: 1) && !isRefused("g", "x", [], limit: 1))
+        #expect(broker.memoryLimitError(for: .offsets(.commit(group: "h", offsets: [])), limit: 2 * used) != nil)
+    }
+
+    @Test mutating func anAccessKeyEndsWithItsUser() throws {
+        let credential = ScramCredential(salt: .empty, iterations: 1, storedKey: .empty, serverKey: .empty)
+        for mechanism in ScramMechanism.allCases {
+            try leader.run(.access(.setCredential(user: "u", mechanism, credential)))
+        }
+        for (user, secret) in [("v", "old"), ("u", "one"), ("v", "two")] {
+            try leader.run(.access(.setAccessKey(user: user, secret: ByteSlice(utf8: secret))))
+        }
+        try leader.run(.access(.setCredential(user: "u", .sha256, nil)))
+        try leader.reload()
+        #expect(["u", "v"].map { leader.broker.accessKey(of: $0)?.text } == ["one", "two"])
+        try leader.run(.access(.setCredential(user: "u", .sha512, nil)))
+        #expect(leader.broker.usersWithAccessKeys == ["v"])
+        try leader.run(.access(.setAccessKey(user: "v", secret: nil)))
+        #expect(leader.broker.accessKey(of: "v") == nil)
+    }
+
+    @Test(arguments: [ClusterLevel.transactionsV2, .delayedMessages])
+    mutating func markedOffsetsNeverExpire(level: ClusterLevel) throws {
+        leader.broker.level = level
+        leader.trustClock()
+        let marked = CommittedOffset(key: key(0), offset: 7, metadata: CommittedOffset.permanentMetadata)
+        try leader.run(.offsets(.commit(group: "g", offsets: [marked, CommittedOffset(key: key(1), offset: 8)])))
+        try leader.run(.offsets(.expire(before: .max)))
+        #expect(leader.broker.offsets(ofGroup: "g").map(\.offset) == (level == .delayedMessages ? [7] : []))
+        #expect(!leader.broker.hasExpiredOffsets(before: .max))
+    }
+
+    @Test mutating func theNewCommandsNeedTheirLevel() throws {
+        leader.broker.level = .transactionsV2
+        var step = QueueUpdate.Step(queue: 0)
+        step.attempts.set(Attempt(0..<1, count: 1))
+        let commands: [Command] = [
+            .groups(.lock(group: "g", client: "x", taken: [], released: [])), .queues(.declareInternal("q")),
+            .access(.setAccessKey(user: "u", secret: nil)), .queues(.update(QueueUpdate(steps: [step]))),
+        ]
+        let refusal = BrokerError.levelTooLow(needed: .delayedMessages, current: .transactionsV2)
+        for command in commands { #expect(try leader.run(command) == .refused(refusal)) }
+    }
+}
