@@ -64,6 +64,7 @@ let package = Package(
         .testTarget(name: "KafkaGatewayTests", dependencies: ["KafkaGateway", "GatewayCore", "KafkaWire", "Node", "Simulator", "SimulatedIO", "Broker", "Records", "Digests", "Bytes", "Ports", "TestSupport"]),
         .testTarget(name: "AMQPWireTests", dependencies: ["AMQPWire", "Records", "Bytes", "TestSupport"]),
         .testTarget(name: "AMQPGatewayTests", dependencies: ["AMQPGateway", "AMQPWire", "GatewayCore", "Node", "Simulator", "Broker", "Records", "Digests", "Bytes", "TestSupport"]),
+        .testTarget(name: "RocketMQWireTests", dependencies: ["RocketMQWire", "Digests", "Bytes"]),
         .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "Bytes", "Ports", "TestSupport"]),
         .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "KafkaWire", "Records", "Compression", "Digests", "SystemIO", "Bytes", "TestSupport"]),
         .testTarget(name: "CLITests", dependencies: ["CLI", "CLICore", "Server", "HoldfastClient", "SystemIO", "Bytes"]),

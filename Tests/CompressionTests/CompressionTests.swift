@@ -34,6 +34,19 @@ struct CompressionTests {
         }
     }
 
+    @Test func aZlibStreamOfRocketMQsClientIsRead() throws {
+        let stream = ByteSlice([
+            0x78, 0x5e, 0xed, 0xc1, 0x31, 0x01, 0, 0, 0, 0xc2, 0xa0, 0xde, 0x4b, 0x6f, 0x0a, 0x3f, 0xa0, 0, 0, 0, 0,
+            0x80, 0xb7, 0x01, 0xb6, 0x31, 0x4f, 0x58,
+        ])
+        let body = ByteSlice(utf8: String(repeating: "z", count: 5_000))
+        #expect(try Zlib.decompress(stream, limit: 5_000) == body)
+        #expect(try Zlib.decompress(Zlib.compress(body), limit: 5_000) == body)
+        #expect(throws: CompressionError.tooLarge(limit: 4_999)) { try Zlib.decompress(stream, limit: 4_999) }
+        #expect(throws: CompressionError.self) { try Zlib.decompress(stream.slice(0, 27), limit: 5_000) }
+        #expect(Zlib.crc32(ByteSlice(utf8: "123456789")) == 0xcbf4_3926 && Zlib.crc32(.empty) == 0)
+    }
+
     /// Truncated bytes are an error. One wrong bit is an error or changes the output, but decompression always ends.
     @Test(arguments: codecs.dropFirst()) func truncatedBytesAreAnError(_ codec: CompressionCodec) throws {
         let good = try Compression.compress(bytes(3_000, variety: 9), codec)

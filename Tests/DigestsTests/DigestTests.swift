@@ -8,7 +8,7 @@ struct DigestTests {
         bytes.array.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 
-    /// Example of RFC 4231, section 4.3.
+    /// Example of RFC 4231, section 4.3, and of RFC 2202, section 3.
     @Test func hmacMatchesTheStandard() {
         let text = ByteSlice(utf8: "what do ya want for nothing?")
         let short = Digest.sha256.authenticate(text, key: ByteSlice(utf8: "Jefe"))
@@ -16,6 +16,8 @@ struct DigestTests {
         let long = Digest.sha512.authenticate(text, key: ByteSlice(utf8: "Jefe"))
         #expect(hex(long).hasPrefix("164b7a7bfcf819e2e395fbe73b56e0a387bd64222e831fd610270cd7ea250554"))
         #expect(long.count == 64)
+        let old = Digest.sha1.authenticate(text, key: ByteSlice(utf8: "Jefe"))
+        #expect(hex(old) == "effcdf6ae5eb2fa2d27416d5f184df9c259a7c79")
     }
 
     /// Example of FIPS 180-4.
