@@ -25,6 +25,14 @@ package protocol Gateway: GatewayReporting {
     /// Called when a simulated process has ended. Clients get no more responses.
     func abandon()
 
+    /// Called when `LeaderProxy` has reached a leader, perhaps the same one again. The leader has a new session for
+    /// this node, so the gateway reports again what the leader must know.
+    func onProxyConnected()
+    /// Called on the leader, or on a former leader, when the session of a node has ended.
+    func onProxyClosed(_ session: ProxySession)
+    /// Whether clients wait for new records on this node. The leader then tells followers of each commit at once.
+    var hasWaitingReaders: Bool { get }
+
     /// Text that tells why no client may create or write the topic `name`; nil if this protocol does not reserve it.
     func reservationReason(ofTopic name: String) -> String?
     /// Whether clients of this protocol are members of the consumer group. Only the leader can tell.
@@ -39,6 +47,9 @@ extension Gateway {
     package func tick() {}
     package func endTurn() {}
     package func abandon() {}
+    package func onProxyConnected() {}
+    package func onProxyClosed(_ session: ProxySession) {}
+    package var hasWaitingReaders: Bool { false }
     package func reservationReason(ofTopic name: String) -> String? { nil }
     package func hasMembers(inGroup name: String) -> Bool { false }
     package func onGroupDeleted(_ name: String) {}

@@ -40,6 +40,7 @@ package final class GatewayHub {
     package var hold: AcknowledgementHold?
     package private(set) lazy var acknowledgements = Acknowledgements(self)
     package private(set) lazy var longPolls = LongPolls(self)
+    package private(set) lazy var proxy = LeaderProxy(self)
     private(set) lazy var relay = Relay(self)
     private(set) lazy var quotas = ClientQuotas(self)
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
@@ -141,6 +142,7 @@ package final class GatewayHub {
         acknowledgements.abandon()
         awaitingLeader = []
         awaitingBarrier = []
+        proxy.abandon()
         relay.abandon()
         for gateway in gateways { gateway.abandon() }
         gateways = []
@@ -169,6 +171,7 @@ package final class GatewayHub {
         for gateway in gateways { gateway.tick() }
         acknowledgements.expireWrites(now: now)
         relay.tick(now: now)
+        proxy.tick(now: now)
         waiting.unmute(now: now)
         quotas.removeIdle(now: now)
         expireLogins(now: now)
@@ -191,14 +194,16 @@ package final class GatewayHub {
         if waiting.hasHeld, !replica.isTransferringLeadership, !isElecting { waiting.releaseHeld() }
         retryAwaitingLeader()
         if waiting.hasCongested, !replica.isCongested { waiting.resumeCongested() }
+        proxy.beginRounds()
         repeat {
-            while waiting.hasDirty || relay.isDue {
+            while waiting.hasDirty || relay.isDue || proxy.isDue {
+                proxy.serveRound()
                 relay.serve()
                 waiting.flushDirty()
             }
             // Resumed links may have produced records, and queues may have new deliveries. Process both in this turn.
             node.endTurn()
-        } while waiting.hasDirty
+        } while waiting.hasDirty || proxy.isDue
     }
 
     private func updateLeaderlessSince() {
@@ -208,6 +213,9 @@ package final class GatewayHub {
             leaderlessSince = now
         }
     }
+
+    /// Time for which this node has known no leader; zero while it knows one.
+    package var timeWithoutLeader: Duration { leaderlessSince.map { now - $0 } ?? .zero }
 
     /// Whether an election is probably under way. False once there has been no leader for `leaderWaitMilliseconds`:
     /// this node is then probably cut off.

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Settings that hold for the clients of all protocols.
 package struct GatewaySettings: Sendable {
     package var access = AccessSettings()
@@ -7,6 +9,10 @@ package struct GatewaySettings: Sendable {
     package var maximumBytesBeforeLogin = 64 << 10
     /// Maximum size of the responses that all clients together have not read yet, in bytes. See `ClientLimits`.
     package var maximumUnreadBytes = 256 << 20
+    /// Memory for the appends and calls that wait for the leader, in bytes. See `LeaderProxy.isFull`.
+    package var maximumProxyBytes = 64 << 20
+    /// Time without appends after which a `PartitionWriter` may be freed.
+    package var idleWriterTime = Duration.seconds(10)
     /// Time after which a connection without a first request is closed.
     package var firstRequestMilliseconds = 10_000
     /// Time after which a silent connection is closed. Kafka: `connections.max.idle.ms`.

@@ -83,6 +83,13 @@ package struct Write {
         }
     }
 
+    /// Extends the condition for records of `topic` that an earlier write has stored, and that are applied.
+    mutating func requireApplied(topic: UInt32) {
+        let minimum = replica.broker.settings(ofTopic: topic).minimumInsyncReplicas
+        required.copies = max(required.copies, replica.membership.copiesBeyondMajority(minimum))
+        require(replica.appliedIndex)
+    }
+
     private mutating func require(_ index: UInt64) { required.lastIndex = max(required.lastIndex, index) }
 
     /// Whether the leader's disk alone is enough for these batches. It never is for idempotent producers: a lost batch

@@ -29,7 +29,7 @@ final class Relay: RelayReceiver {
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
-    private func link(to peer: NodeID) -> RelayLink {
+    func link(to peer: NodeID) -> RelayLink {
         if let link = links.first(where: { $0.peer == peer }) { return link }
         links.append(RelayLink(to: peer, of: hub.node))
         return links[links.count - 1]
@@ -113,6 +113,8 @@ final class Relay: RelayReceiver {
         if case .bytes(_, let pieces) = message { for piece in pieces { link.recordArrival(of: piece.count) } }
         if link.stream(of: message)?.admit(position) == false { return }
         switch message {
+        case .open(let number, let term, let client) where client.protocolID == .proxy:
+            hub.proxy.server.accept(number, term: term, lane: client.listener, over: link)
         case .open(let number, let term, let client): accept(number, term: term, client, over: link)
         case .bytes(let number, let pieces): for piece in pieces { link.streams[number]?.onBytes(piece) }
         case .credit(let number, let count): link.streams[number]?.onCredit(Int(count))

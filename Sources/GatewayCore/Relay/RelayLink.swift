@@ -12,6 +12,8 @@ final class RelayLink {
     let peer: NodeID
     private unowned let node: Node
     var streams: [UInt64: RelayStream] = [:]
+    /// Id of the newest stream that the peer's `LeaderProxy` has opened; 0 if there is none.
+    var lastProxyStream: UInt64 = 0
     /// Streams that have both queued bytes and credit, in round-robin order.
     private var ready = Deque<RelayStream>()
     /// Bytes that were sent, and whose arrival the peer has not reported yet.

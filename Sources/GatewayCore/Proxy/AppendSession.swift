@@ -1,0 +1,134 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// The leader's side of one node's appends: it admits the batches, and reports the outcome of each.
+final class AppendSession: WriteTrackerDelegate {
+    private struct Pending {
+        let id: BatchID
+        let records: AppendedRecords
+        let condition: AcknowledgementCondition
+    }
+
+    let channel: ProxyChannel
+    private unowned let hub: GatewayHub
+    private let tracker: WriteTracker
+    /// Batches that wait for their commit, oldest first.
+    private var awaitingCommit = Deque<Pending>()
+    /// Batches that need more copies than a majority, oldest first. They do not delay those of other topics.
+    private var awaitingCopies = Deque<Pending>()
+
+    init(_ channel: ProxyChannel, _ hub: GatewayHub) {
+        self.channel = channel
+        self.hub = hub
+        tracker = WriteTracker(hub)
+        tracker.open(delegate: self)
+    }
+
+    func end() { tracker.close() }
+
+    /// Handles the messages that have arrived, in order, while the log has room.
+    func serve(by server: ProxyServer) {
+        defer { sendReady() }
+        while channel.isOpen, server.isReady, !hub.replica.isCongested, let message = channel.first {
+            switch message {
+            case .append(let id, let batch): append(batch, id)
+            case .find(let id): guard find(id) else { return }
+            default: channel.close()
+            }
+            _ = channel.next()
+        }
+    }
+
+    private func append(_ batch: ByteSlice, _ id: BatchID) {
+        var write = Write(.quorum, hub)
+        // With `missing`, a batch is never stored without the batch before it.
+        switch write.append(batch, to: id.key, rejection: rejection(of: batch, for: id.key), earlier: .missing) {
+        // A batch is sent only once. So a client of another protocol has used this producer id for the other batch.
+        case .success(let records) where records.isDuplicate: report(.notStored(.refused(.duplicateSequence)), id)
+        case .success(let records): wait(for: write, id, records)
+        case .failure(let error): report(.notStored(error), id)
+        }
+    }
+
+    /// Checks the rules that `Write` leaves to its caller. The batch is not compressed, so the check is short.
+    private func rejection(of batch: ByteSlice, for key: PartitionKey) -> OperationError? {
+        if let error = Write.error(on: hub.replica) { return error }
+        do throws(OperationError) {
+            if let name = hub.broker.name(ofTopic: key.topic) { try hub.topics.checkNotReserved(name) }
+        } catch {
+            return error
+        }
+        guard let rules = RecordRules(for: batch, topic: key.topic, hub) else { return nil }
+        return RecordCheck.job([.init(position: 0, rules: rules)], [batch], hub)().error(at: 0)
+    }
+
+    /// Reports whether a batch from an earlier connection is in the log. If it is not, it never will be: this leader
+    /// has committed an entry of its own term, and has closed the node's earlier sessions. Returns false, without
+    /// a report, while the batch is accepted but not applied.
+    private func find(_ id: BatchID) -> Bool {
+        guard let leader = hub.replica.leader else { return false }
+        let record = RecordIdentity(key: id.key, producer: id.producer, sequence: id.sequence)
+        switch hub.broker.trace(record, admission: leader.admission) {
+        case .inFlight: return false
+        case .stored(let offset):
+            var write = Write(.quorum, hub)
+            write.requireApplied(topic: id.key.topic)
+            let start = hub.broker.partition(id.key)?.logStartOffset ?? 0
+            let found = AppendedRecords(
+                baseOffset: offset, logAppendTime: -1, logStartOffset: start, isDuplicate: false)
+            wait(for: write, id, found)
+        // The partition remembers all batches that a writer can request, unless it has forgotten the producer.
+        case .absent, .forgotten, .storedBefore, nil: report(.notStored(nil), id)
+        }
+        return true
+    }
+
+    private func wait(for write: Write, _ id: BatchID, _ records: AppendedRecords) {
+        guard let condition = write.condition(deadline: .distantFuture) else { return report(.stored(records), id) }
+        let pending = Pending(id: id, records: records, condition: condition)
+        if condition.awaitsFlush { awaitingCopies.append(pending) } else { awaitingCommit.append(pending) }
+        tracker.wait(for: condition)
+    }
+
+    private func report(_ outcome: BatchOutcome, _ id: BatchID) { channel.send(.outcome(id, outcome)) }
+
+    /// Ends the wait of each batch for which `outcome` returns a value.
+    private func end(_ outcome: (Pending) -> BatchOutcome?) {
+        func isEnded(_ pending: Pending) -> Bool { outcome(pending).map { report($0, pending.id) } != nil }
+        awaitingCommit.removeAll(where: isEnded)
+        awaitingCopies.removeAll(where: isEnded)
+    }
+
+    // MARK: WriteTrackerDelegate
+
+    var hasWaitingWrites: Bool { !awaitingCommit.isEmpty || !awaitingCopies.isEmpty }
+    var hasWritesAwaitingFlush: Bool { !awaitingCopies.isEmpty }
+    /// The node of each batch watches the deadlines.
+    var nextWriteDeadline: Instant? { nil }
+
+    func sendReady() {
+        reportStored(&awaitingCommit)
+        reportStored(&awaitingCopies)
+    }
+
+    private func reportStored(_ waiting: inout Deque<Pending>) {
+        while let first = waiting.first, tracker.state(of: first.condition) != .waiting {
+            waiting.removeFirst()
+            report(.stored(first.records), first.id)
+        }
+    }
+
+    func onWriteProgress() { hub.proxy.markDue() }
+
+    func failWrites(_ error: (AcknowledgementCondition) -> OperationError?) {
+        end { pending in error(pending.condition).map(BatchOutcome.unconfirmed) }
+    }
+
+    func onRejected(_ items: [RejectedItem], at index: UInt64) {
+        end { pending in
+            guard pending.condition.lastIndex == index else { return nil }
+            return items.first { $0.key == pending.id.key }.map { .notStored(.refused($0.error)) }
+        }
+    }
+}

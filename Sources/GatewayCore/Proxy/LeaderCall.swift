@@ -1,0 +1,66 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Number that identifies a kind of call or notice between nodes. A number never changes its meaning.
+package typealias CallID = UInt16
+
+/// Request that any node can send to the leader. It must be safe to repeat: the next leader may get it again.
+package protocol LeaderCall: BinaryCodable {
+    associatedtype Response: BinaryCodable
+    static var id: CallID { get }
+}
+
+/// Message from the leader to one node. It has no response, and may be lost.
+package protocol LeaderNotice: BinaryCodable {
+    static var id: CallID { get }
+}
+
+/// Response of a call that only succeeds or fails.
+package struct EmptyResponse: BinaryCodable {
+    package init() {}
+    package init(from reader: inout ByteReader) {}
+    package func encode(into writer: inout ByteWriter) {}
+}
+
+/// Call for a new producer id. A repeated call only leaves an id unused.
+struct AllocateProducerCall: LeaderCall {
+    typealias Response = Int64
+    static let id: CallID = 1
+
+    init() {}
+    init(from reader: inout ByteReader) {}
+    func encode(into writer: inout ByteWriter) {}
+}
+
+/// Call that creates a topic unless it exists.
+struct CreateTopicCall: LeaderCall {
+    /// Log index at which the topic exists.
+    typealias Response = UInt64
+    static let id: CallID = 2
+
+    let name: String
+    let partitions: Int64
+    let configs: [ConfigChange]
+}
+
+extension CreateTopicCall {
+    func encode(into writer: inout ByteWriter) { writer.write(name, partitions, configs) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(name: try reader.read(), partitions: try reader.read(), configs: try reader.read())
+    }
+}
+
+extension BinaryCodable {
+    var proxyPayload: ByteSlice {
+        var writer = ByteWriter()
+        encode(into: &writer)
+        return writer.finish()
+    }
+
+    /// Decodes a call, a response or a notice. Further bytes are ignored, so that a later build can add fields.
+    static func decode(proxyPayload: ByteSlice) -> Result<Self, OperationError> {
+        var reader = ByteReader(proxyPayload)
+        do { return .success(try Self(from: &reader)) } catch { return .failure(.unreadable) }
+    }
+}

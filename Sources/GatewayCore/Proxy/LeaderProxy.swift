@@ -1,0 +1,269 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+
+/// The way from the sessions of any node to the leader. Appends and calls outlive a change of leader, so a session on
+/// the node with the client's socket notices only a pause. The proxy checks no rights and no quotas.
+///
+/// A completion is called once, on the event loop. Only a request that is refused at once completes during its call.
+package final class LeaderProxy {
+    private struct Connection {
+        let calls: ProxyChannel
+        let appends: ProxyChannel
+        /// Whether the gateways know of this connection.
+        var isAnnounced = false
+    }
+
+    /// Maximum number of `serve` calls in one turn of the event loop. Each moves about one window of each channel.
+    private static let maximumRounds = 16
+    /// Wait before a connection to the same leader is opened again.
+    private static let reconnectDelay = Duration.milliseconds(50)
+    /// Time for which the leader keeps announcing commits after the last reader has waited.
+    private static let readerLinger = Duration.seconds(5)
+    private static let maximumLagMarks = 256
+
+    unowned let hub: GatewayHub
+    let server: ProxyServer
+    let writers: PartitionWriters
+    private let budget: ProxyBudget
+    private let calls: PendingCalls
+    private var observers: [CallID: (ByteSlice) -> Void] = [:]
+    /// Whether the proxy keeps a connection to the leader. False until its first use.
+    private var isActive = false
+    private var connection: Connection?
+    private var openedChannels: UInt32 = 0
+    /// Term and time of the last attempt to connect.
+    private var lastAttempt: (term: UInt64, time: Instant)?
+    private var hasWork = false
+    private var rounds = 0
+    /// Time until which this node counts as having readers.
+    private var hasReadersUntil = Instant.zero
+    /// Last status from a leader on another node, and the time of its arrival.
+    private var leaderStatus: (value: ProxyStatus, arrival: Instant)?
+    /// Indexes that a leader has applied and this node has not, each with the time at which this node learned of it.
+    private var lagMarks = Deque<(index: UInt64, since: Instant)>()
+
+    init(_ hub: GatewayHub) {
+        self.hub = hub
+        server = ProxyServer(hub)
+        writers = PartitionWriters(hub)
+        budget = ProxyBudget(limit: hub.settings.maximumProxyBytes)
+        calls = PendingCalls(budget)
+        serveOwnCalls()
+    }
+
+    // MARK: On any node
+
+    /// Stores `records` in the partition: all or none, at most once, and after this node's earlier appends to it. The
+    /// result has the offset of the first record. After `timedOut` or `notEnoughReplicasAfterAppend`, the records may
+    /// be stored. With the deadline `distantFuture`, only a refusal that no retry can change is a failure. The result's
+    /// `logAppendTime` is -1 if the connection to the leader was lost meanwhile.
+    package func append(
+        _ records: [NewRecord], to key: PartitionKey, deadline: Instant,
+        completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
+    ) {
+        if records.isEmpty { return completion(.failure(.refused(.unreadableRecords))) }
+        let size = records.reduce(0) { $0 + $1.maximumSize }
+        if let error = budget.take(size, mayRefuse: deadline != .distantFuture) { return completion(.failure(error)) }
+        writers.add(PendingAppend(records, size: size, deadline: deadline, budget, completion), to: key)
+        connect()
+    }
+
+    /// Runs a call on the leader. A node's calls begin there in order, and are repeated until they have a response. The
+    /// error is `timedOut` at the deadline, and `unreadable` if the leader does not know the call.
+    package func call<Call: LeaderCall>(
+        _ call: Call, deadline: Instant, completion: @escaping (Result<Call.Response, OperationError>) -> Void
+    ) {
+        calls.add(Call.id, call.proxyPayload, deadline: deadline) {
+            completion($0.flatMap { Call.Response.decode(proxyPayload: $0) })
+        }
+        connect()
+    }
+
+    /// Creates a topic unless it exists. `completion` gets nil when this node knows the topic.
+    package func createTopic(
+        _ name: String, partitions: Int, configs: [ConfigChange] = [], deadline: Instant,
+        completion: @escaping (OperationError?) -> Void
+    ) {
+        let request = CreateTopicCall(name: name, partitions: Int64(partitions), configs: configs)
+        call(request, deadline: deadline) { [unowned hub] result in
+            switch result {
+            case .success(let index):
+                hub.acknowledgements.whenApplied(index, deadline: deadline) { completion($0 ? nil : .timedOut) }
+            case .failure(let error): completion(error)
+            }
+        }
+    }
+
+    /// Sets the handler for the leader's notices of one kind. A notice that cannot be decoded counts as lost.
+    package func observe<Notice: LeaderNotice>(_ kind: Notice.Type, _ handler: @escaping (Notice) -> Void) {
+        observers[Notice.id] = { if case .success(let notice) = Notice.decode(proxyPayload: $0) { handler(notice) } }
+    }
+
+    /// Keeps a connection to the leader from now on. Appends and calls do this, too.
+    package func connect() { (isActive, hasWork) = (true, true) }
+
+    /// Whether so many appends and calls wait that sessions must stop reading. A session reports this in
+    /// `SessionBacklog.isFull`, and its link resumes by itself.
+    package var isFull: Bool { budget.isFull }
+    /// Memory of the appends and calls that have no result yet, in bytes.
+    package var pendingBytes: Int { budget.bytes }
+
+    /// Estimate of the leader's wall clock, in milliseconds since 1970. This node's clock until a leader is connected.
+    package var leaderMilliseconds: Int64 {
+        guard let leaderStatus, !hub.replica.isLeader else { return hub.node.clock.wallMilliseconds }
+        return leaderStatus.value.wallMilliseconds &+ (hub.now - leaderStatus.arrival).wholeMilliseconds
+    }
+
+    /// Time for which this node has lacked an entry that the leader has applied. It is measured only after `connect`.
+    package var lag: Duration {
+        lagMarks.first { $0.index > hub.replica.appliedIndex }.map { hub.now - $0.since } ?? .zero
+    }
+
+    // MARK: On the leader
+
+    /// Sets the handler for the calls of one kind. Every node must set it, because every node may lead. The handler
+    /// passes no read barrier by itself. If it responds with `notLeader`, the session ends and the call is repeated.
+    package func serve<Call: LeaderCall>(
+        _ kind: Call.Type,
+        _ handler: @escaping (Call, ProxySession, @escaping (Result<Call.Response, OperationError>) -> Void) -> Void
+    ) {
+        server.handlers[Call.id] = { payload, session, respond in
+            switch Call.decode(proxyPayload: payload) {
+            case .success(let call): handler(call, session) { respond($0.map { $0.proxyPayload }) }
+            case .failure(let error): respond(.failure(error))
+            }
+        }
+    }
+
+    /// Open sessions, oldest first; at most one for each node.
+    package var sessions: [ProxySession] { server.sessions.filter(\.isOpen) }
+
+    private func serveOwnCalls() {
+        serve(AllocateProducerCall.self) { [unowned hub] _, _, respond in
+            hub.propose([.producers(.allocate(bumping: nil))]) { outcomes in
+                if case .applied(.producer(let producer)) = outcomes[0] { return respond(.success(producer.id)) }
+                respond(.failure(OperationError(outcomes[0]) ?? .unreadable))
+            }
+        }
+        serve(CreateTopicCall.self) { [unowned hub] call, _, respond in
+            hub.topics.create(call.name, partitions: Int(call.partitions), configs: call.configs) { error in
+                if let error, error != .refused(.topicExists(name: call.name)) { return respond(.failure(error)) }
+                respond(.success(hub.replica.appliedIndex))
+            }
+        }
+    }
+
+    // MARK: Events
+
+    var status: ProxyStatus {
+        ProxyStatus(
+            wallMilliseconds: hub.node.clock.wallMilliseconds, appliedIndex: hub.replica.appliedIndex,
+            hasWaitingReaders: hub.now < hasReadersUntil)
+    }
+
+    func markDue() { hasWork = true }
+
+    /// Called once before the `serveRound` calls of a turn. Any event of the turn may have ended a wait.
+    func beginRounds() { (rounds, hasWork) = (0, isActive || server.hasSessions) }
+
+    /// Whether `serveRound` has something to do in this turn.
+    var isDue: Bool { hasWork && rounds < Self.maximumRounds }
+
+    /// Handles the input of all channels, and sends what is ready.
+    func serveRound() {
+        guard isDue else { return }
+        (rounds, hasWork) = (rounds + 1, false)
+        server.serve()
+        if isActive { serveConnection() }
+        if budget.recover() { for link in hub.clients(where: \.isPaused) { link.markDirty() } }
+        if rounds == Self.maximumRounds { hub.requestTurn?() }
+    }
+
+    private func serveConnection() {
+        if let connection {
+            receive(from: connection.calls)
+            receive(from: connection.appends)
+        }
+        reconnectIfNeeded()
+        guard let connection, connection.calls.isEstablished else { return }
+        if !connection.isAnnounced {
+            self.connection?.isAnnounced = true
+            for gateway in hub.gateways { gateway.onProxyConnected() }
+        }
+        let now = hub.now
+        writers.send(over: connection.appends, now: now)
+        calls.send(over: connection.calls, now: now)
+        connection.appends.flush()
+        connection.calls.flush()
+    }
+
+    private func receive(from channel: ProxyChannel) {
+        if let status = channel.peerStatus { leaderStatus = status }
+        while let message = channel.next() {
+            switch message {
+            case .outcome(let id, let outcome): writers.onOutcome(outcome, of: id, now: hub.now)
+            case .response(let number, let payload): calls.complete(number, .success(payload))
+            case .failure(let number, let error): calls.complete(number, .failure(error))
+            case .notice(let id, let payload): observers[id]?(payload)
+            case .append, .find, .call, .status: channel.close()
+            }
+        }
+    }
+
+    /// Ends a connection that is broken or leads to a former leader. Connects to a new leader at once.
+    private func reconnectIfNeeded() {
+        let (replica, term) = (hub.replica, hub.replica.term)
+        if let old = connection {
+            let isCurrent = old.calls.term == term && old.calls.peer == replica.leaderID
+            if isCurrent, old.calls.isOpen, old.appends.isOpen { return }
+            old.calls.close()
+            old.appends.close()
+            connection = nil
+            calls.onDisconnected()
+            writers.onDisconnected()
+        }
+        guard let leader = replica.leaderID, replica.isLeader || hub.node.connectedPeers.contains(leader) else {
+            return
+        }
+        if let lastAttempt, lastAttempt.term == term, hub.now - lastAttempt.time < Self.reconnectDelay { return }
+        lastAttempt = (term, hub.now)
+        connection = Connection(
+            calls: .open(.calls, to: leader, count: openedChannels, self),
+            appends: .open(.appends, to: leader, count: openedChannels &+ 1, self))
+        openedChannels &+= 2
+    }
+
+    func tick(now: Instant) {
+        server.tick(now: now)
+        let hadReaders = now < hasReadersUntil
+        if hub.gateways.contains(where: { $0.hasWaitingReaders }) {
+            hasReadersUntil = now + Self.readerLinger
+            connect()
+        }
+        guard isActive else { return }
+        connection?.calls.keepAlive(now: now, isStatusUrgent: !hadReaders && now < hasReadersUntil)
+        connection?.appends.keepAlive(now: now)
+        calls.expire(now: now)
+        writers.tick(now: now)
+        updateLagMarks()
+    }
+
+    private func updateLagMarks() {
+        let applied = hub.replica.appliedIndex
+        while let first = lagMarks.first, first.index <= applied { lagMarks.removeFirst() }
+        guard let leaderStatus, leaderStatus.value.appliedIndex > lagMarks.last?.index ?? applied,
+            lagMarks.count < Self.maximumLagMarks
+        else { return }
+        lagMarks.append((leaderStatus.value.appliedIndex, leaderStatus.arrival))
+    }
+
+    /// Drops all requests without their completions. Called when a simulated process has ended.
+    func abandon() {
+        server.abandon()
+        calls.abandon()
+        writers.abandon()
+        (connection, observers, isActive) = (nil, [:], false)
+    }
+}

@@ -1,0 +1,99 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// All `PartitionWriter`s of a node. They share one producer id, and take their epochs from one counter. So a writer
+/// that is freed and made again never uses an epoch twice.
+final class PartitionWriters {
+    private unowned let hub: GatewayHub
+    private var byKey: [PartitionKey: PartitionWriter] = [:]
+    /// The values of `byKey`, oldest first.
+    private(set) var all: [PartitionWriter] = []
+    /// Writers that may have something to send, in round-robin order.
+    private var ready = Deque<PartitionWriter>()
+    /// Identity for the next new epoch; nil if the node needs a new producer id.
+    var nextProducer: ProducerIdentity?
+    private var isAllocating = false
+    private var nextSweep = Instant.zero
+
+    init(_ hub: GatewayHub) { self.hub = hub }
+
+    func add(_ append: PendingAppend, to key: PartitionKey) {
+        let writer = byKey[key] ?? makeWriter(key)
+        writer.add(append)
+        list(writer)
+    }
+
+    private func makeWriter(_ key: PartitionKey) -> PartitionWriter {
+        let writer = PartitionWriter(key)
+        byKey[key] = writer
+        all.append(writer)
+        return writer
+    }
+
+    private func list(_ writer: PartitionWriter) {
+        guard !writer.isListed, !writer.isIdle else { return }
+        writer.isListed = true
+        ready.append(writer)
+    }
+
+    func send(over channel: ProxyChannel, now: Instant) {
+        while channel.hasRoom, let writer = ready.popFirst() {
+            writer.isListed = false
+            guard let message = writer.nextMessage(hub.broker, now: now, newEpoch: takeEpoch) else { continue }
+            channel.send(message)
+            list(writer)
+        }
+    }
+
+    private func takeEpoch() -> ProducerIdentity? {
+        if let producer = nextProducer {
+            if producer.epoch < .max { nextProducer?.epoch += 1 } else { nextProducer = nil }
+            return producer
+        }
+        if isAllocating { return nil }
+        isAllocating = true
+        hub.proxy.call(AllocateProducerCall(), deadline: .distantFuture) { [unowned self] result in
+            isAllocating = false
+            // After a failure, the next tick lists the writers, and they request an id again.
+            guard case .success(let id) = result else { return }
+            nextProducer = ProducerIdentity(id: id, epoch: 0)
+            for writer in all { list(writer) }
+        }
+        return nil
+    }
+
+    func onOutcome(_ outcome: BatchOutcome, of id: BatchID, now: Instant) {
+        switch outcome {
+        // A client of another protocol has used the id.
+        case .notStored(.refused(.invalidProducerEpoch)), .notStored(.refused(.duplicateSequence)):
+            if nextProducer?.id == id.producer.id { nextProducer = nil }
+        default: break
+        }
+        guard let writer = byKey[id.key] else { return }
+        writer.onOutcome(outcome, of: id, now: now)
+        list(writer)
+    }
+
+    func onDisconnected() {
+        for writer in all {
+            writer.onDisconnected()
+            list(writer)
+        }
+    }
+
+    func tick(now: Instant) {
+        for writer in all {
+            writer.expire(now: now)
+            list(writer)
+        }
+        guard now >= nextSweep else { return }
+        nextSweep = now + hub.settings.idleWriterTime
+        for writer in all where writer.isIdle && !writer.isRecent { byKey[writer.key] = nil }
+        all.removeAll { $0.isIdle && !$0.isRecent }
+        ready.removeAll { $0.isIdle && !$0.isRecent }
+        for writer in all { writer.isRecent = false }
+    }
+
+    func abandon() { (byKey, all, ready) = ([:], [], []) }
+}

@@ -1,0 +1,44 @@
+import HoldfastBytes
+
+/// One call of `LeaderProxy.append`, until its completion.
+final class PendingAppend {
+    typealias Completion = (Result<AppendedRecords, OperationError>) -> Void
+
+    /// Records to store; empty after the completion.
+    private(set) var records: [NewRecord]
+    let recordCount: Int
+    /// Upper bound of the records' size in a batch, in bytes.
+    let size: Int
+    let deadline: Instant
+    /// Whether the append gets a batch of its own, because it was in a batch that the leader has refused.
+    var isSuspect = false
+    private var completion: Completion?
+    private let budget: ProxyBudget
+
+    /// Creates an append whose `size` was taken from `budget`.
+    init(
+        _ records: [NewRecord], size: Int, deadline: Instant, _ budget: ProxyBudget, _ completion: @escaping Completion
+    ) {
+        self.records = records
+        recordCount = records.count
+        self.size = size
+        self.deadline = deadline
+        self.budget = budget
+        self.completion = completion
+    }
+
+    var isComplete: Bool { completion == nil }
+
+    /// Calls the completion, unless that has happened before.
+    func complete(_ result: Result<AppendedRecords, OperationError>) {
+        guard let completion else { return }
+        (self.completion, records) = (nil, [])
+        budget.release(size)
+        completion(result)
+    }
+
+    /// Reports an error that may go away. An append without a deadline waits for that instead.
+    func failUnlessPatient(_ error: OperationError) {
+        if deadline != .distantFuture { complete(.failure(error)) }
+    }
+}

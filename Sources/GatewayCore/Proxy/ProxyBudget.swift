@@ -1,0 +1,35 @@
+import HoldfastBroker
+
+/// Memory of a node's appends and calls that have no result yet.
+final class ProxyBudget {
+    /// Memory that each append or call needs besides its bytes, in bytes.
+    private static let overheadBytes = 512
+
+    /// Size in bytes above which sessions stop reading.
+    private let limit: Int
+    private(set) var bytes = 0
+    /// Whether `bytes` has exceeded the limit, and has not fallen to three quarters of it since.
+    private(set) var isFull = false
+
+    init(limit: Int) { self.limit = limit }
+
+    /// Counts a request of `size` bytes, or returns why it is refused. A session may read one more request after the
+    /// budget is full, so only twice the limit refuses a request, and only if `mayRefuse` is true.
+    func take(_ size: Int, mayRefuse: Bool) -> OperationError? {
+        let maximum = ProxyMessage.maximumPayloadBytes
+        if size > maximum { return .refused(.messageTooLarge(size: size, limit: maximum)) }
+        if mayRefuse, bytes > 2 * limit { return .refused(.entryFull) }
+        bytes += size + Self.overheadBytes
+        if bytes > limit { isFull = true }
+        return nil
+    }
+
+    func release(_ size: Int) { bytes -= size + Self.overheadBytes }
+
+    /// Ends `isFull` if enough memory is free again. Returns whether it has done so.
+    func recover() -> Bool {
+        guard isFull, bytes <= limit / 4 * 3 else { return false }
+        isFull = false
+        return true
+    }
+}

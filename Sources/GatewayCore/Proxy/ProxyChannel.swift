@@ -1,0 +1,186 @@
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+
+extension ProtocolID {
+    /// Streams of `LeaderProxy`.
+    static let proxy = ProtocolID(rawValue: 255)
+}
+
+/// One end of an ordered connection between a node and the leader of one term. Between two nodes, a `RelayStream`
+/// carries the messages, each after its length (u32). On the leader itself, they are passed without a copy.
+/// A channel never calls its owner: `LeaderProxy` polls it at the end of each turn of the event loop.
+final class ProxyChannel: RelayEndpoint {
+    /// Appends have their own channel, so that calls do not wait behind large batches or a congested log.
+    enum Lane: String {
+        case calls, appends
+    }
+
+    private static let statusInterval = Duration.milliseconds(250)
+    /// Time without input after which a channel closes. It is shorter than the deadlines of clients' writes, so that a
+    /// batch that was stuck in the network is not stored long after its client was told of a failure.
+    private static let silenceLimit = Duration.milliseconds(1500)
+    /// Size in bytes from which a payload is sent without a copy.
+    private static let copyThresholdBytes = 4 << 10
+
+    let peer: NodeID
+    let term: UInt64
+    private unowned let proxy: LeaderProxy
+    private var stream: RelayStream?
+    /// Other end of the channel, if both ends are on this node.
+    private weak var twin: ProxyChannel?
+    private(set) var isOpen = true
+    /// Whether the leader has accepted the channel.
+    private(set) var isEstablished = true
+    /// Last status of the other end, and the time of its arrival.
+    private(set) var peerStatus: (value: ProxyStatus, arrival: Instant)?
+    private var inbox = Deque<ProxyMessage>()
+    private var inboxBytes = 0
+    /// Bytes of a frame that has not arrived completely.
+    private var partial = ByteWriter(capacity: 0)
+    /// Size that `partial` must reach before a frame can be decoded, in bytes.
+    private var neededBytes = 4
+    /// Output that `flush` passes to the stream. The bytes of `writer` follow it.
+    private var output: [ByteSlice] = []
+    private var writer = ByteWriter(capacity: 0)
+    private var outputBytes = 0
+    private var lastInput: Instant
+    private var nextStatus = Instant.zero
+
+    private init(to peer: NodeID, _ proxy: LeaderProxy) {
+        self.peer = peer
+        self.proxy = proxy
+        term = proxy.hub.replica.term
+        lastInput = proxy.hub.now
+    }
+
+    /// Opens a channel to the leader, which may be this node. `count` is the number of channels opened before.
+    static func open(_ lane: Lane, to leader: NodeID, count: UInt32, _ proxy: LeaderProxy) -> ProxyChannel {
+        let (channel, node) = (ProxyChannel(to: leader, proxy), proxy.hub.replica.node)
+        if leader == node {
+            let twin = ProxyChannel(to: node, proxy)
+            (channel.twin, twin.twin) = (twin, channel)
+            proxy.server.add(twin, lane)
+            return channel
+        }
+        // The top bit separates these streams from those of relayed clients.
+        let number: UInt64 = 1 << 63 | UInt64(node.rawValue) << 32 | UInt64(count)
+        let link = proxy.hub.relay.link(to: leader)
+        channel.stream = RelayStream(number: number, term: channel.term, credit: 0, on: link, end: channel)
+        channel.isEstablished = false
+        let identity = RelayedIdentity(
+            protocolID: .proxy, host: "", listener: lane.rawValue, usesTLS: false, needsLogin: false, user: nil)
+        link.send(.open(stream: number, term: channel.term, identity))
+        return channel
+    }
+
+    /// Accepts a stream that another node has opened.
+    static func accept(_ number: UInt64, over link: RelayLink, _ proxy: LeaderProxy) -> ProxyChannel {
+        let channel = ProxyChannel(to: link.peer, proxy)
+        channel.stream = RelayStream(
+            number: number, term: channel.term, credit: RelayStream.window, on: link, end: channel)
+        channel.stream?.admit(.first)
+        link.send(.credit(stream: number, count: UInt32(RelayStream.window)))
+        channel.send(.status(proxy.status))
+        return channel
+    }
+
+    /// Closes both ends, and drops the messages that are not sent yet.
+    func close() {
+        stream?.abort(reason: "the proxy has closed the stream")
+        twin?.onFinished()
+        onFinished()
+    }
+
+    // MARK: Sending
+
+    /// Size of the messages that wait for the other end, in bytes.
+    var backlogBytes: Int { twin?.inboxBytes ?? outputBytes + (stream?.queuedBytes ?? 0) }
+    var hasRoom: Bool { isOpen && isEstablished && backlogBytes < RelayStream.window }
+
+    func send(_ message: ProxyMessage) {
+        guard isOpen else { return }
+        proxy.markDue()
+        if let twin { return twin.enqueue(message) }
+        let (start, payload) = (writer.count, message.payload ?? .empty)
+        writer.uint32(0)
+        message.encodeHead(into: &writer)
+        writer.patch(UInt32(writer.count - start - 4 + payload.count), at: start)
+        outputBytes += message.size
+        if payload.count < Self.copyThresholdBytes { return writer.bytes(payload) }
+        output += [writer.finish(), payload]
+    }
+
+    /// Passes the output to the stream, and lets the other end send more if all its messages are handled.
+    func flush() {
+        if inbox.isEmpty { stream?.release(keeping: 0) }
+        guard outputBytes > 0 else { return }
+        let pieces = output + [writer.finish()]
+        (output, outputBytes) = ([], 0)
+        stream?.send(pieces)
+    }
+
+    /// Sends this node's status if it is due, and closes a channel whose other end is silent.
+    func keepAlive(now: Instant, isStatusUrgent: Bool = false) {
+        guard stream != nil else { return }
+        // The other end may have used up its credit while messages wait here.
+        if !inbox.isEmpty { lastInput = now }
+        if now - lastInput >= Self.silenceLimit { return close() }
+        guard now >= nextStatus || isStatusUrgent, hasRoom else { return }
+        nextStatus = now + Self.statusInterval
+        send(.status(proxy.status))
+    }
+
+    // MARK: Receiving
+
+    var first: ProxyMessage? { inbox.first }
+
+    func next() -> ProxyMessage? {
+        guard let message = inbox.popFirst() else { return nil }
+        inboxBytes -= message.size
+        return message
+    }
+
+    private func enqueue(_ message: ProxyMessage) {
+        if case .status(let status) = message { return peerStatus = (status, proxy.hub.now) }
+        inbox.append(message)
+        inboxBytes += message.size
+    }
+
+    func onBytes(_ bytes: ByteSlice) {
+        lastInput = proxy.hub.now
+        partial.bytes(bytes)
+        guard partial.count >= neededBytes else { return }
+        do { try decode(partial.finish()) } catch { close() }
+    }
+
+    private func decode(_ bytes: ByteSlice) throws(DecodeError) {
+        var rest = bytes
+        neededBytes = 4
+        while rest.count >= neededBytes {
+            var reader = ByteReader(rest)
+            let length = Int(try reader.uint32())
+            if length > 2 * ProxyMessage.maximumPayloadBytes { throw .badLength(position: 0, length: Int64(length)) }
+            if reader.remaining < length {
+                neededBytes += length
+                partial.reserve(neededBytes + RelayLink.chunkBytes)
+            } else {
+                enqueue(try ProxyMessage(decoding: try reader.bytes(length)))
+                rest = rest.dropFirst(4 + length)
+            }
+        }
+        partial.bytes(rest)
+    }
+
+    func onCredit() { isEstablished = true }
+    func onSent() {}
+    func onClosed(isAbort: Bool, reason: String) { onFinished() }
+
+    func onFinished() {
+        (isOpen, stream, twin) = (false, nil, nil)
+        proxy.markDue()
+    }
+
+    var needsTick: Bool { false }
+    func tick(now: Instant) {}
+}

@@ -1,0 +1,114 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Identity of a batch that a `PartitionWriter` has numbered. No two batches have the same identity.
+struct BatchID: Equatable {
+    let key: PartitionKey
+    let producer: ProducerIdentity
+    let sequence: Int32
+    let recordCount: Int32
+}
+
+/// The leader's verdict on one batch.
+enum BatchOutcome: Equatable {
+    case stored(AppendedRecords)
+    /// The batch is not stored, and never will be. Nil if the batch has not reached the log for no fault of its own.
+    case notStored(OperationError?)
+    /// The batch is in the log, but may not be acknowledged.
+    case unconfirmed(OperationError)
+}
+
+/// State that both ends of a `ProxyChannel` send regularly.
+struct ProxyStatus: Equatable {
+    let wallMilliseconds: Int64
+    let appliedIndex: UInt64
+    /// Whether the sender's clients wait for new records.
+    let hasWaitingReaders: Bool
+}
+
+/// Message on a `ProxyChannel`. Layout: kind u8, then the fields in declaration order. A payload takes the rest.
+enum ProxyMessage: Equatable {
+    /// Maximum size of a batch, a call or a response, in bytes.
+    static let maximumPayloadBytes = 32 << 20
+
+    case append(BatchID, payload: ByteSlice)
+    /// Requests the outcome of a batch that was sent on an earlier connection.
+    case find(BatchID)
+    case outcome(BatchID, BatchOutcome)
+    case call(number: UInt64, CallID, payload: ByteSlice)
+    case response(number: UInt64, payload: ByteSlice)
+    case failure(number: UInt64, OperationError)
+    case notice(CallID, payload: ByteSlice)
+    case status(ProxyStatus)
+
+    var payload: ByteSlice? {
+        switch self {
+        case .append(_, let bytes), .call(_, _, let bytes), .response(_, let bytes), .notice(_, let bytes): bytes
+        case .find, .outcome, .failure, .status: nil
+        }
+    }
+
+    /// Approximate size in bytes, for flow control.
+    var size: Int { 64 + (payload?.count ?? 0) }
+}
+
+extension ProxyMessage {
+    private enum Kind: UInt8, BinaryCodable {
+        case append = 1, find, stored, notStored, unconfirmed, call, response, failure, notice, status
+    }
+
+    /// Encodes everything but the payload.
+    func encodeHead(into writer: inout ByteWriter) {
+        switch self {
+        case .append(let id, _): writer.write(Kind.append, id)
+        case .find(let id): writer.write(Kind.find, id)
+        case .outcome(let id, .stored(let records)):
+            writer.write(Kind.stored, id, records.baseOffset, records.logAppendTime, records.logStartOffset)
+        case .outcome(let id, .notStored(let error)): writer.write(Kind.notStored, id, error)
+        case .outcome(let id, .unconfirmed(let error)): writer.write(Kind.unconfirmed, id, error)
+        case .call(let number, let id, _): writer.write(Kind.call, number, id)
+        case .response(let number, _): writer.write(Kind.response, number)
+        case .failure(let number, let error): writer.write(Kind.failure, number, error)
+        case .notice(let id, _): writer.write(Kind.notice, id)
+        case .status(let status):
+            writer.write(Kind.status, status.wallMilliseconds, status.appliedIndex, status.hasWaitingReaders)
+        }
+    }
+
+    init(decoding frame: ByteSlice) throws(DecodeError) {
+        var reader = ByteReader(frame)
+        func rest() throws(DecodeError) -> ByteSlice { try reader.bytes(reader.remaining) }
+        switch try Kind(from: &reader) {
+        case .append: self = .append(try reader.read(), payload: try rest())
+        case .find: self = .find(try reader.read())
+        case .stored:
+            let id: BatchID = try reader.read()
+            let records = AppendedRecords(
+                baseOffset: try reader.read(), logAppendTime: try reader.read(), logStartOffset: try reader.read(),
+                isDuplicate: false)
+            self = .outcome(id, .stored(records))
+        case .notStored: self = .outcome(try reader.read(), .notStored(try OperationError?(from: &reader)))
+        case .unconfirmed: self = .outcome(try reader.read(), .unconfirmed(try reader.read()))
+        case .call: self = .call(number: try reader.read(), try reader.uint16(), payload: try rest())
+        case .response: self = .response(number: try reader.read(), payload: try rest())
+        case .failure: self = .failure(number: try reader.read(), try reader.read())
+        case .notice: self = .notice(try reader.uint16(), payload: try rest())
+        case .status:
+            self = .status(
+                ProxyStatus(
+                    wallMilliseconds: try reader.read(), appliedIndex: try reader.read(),
+                    hasWaitingReaders: try reader.read()))
+        }
+    }
+}
+
+extension BatchID: BinaryCodable {
+    func encode(into writer: inout ByteWriter) { writer.write(key, producer.id, producer.epoch, sequence, recordCount) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        key = try reader.read()
+        producer = ProducerIdentity(id: try reader.read(), epoch: try reader.read())
+        sequence = try reader.read()
+        recordCount = try reader.read()
+    }
+}

@@ -1,0 +1,86 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+
+/// The leader's side of all nodes' proxies. Each node has at most one open session for each `ProxyChannel.Lane`.
+final class ProxyServer {
+    private unowned let hub: GatewayHub
+    var handlers: [CallID: ProxySession.Handler] = [:]
+    /// Sessions for calls, oldest first. Closed sessions stay until the next `serve`.
+    private(set) var sessions: [ProxySession] = []
+    private var appendSessions: [AppendSession] = []
+    /// Applied index at which the followers were last told the commit index.
+    private var announcedIndex: UInt64 = 0
+
+    init(_ hub: GatewayHub) { self.hub = hub }
+
+    var hasSessions: Bool { !sessions.isEmpty || !appendSessions.isEmpty }
+
+    /// Whether sessions may handle their input. It waits while a term begins, and while leadership is transferred.
+    var isReady: Bool {
+        guard let leader = hub.replica.leader, leader.acceptsProposals else { return false }
+        return leader.queueService != nil || hub.broker.level < .queues
+    }
+
+    /// Accepts or refuses a stream from another node. A stream that a later one has overtaken is refused, because
+    /// `AppendSession.find` relies on the end of all earlier streams.
+    func accept(_ number: UInt64, term: UInt64, lane: String, over link: RelayLink) {
+        guard hub.replica.isLeader, term == hub.replica.term, number > link.lastProxyStream,
+            let lane = ProxyChannel.Lane(rawValue: lane)
+        else { return link.send(.close(stream: number, isAbort: true, reason: "this node does not lead")) }
+        link.lastProxyStream = number
+        add(.accept(number, over: link, hub.proxy), lane)
+    }
+
+    /// Begins a session, and closes the node's earlier session.
+    func add(_ channel: ProxyChannel, _ lane: ProxyChannel.Lane) {
+        switch lane {
+        case .calls:
+            for session in sessions where session.node == channel.peer { session.channel.close() }
+            sessions.append(ProxySession(channel))
+        case .appends:
+            for session in appendSessions where session.channel.peer == channel.peer { session.channel.close() }
+            appendSessions.append(AppendSession(channel, hub))
+        }
+    }
+
+    private func forEachChannel(_ body: (ProxyChannel) -> Void) {
+        for session in sessions { body(session.channel) }
+        for session in appendSessions { body(session.channel) }
+    }
+
+    func serve() {
+        guard hasSessions else { return }
+        let replica = hub.replica
+        forEachChannel { if $0.isOpen, $0.term != replica.term || !replica.isLeader { $0.close() } }
+        while let position = appendSessions.firstIndex(where: { !$0.channel.isOpen }) {
+            appendSessions.remove(at: position).end()
+        }
+        while let position = sessions.firstIndex(where: { !$0.isOpen }) {
+            let session = sessions.remove(at: position)
+            for gateway in hub.gateways { gateway.onProxyClosed(session) }
+        }
+        for session in appendSessions { session.serve(by: self) }
+        for session in sessions { session.serve(by: self) }
+        forEachChannel { $0.flush() }
+        announceCommit()
+    }
+
+    /// Tells the followers of new commits at once, if one of them has readers. Otherwise the next heartbeat does.
+    private func announceCommit() {
+        guard hub.replica.appliedIndex > announcedIndex,
+            sessions.contains(where: { $0.channel.peerStatus?.value.hasWaitingReaders == true })
+        else { return }
+        announcedIndex = hub.replica.appliedIndex
+        hub.replica.announceCommit()
+    }
+
+    func tick(now: Instant) { forEachChannel { $0.keepAlive(now: now) } }
+
+    func abandon() {
+        forEachChannel { $0.onFinished() }
+        for session in appendSessions { session.end() }
+        (sessions, appendSessions, handlers) = ([], [], [:])
+    }
+}
