@@ -69,7 +69,7 @@ final class AppendSession: WriteTrackerDelegate {
     private func find(_ id: BatchID) -> Bool {
         guard let leader = hub.replica.leader else { return false }
         let record = RecordIdentity(key: id.key, producer: id.producer, sequence: id.sequence)
-        switch hub.broker.trace(record, admission: leader.admission) {
+        switch leader.trace(record) {
         case .inFlight: return false
         case .stored(let offset):
             var write = Write(.quorum, hub)

@@ -181,6 +181,9 @@ package final class Leader {
             batches, to: key, broker: machine.broker, now: now, time: time, earlier: earlier, mayJoin: mayJoin)
     }
 
+    /// Commit status of a record, counting the entries that are not applied yet; nil if its partition does not exist.
+    package func trace(_ record: RecordIdentity) -> RecordStatus? { machine.broker.trace(record, admission: admission) }
+
     // MARK: Waiting
 
     /// Calls `waiter` once the entry at `index` is applied or leadership is lost.

@@ -13,9 +13,7 @@ extension Replica {
             guard let number = broker.topicNumber(named: topic) else { return respond(.unknownPartition) }
             let name = RecordIdentity(
                 key: PartitionKey(topic: number, partition: partition), producer: producer, sequence: sequence)
-            guard let trace = broker.trace(name, admission: leader.admission) else {
-                return respond(.unknownPartition)
-            }
+            guard let trace = leader.trace(name) else { return respond(.unknownPartition) }
             let commit = appliedIndex
             let done = { respond(.known($0, commit: commit)) }
             switch trace {
