@@ -13,6 +13,13 @@ package final class QueueEnvironment: QueueServiceFactory {
     package unowned var policy: (any QueuePolicy)?
     /// Called when messages were dropped or have gone to `dlq.<queue>`, or when a queue has an alarm.
     package var onNotice: ((QueueNotice) -> Void)?
+    package var halfMessages = HalfMessageSettings()
+    /// Finds a producer of a group, preferably on the given node. The result sends a check to that producer; it is nil
+    /// if the group has no producer that can get one now.
+    package var findProducer: ((_ group: String, _ node: UInt32) -> ((HalfMessageCheck) -> Void)?)?
+    /// Number of ranges in all `AttemptTable`s from which failed deliveries are counted only in the leader's memory.
+    package var maximumAttemptRanges = 500_000
+    var waitingEvents = WaitingEvents()
 
     package init(clock: any Clock, entropy: any Entropy, format: any ProtocolProperties.Type) {
         (self.clock, self.entropy, self.format) = (clock, entropy, format)

@@ -21,6 +21,9 @@ package final class QueueManager: QueueService {
     let writer: MessageWriter
     let deadLetters: DeadLetterMover
     let dispatcher: Dispatcher
+    let delays: DelayScheduler
+    package let halfMessages: HalfMessageStore
+    let checker: HalfMessageChecker
     private var isInEndTurn = false
 
     init(_ replica: Replica, _ leader: Leader, _ environment: QueueEnvironment, time: Int64) {
@@ -36,6 +39,10 @@ package final class QueueManager: QueueService {
         writer = MessageWriter(context, scheduler, registry, log, scanner, time: time)
         deadLetters = DeadLetterMover(context, scheduler, monitor, registry, reader, log, lifecycle, router, writer)
         dispatcher = Dispatcher(context, scheduler, monitor, registry, reader, log, scanner, lifecycle, deadLetters)
+        let mover = WaitingMover(context, log, writer)
+        delays = DelayScheduler(context, mover)
+        halfMessages = HalfMessageStore(context, log, mover)
+        checker = HalfMessageChecker(context, log, mover, halfMessages)
     }
 
     /// False once leadership has ended. The manager then refuses requests, and ignores all other calls.
@@ -62,6 +69,7 @@ package final class QueueManager: QueueService {
 
     /// Whether the queue has room for a Kafka producer's next batch. That batch may then exceed the length limit.
     package func takesRecords(at key: PartitionKey) -> Bool {
+        if context.broker.settings(ofTopic: key.topic).isInternal { return halfMessages.hasRoom(at: key) }
         guard let queue = registry.queue(QueueID(key.topic)), let applied = context.broker.partition(key)?.endOffset
         else { return true }
         let proposed = (context.proposedEndOffset(of: key) ?? applied) - applied
@@ -75,6 +83,9 @@ package final class QueueManager: QueueService {
         registry.router.sweep(limit: Replica.bindingsSweptPerTick)
         reader.prune(queueCount: registry.loaded.count)
         monitor.reportNotices(now: context.now)
+        guard !context.broker.internalQueues.isEmpty else { return }
+        (delays.isDue, halfMessages.isDue) = (true, true)
+        checker.tick()
     }
 
     package func renewBudget() -> TurnWork { context.budget.renew() }
@@ -107,6 +118,7 @@ package final class QueueManager: QueueService {
     /// Whether work is left for which this turn has budget.
     private var canContinue: Bool {
         let hasWork = scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork
+            || (halfMessages.isDue || checker.isDue || delays.isDue) && !context.replica.isCongested
         return hasWork && !context.budget.isSpent(.queues) || log.hasResults && !context.budget.isSpent(.replies)
     }
 
@@ -120,6 +132,9 @@ package final class QueueManager: QueueService {
         // Background work leaves the larger part of the budget to the queues that are due.
         registry.examineTopics(steps: context.settings.stepsPerTurn / 8)
         lifecycle.deleteUnboundExchanges(steps: context.settings.stepsPerTurn / 8)
+        if halfMessages.isDue { halfMessages.serve() }
+        if checker.isDue { checker.serve() }
+        if delays.isDue { delays.serve() }
         scheduler.admitBlocked()
         for _ in 0..<scheduler.dueCount {
             guard isOpen, !context.isBudgetSpent, let (queue, isConfirmed) = scheduler.takeDue() else { return }
@@ -134,6 +149,8 @@ package final class QueueManager: QueueService {
         // again.
         var commits = log.close()
         let (cascades, awaited) = (lifecycle.close(), registry.close())
+        let halfRequests = halfMessages.close()
+        delays.close()
         scheduler.close()
         reader.close()
         monitor.close()
@@ -143,6 +160,7 @@ package final class QueueManager: QueueService {
         monitor.reportNotices(now: nil)
         commits.end()
         cascades.end()
+        for fail in halfRequests { fail(.notLeading) }
         for queue in awaited { queue.failWaiters(.notLeading) }
     }
 }

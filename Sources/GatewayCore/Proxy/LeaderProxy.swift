@@ -26,6 +26,8 @@ package final class LeaderProxy {
     unowned let hub: GatewayHub
     let server: ProxyServer
     let writers: PartitionWriters
+    let internalQueues: InternalAppender
+    let halfMessages: HalfMessages
     private let budget: ProxyBudget
     private let calls: PendingCalls
     private var observers: [CallID: (ByteSlice) -> Void] = [:]
@@ -50,7 +52,10 @@ package final class LeaderProxy {
         writers = PartitionWriters(hub)
         budget = ProxyBudget(limit: hub.settings.maximumProxyBytes)
         calls = PendingCalls(budget)
+        (internalQueues, halfMessages) = (InternalAppender(hub), HalfMessages(hub))
         serveOwnCalls()
+        internalQueues.serveCalls(of: self)
+        halfMessages.serveCalls(of: self)
     }
 
     // MARK: On any node
@@ -190,6 +195,7 @@ package final class LeaderProxy {
         guard let connection, connection.calls.isEstablished else { return }
         if !connection.isAnnounced {
             self.connection?.isAnnounced = true
+            halfMessages.onProxyConnected()
             for gateway in hub.gateways { gateway.onProxyConnected() }
         }
         let now = hub.now
@@ -237,6 +243,8 @@ package final class LeaderProxy {
 
     func tick(now: Instant) {
         server.tick(now: now)
+        internalQueues.tick(now: now)
+        halfMessages.tick()
         let hadReaders = now < hasReadersUntil
         if hub.gateways.contains(where: { $0.hasWaitingReaders }) {
             hasReadersUntil = now + Self.readerLinger
@@ -264,6 +272,8 @@ package final class LeaderProxy {
         server.abandon()
         calls.abandon()
         writers.abandon()
+        internalQueues.abandon()
+        halfMessages.abandon()
         (connection, observers, isActive) = (nil, [:], false)
     }
 }

@@ -348,6 +348,7 @@ final class Dispatcher {
                 return deadLetters.add(receipt.message, of: queue, .deliveryLimit)
             }
             if attempts.failures < .max { attempts.failures += 1 }
+            log.save(failures: attempts.failures, of: receipt.offset, in: queue)
         }
         if attempts.requeues < .max { attempts.requeues += 1 }
         if attempts.requeues > QueueSettings.defaultDeliveryLimit { queue.alarm.onFailing(receipt.offset) }

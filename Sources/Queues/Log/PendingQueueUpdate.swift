@@ -24,6 +24,10 @@ struct PendingQueueUpdate {
     private(set) var parts: [Part] = []
     /// Batches for partitions of ordinary topics.
     private var topicBatches: [QueueBatch] = []
+    /// Batches that are being filled with the records that leave internal queues.
+    private var openBatches: [PartitionKey: RecordBatchBuilder] = [:]
+    /// Changes of internal queues.
+    private var internalSteps: [QueueUpdate.Step] = []
     /// Approximate size of the entry, in bytes.
     private(set) var byteCount = 0
     /// Whether clients wait for this entry. Otherwise it has only acknowledgements, and can wait to collect more.
@@ -31,7 +35,7 @@ struct PendingQueueUpdate {
     /// Timestamp that all new queue messages in this entry share, in milliseconds since 1970; nil before the first.
     private(set) var timestamp: Int64?
 
-    var isEmpty: Bool { parts.isEmpty && topicBatches.isEmpty }
+    var isEmpty: Bool { parts.isEmpty && topicBatches.isEmpty && internalSteps.isEmpty && openBatches.isEmpty }
 
     /// Index of the queue's part in `parts`. The part is added if it is missing. The queue must not be exclusive.
     private mutating func index(of queue: LeaderQueue) -> Int {
@@ -67,6 +71,42 @@ struct PendingQueueUpdate {
         topicBatches.append(QueueBatch(key, bytes: batch))
         byteCount += batch.count + 2 * Self.settleBytes
         isUrgent = true
+    }
+
+    /// Adds a record to the partition's open batch. A batch has at most `batchLimit` bytes, or one larger record. Its
+    /// records share the latest of their timestamps.
+    mutating func append(_ record: Record, to key: PartitionKey, batchLimit: Int) {
+        let size = record.sizeInBatch
+        if openBatches[key]?.byteCount ?? 0 > batchLimit - size { finishOpenBatch(of: key) }
+        if openBatches[key] == nil {
+            openBatches[key] = RecordBatchBuilder(capacity: size, attributes: RecordBatch.logAppendTimeBit)
+            byteCount += RecordBatchHeader.size + 2 * Self.settleBytes
+        }
+        openBatches[key]?.append(
+            key: record.key, value: record.value, headers: record.headers, timestamp: record.timestamp)
+        byteCount += size
+        isUrgent = true
+    }
+
+    private mutating func finishOpenBatch(of key: PartitionKey) {
+        guard var open = openBatches.removeValue(forKey: key) else { return }
+        topicBatches.append(QueueBatch(key, bytes: open.finish()))
+    }
+
+    mutating func update(internal queue: UInt32, _ change: (inout QueueUpdate.Step) -> Void) {
+        let index = internalSteps.lowerBound { $0.queue < queue }
+        if index == internalSteps.count || internalSteps[index].queue != queue {
+            internalSteps.insert(QueueUpdate.Step(queue: queue), at: index)
+        }
+        change(&internalSteps[index])
+        byteCount += Self.settleBytes
+        isUrgent = true
+    }
+
+    mutating func save(_ attempt: Attempt, of queue: LeaderQueue) {
+        let index = index(of: queue)
+        parts[index].step.attempts.set(attempt)
+        byteCount += Self.settleBytes
     }
 
     mutating func settle(_ offsets: Range<Int64>, in queue: LeaderQueue) {
@@ -113,7 +153,7 @@ struct PendingQueueUpdate {
     /// Ends the entry. Returns its batches, grouped by partition, and the steps that change something.
     mutating func finish() -> (batches: [QueueBatch], steps: [QueueUpdate.Step]) {
         var batches: [QueueBatch] = []
-        var steps: [QueueUpdate.Step] = []
+        var steps = internalSteps
         for index in parts.indices {
             finishBatch(index)
             let step = parts[index].step
@@ -121,6 +161,7 @@ struct PendingQueueUpdate {
             if step != QueueUpdate.Step(queue: step.queue) { steps.append(step) }
             parts[index].queue.pendingPart = nil
         }
+        for key in openBatches.keys.sorted() { finishOpenBatch(of: key) }
         // The sort is stable, so the batches of a partition keep their order.
         if !topicBatches.isEmpty { batches += topicBatches.sorted { $0.key < $1.key } }
         return (batches, steps)

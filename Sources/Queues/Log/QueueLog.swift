@@ -99,6 +99,25 @@ final class QueueLog: CommitWaiter {
     /// Adds a batch for a partition of an ordinary topic.
     func append(_ batch: ByteSlice, to key: PartitionKey) { pending.append(batch, to: key) }
 
+    /// Adds a record for an internal queue, or for a partition of an ordinary topic.
+    func append(_ record: Record, to key: PartitionKey) {
+        let limit = min(PartitionIndex.mergedBytes, context.broker.settings(ofTopic: key.topic).maximumMessageBytes)
+        pending.append(record, to: key, batchLimit: limit)
+    }
+
+    /// Changes the state of an internal queue.
+    func update(internal key: PartitionKey, _ change: (inout QueueUpdate.Step) -> Void) {
+        pending.update(internal: key.topic, change)
+    }
+
+    /// Logs the number of a message's failed deliveries for the next leader, unless the attempt tables are full.
+    func save(failures: Int32, of offset: Int64, in queue: LeaderQueue) {
+        guard queue.owner == nil, context.broker.level >= .delayedMessages,
+            context.broker.attemptCount < context.environment.maximumAttemptRanges
+        else { return }
+        pending.save(Attempt(offset..<offset + 1, count: UInt32(clamping: failures)), of: queue)
+    }
+
     /// Settles messages: removes them from their queue permanently.
     func settle(_ offsets: Range<Int64>, in queue: LeaderQueue) {
         queue.alarm.onRemoved(offsets)

@@ -71,9 +71,9 @@ final class QueueRegistry {
     }
 
     /// Builds a `LeaderQueue` from the replicated state, without adding it to `loaded`; nil if the topic is not a
-    /// queue.
+    /// queue, or an internal one.
     func restored(_ number: UInt32) -> LeaderQueue? {
-        guard let state = context.broker.queue(ofTopic: number),
+        guard context.broker.isQueue(topic: number) == true, let state = context.broker.queue(ofTopic: number),
             let partition = context.broker.partition(PartitionKey(queue: number))
         else { return nil }
         let messages = ReadyMessages(state, partition, term: context.replica.term)

@@ -1,0 +1,45 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastQueues
+
+/// Stores messages that reach their partition later, on any node. The caller checks the client's rights.
+package struct DelayOperations {
+    package enum Due: Equatable, Sendable {
+        /// Time from the moment at which a leader stores the message. The record's own timestamp does not count.
+        case after(Duration)
+        /// Time that the clocks of a majority must reach, in milliseconds since 1970.
+        case at(Int64)
+    }
+
+    /// Longest delay, in milliseconds: one year.
+    package static let maximumMilliseconds: Int64 = 366 * 86_400_000
+
+    let hub: GatewayHub
+
+    /// Stores a message that is appended to the partition `key` once, and not before it is due. For `deadline` and
+    /// the errors, see `LeaderProxy.append`. A delay of more than a year is refused with `timestampOutOfRange`.
+    package func append(
+        _ record: NewRecord, to key: PartitionKey, due: Due, deadline: Instant, completion: @escaping WaitingCompletion
+    ) {
+        let now = hub.proxy.leaderMilliseconds
+        let (event, time): (WaitingEnvelope.Event, Int64)
+        switch due {
+        case .after(let delay):
+            let milliseconds = max(delay.wholeMilliseconds, 0)
+            (event, time) = (.age(milliseconds: milliseconds, refusals: 0), now &+ milliseconds)
+        case .at(let due): (event, time) = (.time(due), due)
+        }
+        guard time <= now &+ Self.maximumMilliseconds else {
+            return completion(.failure(.refused(.timestampOutOfRange(timestamp: time, now: now))))
+        }
+        hub.proxy.internalQueues.append(record, to: key, event, deadline: deadline, completion: completion)
+    }
+}
+
+extension GatewayHub {
+    package var delays: DelayOperations { DelayOperations(hub: self) }
+    package var halfMessages: HalfMessages { proxy.halfMessages }
+    /// Numbers of delayed, half and parked messages, for operators.
+    package var waitingCounts: WaitingCounts { WaitingCounts(broker, replica.queueEnvironment) }
+}

@@ -1,0 +1,84 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastQueues
+import HoldfastRecords
+
+/// Call that ends a half message. A repeated call finds no open message, and changes nothing.
+struct EndHalfMessageCall: LeaderCall {
+    struct Response: BinaryCodable {
+        let outcome: HalfMessageOutcome
+        /// Number of the message's topic if the outcome is `denied`.
+        let topic: UInt32?
+        /// Name of that topic. The calling node may not know the topic yet.
+        let name: String?
+    }
+
+    static let id: CallID = 21
+
+    let end: HalfMessageEnd
+}
+
+extension EndHalfMessageCall {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(end.offset, end.decision, end.isParked, end.producerGroup, end.transactionID, end.allowedTopics)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        var end = HalfMessageEnd(offset: try reader.read(), try reader.read())
+        end.isParked = try reader.read()
+        end.producerGroup = try reader.read()
+        end.transactionID = try reader.read()
+        end.allowedTopics = try reader.read()
+        self.end = end
+    }
+}
+
+extension EndHalfMessageCall.Response {
+    func encode(into writer: inout ByteWriter) { writer.write(outcome, topic, name) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(outcome: try reader.read(), topic: try reader.read(), name: try reader.read())
+    }
+}
+
+/// Call that tells the leader all producer groups of a node's clients.
+struct ProducerGroupsCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 22
+
+    let groups: [String]
+
+    init(groups: [String]) { self.groups = groups }
+    init(from reader: inout ByteReader) throws(DecodeError) { groups = try reader.read() }
+    func encode(into writer: inout ByteWriter) { writer.write(groups) }
+}
+
+/// Notice that passes a check on to a node with a producer of its group.
+struct CheckNotice: LeaderNotice {
+    static let id: CallID = 23
+
+    let check: HalfMessageCheck
+}
+
+extension CheckNotice {
+    func encode(into writer: inout ByteWriter) {
+        let record = check.record
+        writer.write(check.position.key, check.position.offset, record.timestamp, record.key, record.value)
+        writer.write(UInt32(record.headers.count))
+        for header in record.headers { writer.write(header.name, header.value) }
+        writer.write(check.target, check.producerGroup, check.transactionID, check.count)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        let position = WaitingPosition(key: try reader.read(), offset: try reader.read())
+        var record = Record(
+            offset: position.offset, timestamp: try reader.read(), key: try reader.read(), value: try reader.read(),
+            headers: [])
+        for _ in 0..<(try reader.uint32()) {
+            record.headers.append(RecordHeader(name: try reader.read(), value: try reader.read()))
+        }
+        check = HalfMessageCheck(
+            position: position, target: try reader.read(), producerGroup: try reader.read(),
+            transactionID: try reader.read(), count: try reader.read(), record: record)
+    }
+}

@@ -1,0 +1,176 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+
+/// Stores and ends half messages on any node, and brings the leader's checks to a node with a producer. A *half
+/// message* is invisible until its producer commits it.
+package final class HalfMessages {
+    package typealias EndCompletion = (Result<HalfMessageOutcome, OperationError>) -> Void
+
+    /// Maximum number of producer groups that a node reports.
+    private static let maximumGroups = 20_000
+    /// Maximum length of a producer group's name and of a transaction id, in bytes.
+    private static let maximumNameBytes = 255
+
+    private unowned let hub: GatewayHub
+    /// Number of producers on this node, by group.
+    private var producers: [String: Int] = [:]
+    /// Whether the leader may lack a change of the groups in `producers`.
+    private var isReportDue = false
+    private var isReporting = false
+    private var observers: [(HalfMessageCheck) -> Void] = []
+    /// On the leader, the producer groups that each node has reported.
+    private var reports: [(session: ProxySession, groups: Set<String>)] = []
+
+    init(_ hub: GatewayHub) { self.hub = hub }
+
+    package var settings: HalfMessageSettings {
+        get { hub.replica.queueEnvironment.halfMessages }
+        set { hub.replica.queueEnvironment.halfMessages = newValue }
+    }
+
+    // MARK: Producers
+
+    /// Stores a half message for the partition `key`. The caller checks the client's rights. For `deadline` and the
+    /// errors, see `LeaderProxy.append`. While too many messages are open, the error is `queueFull`.
+    package func append(
+        _ record: NewRecord, to key: PartitionKey, producerGroup: String, transactionID: String,
+        firstCheckAfter: Duration? = nil, deadline: Instant, completion: @escaping WaitingCompletion
+    ) {
+        let size = max(producerGroup.utf8.count, transactionID.utf8.count)
+        guard size <= Self.maximumNameBytes else {
+            return completion(.failure(.refused(.headersTooLarge(size: size, limit: Self.maximumNameBytes))))
+        }
+        let origin = WaitingEnvelope.Origin(
+            producerGroup: producerGroup, transactionID: transactionID, node: hub.replica.node.rawValue,
+            firstCheck: firstCheckAfter?.wholeMilliseconds)
+        hub.proxy.internalQueues.append(record, to: key, .end(origin), deadline: deadline, completion: completion)
+    }
+
+    /// Commits or rolls back the open message at `offset`. The first end of a message wins. A nil `transactionID` is
+    /// not compared. `rights` must allow writing to the message's topic; nil allows everything.
+    package func end(
+        offset: Int64, producerGroup: String, transactionID: String?, _ decision: HalfMessageDecision, rights: Rights?,
+        deadline: Instant, completion: @escaping EndCompletion
+    ) {
+        var end = HalfMessageEnd(offset: offset, decision)
+        (end.producerGroup, end.transactionID) = (producerGroup, transactionID)
+        if rights?.areUnlimited == false { end.allowedTopics = [] }
+        call(end, rights, deadline: deadline, completion)
+    }
+
+    /// Sends an end to the leader. Only the leader knows the message's topic, and only this node knows the client. So
+    /// the leader first names the topic, and the end is sent again if the client has the right.
+    private func call(_ end: HalfMessageEnd, _ rights: Rights?, deadline: Instant, _ done: @escaping EndCompletion) {
+        hub.proxy.call(EndHalfMessageCall(end: end), deadline: deadline) { [unowned self] result in
+            guard case .success(let response) = result, let topic = response.topic, let name = response.name,
+                end.allowedTopics == [], rights?.mustRefuse(.write, .topic, name) == false
+            else { return done(result.map(\.outcome)) }
+            var allowed = end
+            allowed.allowedTopics = [topic]
+            call(allowed, rights, deadline: deadline, done)
+        }
+    }
+
+    /// Counts a producer of this node that can respond to the checks of `group`. Returns false, and counts nothing, if
+    /// the name is too long or the node has too many groups.
+    @discardableResult package func addProducer(group: String) -> Bool {
+        if producers[group] == nil {
+            guard producers.count < Self.maximumGroups, group.utf8.count <= Self.maximumNameBytes else { return false }
+            isReportDue = true
+        }
+        producers[group, default: 0] += 1
+        return true
+    }
+
+    /// Undoes one successful call of `addProducer`.
+    package func removeProducer(group: String) {
+        guard let count = producers[group] else { return }
+        producers[group] = count > 1 ? count - 1 : nil
+        if count == 1 { isReportDue = true }
+    }
+
+    /// Adds a handler for the checks that this node gets. It passes a check on to one producer of the check's group
+    /// that may write to the target. A check may be lost; the next one follows after `checkInterval`.
+    package func observeChecks(_ handler: @escaping (HalfMessageCheck) -> Void) { observers.append(handler) }
+
+    // MARK: Operators
+
+    /// Lists open or parked messages from the offset `start` on, on the leader: at most `limit`, and at most 1,000.
+    package func list(
+        parked: Bool, from start: Int64 = 0, limit: Int,
+        completion: @escaping (Result<[HalfMessageSummary], OperationError>) -> Void
+    ) {
+        guard let store = hub.replica.leader?.queues?.halfMessages else { return completion(.failure(.notLeader)) }
+        store.list(parked: parked, from: start, limit: limit) { completion($0.mapError(Self.translate)) }
+    }
+
+    /// Commits or rolls back a parked message, by the offset that `list` gives. The first end of a message wins.
+    package func endParked(
+        offset: Int64, _ decision: HalfMessageDecision, deadline: Instant, completion: @escaping EndCompletion
+    ) {
+        var end = HalfMessageEnd(offset: offset, decision)
+        end.isParked = true
+        call(end, nil, deadline: deadline, completion)
+    }
+
+    private static func translate(_ error: QueueError) -> OperationError {
+        switch error {
+        case .notLeading: .notLeader
+        case .lowDisk: .writesBlocked
+        default: .unreadable
+        }
+    }
+
+    // MARK: Between the nodes
+
+    func serveCalls(of proxy: LeaderProxy) {
+        proxy.serve(EndHalfMessageCall.self) { [unowned self] call, _, respond in serve(call.end, respond) }
+        proxy.serve(ProducerGroupsCall.self) { [unowned self] call, session, respond in
+            reports.removeAll { $0.session === session }
+            reports.append((session, Set(call.groups.prefix(Self.maximumGroups))))
+            respond(.success(EmptyResponse()))
+        }
+        proxy.observe(CheckNotice.self) { [unowned self] notice in
+            for observer in observers { observer(notice.check) }
+        }
+        hub.replica.queueEnvironment.findProducer = { [weak self] in self?.findProducer(of: $0, preferring: $1) }
+    }
+
+    private func serve(
+        _ end: HalfMessageEnd, _ respond: @escaping (Result<EndHalfMessageCall.Response, OperationError>) -> Void
+    ) {
+        if let error = Command.queues(.declareInternal("")).refusal(at: hub.broker.level) {
+            return respond(.failure(.refused(error)))
+        }
+        guard let store = hub.replica.leader?.queues?.halfMessages else { return respond(.failure(.notLeader)) }
+        store.end(end) { [unowned hub] result in
+            let response = result.map { outcome, topic in
+                EndHalfMessageCall.Response(outcome: outcome, topic: topic, name: topic.flatMap(hub.broker.name))
+            }
+            respond(response.mapError(Self.translate))
+        }
+    }
+
+    /// Finds a node that has a producer of `group`, and room for a check. Returns the function that sends the check.
+    private func findProducer(of group: String, preferring node: UInt32) -> ((HalfMessageCheck) -> Void)? {
+        let sessions = reports.filter { $0.groups.contains(group) && $0.session.hasRoom }.map(\.session)
+        guard let session = sessions.first(where: { $0.node.rawValue == node }) ?? sessions.first else { return nil }
+        return { session.notify(CheckNotice(check: $0)) }
+    }
+
+    func onProxyConnected() { if !producers.isEmpty { isReportDue = true } }
+
+    func tick() {
+        reports.removeAll { !$0.session.isOpen }
+        guard isReportDue, !isReporting else { return }
+        (isReportDue, isReporting) = (false, true)
+        hub.proxy.call(ProducerGroupsCall(groups: producers.keys.sorted()), deadline: .distantFuture) {
+            [unowned self] _ in isReporting = false
+        }
+    }
+
+    func abandon() { (observers, reports) = ([], []) }
+}

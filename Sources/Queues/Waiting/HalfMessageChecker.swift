@@ -1,0 +1,210 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+
+/// Requests the missing ends of half messages from their producers, and parks the messages that get none.
+///
+/// The checker reads each message that stays open once, and then keeps a timer for it. A new leader does that in the
+/// background, and takes the number and the time of the checks from the log.
+final class HalfMessageChecker {
+    /// Time at which a message needs attention. Times are in milliseconds since 1970.
+    private struct Timer: Comparable {
+        var due: Int64
+        let offset: Int64
+        /// The message's producer group; nil until the message is read.
+        var group: String?
+        var sender: UInt32 = 0
+        var checks: UInt32 = 0
+        /// Time at which the message is parked for its age.
+        var parkAt = Int64.max
+
+        static func < (left: Self, right: Self) -> Bool { (left.due, left.offset) < (right.due, right.offset) }
+    }
+
+    /// Size of the checks that may wait for their commit, in bytes. It keeps a burst of checks from filling the
+    /// connections between the nodes.
+    private static let maximumUnsentBytes = 256 << 10
+    private static let maximumGroupNames = 4_096
+
+    private let context: QueueContext
+    private let log: QueueLog
+    private let mover: WaitingMover
+    private let store: HalfMessageStore
+    private lazy var reader = InternalReader(context, maximumBytes: 0) { [unowned self] in isDue = true }
+    /// Timers of the open messages below `scanned`, and of some that have ended since.
+    private var timers = Heap<Timer>()
+    /// Timer whose message is being read.
+    private var current: Timer?
+    private var scanned: Int64 = 0
+    /// End of the queue one and two ticks ago. Newer messages get no timer yet, because most end at once.
+    private var recentEnds: (last: Int64, earlier: Int64) = (0, 0)
+    /// Names of producer groups, so that the timers share their memory.
+    private var groupNames: Set<String> = []
+    private var unsentBytes = 0
+    /// Whether the topic for parked messages is being created, and the time before which that is not tried again.
+    private var creation: (isPending: Bool, retryAt: Instant) = (false, .zero)
+    /// Whether a timer may be due, or a read has ended.
+    var isDue = false
+
+    init(_ context: QueueContext, _ log: QueueLog, _ mover: WaitingMover, _ store: HalfMessageStore) {
+        (self.context, self.log, self.mover, self.store) = (context, log, mover, store)
+    }
+
+    private var settings: HalfMessageSettings { context.environment.halfMessages }
+    /// Time after which a message is looked at again if it could not be checked, in milliseconds.
+    private var retryMilliseconds: Int64 { max(settings.checkInterval.wholeMilliseconds / 6, 1) }
+
+    func tick() {
+        guard let queue = store.queue(named: InternalQueueName.open) else { return }
+        (recentEnds, isDue) = ((queue.end, recentEnds.last), true)
+        if timers.count > 2 * queue.ready.count + 1_024 { timers.removeAll { !queue.ready.contains($0.offset) } }
+        if queue.ready.isEmpty { reader.evict() }
+    }
+
+    func serve() {
+        isDue = false
+        guard let queue = store.queue(named: InternalQueueName.open),
+            let time = context.replica.clusterClock.agreedMilliseconds
+        else { return }
+        mover.beginWork()
+        while unsentBytes < Self.maximumUnsentBytes {
+            guard mover.mayContinue else { return isDue = true }
+            guard let timer = current.take() ?? nextTimer(of: queue, time: time) else { return }
+            context.charge(Steps.message)
+            guard queue.ready.contains(timer.offset), !advance(timer, of: queue, time: time) else { continue }
+            return current = timer
+        }
+    }
+
+    private func nextTimer(of queue: InternalQueue, time: Int64) -> Timer? {
+        if let first = timers.min, first.due <= time { return timers.popMin() }
+        guard let offset = queue.ready.first(from: scanned), offset < recentEnds.earlier else { return nil }
+        scanned = offset + 1
+        return Timer(due: time, offset: offset)
+    }
+
+    private func set(_ timer: Timer, due: Int64) {
+        var timer = timer
+        timer.due = due
+        timers.insert(timer)
+    }
+
+    /// Handles a timer that is due. Returns false if it must wait for a read, or for a new queue or topic.
+    private func advance(_ timer: Timer, of queue: InternalQueue, time: Int64) -> Bool {
+        let parks = timer.checks >= settings.maximumChecks || time >= timer.parkAt
+        var send: ((HalfMessageCheck) -> Void)?
+        if let group = timer.group {
+            send = parks ? nil : context.environment.findProducer?(group, timer.sender)
+            if parks ? context.areWritesBlocked : send == nil {
+                set(timer, due: time + retryMilliseconds)
+                return true
+            }
+        }
+        switch reader.lookUp(timer.offset, in: queue) {
+        case .pending: return false
+        case .failed: set(timer, due: time + retryMilliseconds)
+        case .gap: mover.settle(timer.offset, of: queue)
+        case .invalid: mover.setAside(timer.offset, of: queue)
+        case .message(let message):
+            guard case .end(let origin) = message.envelope.event else {
+                mover.setAside(timer.offset, of: queue)
+                break
+            }
+            if mover.dropIfOrphaned(timer.offset, of: queue, target: message.envelope.target) { break }
+            if timer.group == nil {
+                timers.insert(firstTimer(for: message.record, origin, of: queue))
+            } else if let send {
+                check(message, origin, timer, of: queue, send)
+            } else {
+                return park(message, origin, of: queue)
+            }
+        }
+        return true
+    }
+
+    /// Makes the timer of a message. Stored times may come from a fast clock, so they are limited by the present time.
+    private func firstTimer(for record: Record, _ origin: WaitingEnvelope.Origin, of queue: InternalQueue) -> Timer {
+        if groupNames.count >= Self.maximumGroupNames { groupNames = [] }
+        let now = mover.plausibleTime
+        let storedAt = min(max(record.timestamp, 0), now)
+        var timer = Timer(
+            due: storedAt + (origin.firstCheck ?? settings.firstCheck.wholeMilliseconds), offset: record.offset,
+            group: groupNames.insert(origin.producerGroup).memberAfterInsert, sender: origin.node,
+            parkAt: storedAt + settings.maximumAge.wholeMilliseconds)
+        if let logged = context.broker.queue(ofTopic: queue.key.topic)?.attempts[record.offset] {
+            (timer.checks, timer.due) = (logged.count, min(logged.due, now + settings.checkInterval.wholeMilliseconds))
+        }
+        timer.due = min(timer.due, timer.parkAt)
+        return timer
+    }
+
+    /// Logs a check, and sends it after the commit, unless the message has ended meanwhile.
+    private func check(
+        _ message: WaitingMessage, _ origin: WaitingEnvelope.Origin, _ timer: Timer, of queue: InternalQueue,
+        _ send: @escaping (HalfMessageCheck) -> Void
+    ) {
+        var timer = timer
+        timer.checks += 1
+        let (offset, due) = (timer.offset, mover.plausibleTime + settings.checkInterval.wholeMilliseconds)
+        log.update(internal: queue.key) { $0.attempts.set(Attempt(offset..<offset + 1, count: timer.checks, due: due)) }
+        let check = HalfMessageCheck(
+            position: WaitingPosition(key: queue.key, offset: offset), target: message.envelope.target,
+            producerGroup: origin.producerGroup, transactionID: origin.transactionID, count: timer.checks,
+            record: message.record)
+        let size = 256 + message.record.sizeInBatch
+        unsentBytes += size
+        context.charge(Steps.request + Steps.copying(size))
+        log.whenStored { [self] isStored in
+            (unsentBytes, isDue) = (unsentBytes - size, true)
+            guard isStored, queue.ready.contains(offset) else { return }
+            set(timer, due: due)
+            context.environment.waitingEvents.checks += 1
+            send(check)
+        }
+    }
+
+    // MARK: Parking
+
+    /// Moves a message to the queue of parked messages, and copies it to `HalfMessageSettings.parkedTopic` in the same
+    /// entry. Operators act on the queue, because clients can write to the topic. Returns false if it must wait.
+    private func park(_ message: WaitingMessage, _ origin: WaitingEnvelope.Origin, of queue: InternalQueue) -> Bool {
+        let topic = parkedTopic()
+        guard !creation.isPending, mover.requeue(message, of: queue, to: InternalQueueName.parked, .end(origin)) else {
+            return false
+        }
+        context.environment.waitingEvents.parked += 1
+        var copy = message.record
+        let target = message.envelope.target
+        let fields = [
+            ("hf.target.topic", context.broker.name(ofTopic: target.topic) ?? ""),
+            ("hf.target.partition", "\(target.partition)"), ("hf.producer.group", origin.producerGroup),
+        ]
+        copy.headers.removeAll { header in fields.contains { $0.0 == header.name } }
+        copy.headers += fields.map { RecordHeader(name: $0.0, value: ByteSlice(utf8: $0.1)) }
+        if let topic, context.broker.refusal(of: copy, at: topic) == nil {
+            mover.append(copy, to: topic, timestamp: mover.plausibleTime)
+        }
+        return true
+    }
+
+    /// Finds the partition for copies of parked messages. If its topic is missing, begins to create it.
+    private func parkedTopic() -> PartitionKey? {
+        guard let name = settings.parkedTopic else { return nil }
+        if let number = context.broker.topicNumber(named: name) { return PartitionKey(topic: number, partition: 0) }
+        guard !creation.isPending, context.now >= creation.retryAt else { return nil }
+        creation.isPending = true
+        let entropy = context.environment.entropy
+        let configs = [("max.message.bytes", "\(16 << 20)"), ("retention.bytes", "-1"), ("retention.ms", "-1")]
+        let command = TopicCommand.create(
+            name: name, id: TopicID(high: entropy.next() | 1, low: entropy.next()), partitionCount: 1,
+            configs: ([("cleanup.policy", "delete")] + configs).map { ConfigEntry(name: $0.0, value: $0.1) })
+        log.propose(.topics(command)) { [self] result in
+            creation.isPending = false
+            // Messages are parked without a copy while the topic cannot be created.
+            if case .failure = result { creation.retryAt = context.now + .seconds(60) }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,150 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Ends and lists half messages, open and parked ones. Requests run in the order of their arrival.
+///
+/// An end takes its message out of `InternalQueue.ready` at once, so a second end at this leader finds nothing. The
+/// entry that stores the message also settles it, so a second end at a later leader finds nothing either.
+package final class HalfMessageStore {
+    /// Result of an end, and the message's topic if the outcome is `denied`.
+    package typealias EndResult = (outcome: HalfMessageOutcome, topic: UInt32?)
+
+    private struct Request {
+        /// Does a step of the request. Returns nil if more steps follow, and else whether the request is finished.
+        let advance: () -> Bool?
+        let fail: (QueueError) -> Void
+    }
+
+    /// Maximum number of messages in one listing.
+    private static let maximumListed = 1_000
+
+    private let context: QueueContext
+    private let log: QueueLog
+    private let mover: WaitingMover
+    private lazy var reader = InternalReader(context, maximumBytes: 0) { [unowned self] in isDue = true }
+    private var queues: [ByteString: InternalQueue] = [:]
+    private var requests = Deque<Request>()
+    /// Whether a request may be able to go on.
+    var isDue = false
+
+    init(_ context: QueueContext, _ log: QueueLog, _ mover: WaitingMover) {
+        (self.context, self.log, self.mover) = (context, log, mover)
+    }
+
+    /// Finds a queue of half messages, with all applied entries; nil if it was not declared yet.
+    func queue(named name: ByteString) -> InternalQueue? {
+        if queues[name] == nil, let key = context.broker.internalQueue(named: name) {
+            queues[name] = InternalQueue(key, context.broker)
+        }
+        queues[name]?.refresh(context.broker)
+        return queues[name]
+    }
+
+    /// Whether the internal queue `key` takes another batch.
+    func hasRoom(at key: PartitionKey) -> Bool {
+        guard let open = queue(named: InternalQueueName.open), open.key == key else { return true }
+        let proposed = (context.proposedEndOffset(of: key) ?? open.end) - open.end
+        return open.ready.count + proposed < context.environment.halfMessages.maximumOpen
+    }
+
+    func serve() {
+        isDue = false
+        if requests.isEmpty { return reader.evict() }
+        mover.beginWork()
+        while let request = requests.first {
+            guard mover.mayContinue else { return isDue = true }
+            guard let isFinished = request.advance() else { continue }
+            guard isFinished else { return }
+            requests.removeFirst()
+        }
+    }
+
+    /// Forgets all requests. Returns the functions that fail them.
+    func close() -> [(QueueError) -> Void] { requests.takeAll().map(\.fail) }
+
+    private func add<Value>(_ reply: @escaping QueueReply<Value>, _ advance: @escaping () -> Bool?) {
+        guard context.isOpen else { return reply(.failure(.notLeading)) }
+        requests.append(Request(advance: advance) { reply(.failure($0)) })
+        isDue = true
+    }
+
+    /// Replies once all changes so far are committed, and a majority has confirmed this leader. So no reply rests on an
+    /// earlier end that may still be lost. Returns true.
+    private func finish<Value>(_ result: Result<Value, QueueError>, _ reply: @escaping QueueReply<Value>) -> Bool {
+        log.whenStored { reply($0 ? result : .failure(.notLeading)) }
+        return true
+    }
+
+    // MARK: Ending
+
+    /// Commits or rolls back a half message. `reply` is called when that is committed.
+    package func end(_ end: HalfMessageEnd, _ reply: @escaping QueueReply<EndResult>) {
+        add(reply) { [unowned self] in
+            let name = end.isParked ? InternalQueueName.parked : InternalQueueName.open
+            guard let queue = queue(named: name), queue.ready.contains(end.offset) else {
+                context.charge(Steps.message)
+                return finish(.success((.notFound, nil)), reply)
+            }
+            switch reader.lookUp(end.offset, in: queue) {
+            case .pending: return false
+            case .gap: return finish(.success((.notFound, nil)), reply)
+            case .invalid, .failed: return finish(.failure(.broker(.unreadableRecords)), reply)
+            case .message(let message): return apply(end, to: message, of: queue).map { finish($0, reply) } ?? false
+            }
+        }
+    }
+
+    /// Ends a message in the pending entry. Returns nil if the end must wait for a new delay queue.
+    private func apply(
+        _ end: HalfMessageEnd, to message: WaitingMessage, of queue: InternalQueue
+    ) -> Result<EndResult, QueueError>? {
+        let target = message.envelope.target
+        guard case .end(let origin) = message.envelope.event,
+            end.producerGroup ?? origin.producerGroup == origin.producerGroup,
+            end.transactionID ?? origin.transactionID == origin.transactionID
+        else { return .success((.mismatch, nil)) }
+        if mover.dropIfOrphaned(end.offset, of: queue, target: target) { return .success((.targetDeleted, nil)) }
+        if end.allowedTopics?.contains(target.topic) == false { return .success((.denied, target.topic)) }
+        switch end.decision {
+        case .rollback:
+            mover.settle(end.offset, of: queue)
+            context.environment.waitingEvents.rolledBack += 1
+        case .commit:
+            if context.areWritesBlocked { return .failure(.lowDisk) }
+            if mover.release(message, of: queue) == .waiting { return nil }
+            context.environment.waitingEvents.committed += 1
+        }
+        return .success((.ended, nil))
+    }
+
+    // MARK: Listing
+
+    /// Lists open or parked messages from the offset `start` on, oldest first: at most `limit`, and at most 1,000.
+    package func list(
+        parked: Bool, from start: Int64, limit: Int, _ reply: @escaping QueueReply<[HalfMessageSummary]>
+    ) {
+        var (found, next) = ([HalfMessageSummary](), max(start, 0))
+        add(reply) { [unowned self] in
+            guard found.count < min(limit, Self.maximumListed),
+                let queue = queue(named: parked ? InternalQueueName.parked : InternalQueueName.open),
+                let offset = queue.ready.first(from: next)
+            else { return finish(.success(found), reply) }
+            switch reader.lookUp(offset, in: queue) {
+            case .pending: return false
+            case .failed: return finish(.failure(.broker(.unreadableRecords)), reply)
+            case .gap, .invalid: break
+            case .message(let message):
+                guard case .end(let origin) = message.envelope.event else { break }
+                let checks = context.broker.queue(ofTopic: queue.key.topic)?.attempts[offset]?.count ?? 0
+                found.append(
+                    HalfMessageSummary(
+                        offset: offset, target: message.envelope.target, producerGroup: origin.producerGroup,
+                        transactionID: origin.transactionID, timestamp: message.record.timestamp, checks: checks))
+            }
+            next = offset + 1
+            return nil
+        }
+    }
+}

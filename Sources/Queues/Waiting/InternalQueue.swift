@@ -1,0 +1,133 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// The leader's view of one internal queue. Its messages take no memory of their own.
+final class InternalQueue {
+    let key: PartitionKey
+    /// Messages that are neither settled, nor in an entry of this leader that settles them.
+    var ready: OffsetRanges
+    /// Offset up to which messages were added to `ready`.
+    private(set) var end: Int64
+
+    /// Makes the view. This leader must not have settled any of the queue's messages yet.
+    init(_ key: PartitionKey, _ broker: Broker) {
+        let partition = broker.partition(key)
+        (self.key, end) = (key, partition?.endOffset ?? 0)
+        let stored = (partition?.logStartOffset ?? 0)..<end
+        ready = (broker.queue(ofTopic: key.topic)?.settled ?? OffsetRanges()).complement(in: stored)
+    }
+
+    /// Adds the messages of newly applied entries.
+    func refresh(_ broker: Broker) {
+        guard let applied = broker.partition(key)?.endOffset, applied > end else { return }
+        ready.insert(end..<applied)
+        end = applied
+    }
+}
+
+/// A record of an internal queue, without the header that has its envelope.
+struct WaitingMessage {
+    let record: Record
+    let envelope: WaitingEnvelope
+}
+
+/// Reads the records of internal queues, and keeps those of its last read. It has one read under way at most.
+final class InternalReader {
+    enum LookUp {
+        case message(WaitingMessage)
+        /// The offset has no record, because a repair of the log has left it out.
+        case gap
+        /// The record cannot be decoded.
+        case invalid
+        /// The log cannot be read now.
+        case failed
+        /// A read is under way. `onRead` is called at its end.
+        case pending
+    }
+
+    private struct Window {
+        let key: PartitionKey
+        let offsets: Range<Int64>
+        /// The decoded records; nil if the read has failed.
+        var records: [Record]?
+        /// Offsets of the batches that cannot be decoded.
+        var invalid = OffsetRanges()
+    }
+
+    private static let maximumRanges = 64
+
+    private let context: QueueContext
+    private let maximumBytes: Int
+    private let onRead: () -> Void
+    private var window: Window?
+    private(set) var isReading = false
+    /// Approximate memory of the kept records, in bytes.
+    private(set) var byteCount = 0
+
+    /// Creates a reader whose reads have about `maximumBytes`, but at least one batch.
+    init(_ context: QueueContext, maximumBytes: Int, onRead: @escaping () -> Void) {
+        (self.context, self.maximumBytes, self.onRead) = (context, maximumBytes, onRead)
+    }
+
+    func has(_ offset: Int64, of queue: InternalQueue) -> Bool {
+        window?.key == queue.key && window?.offsets.contains(offset) == true
+    }
+
+    func evict() { (window, byteCount) = (nil, 0) }
+
+    /// Finds the message at an offset that is ready.
+    func lookUp(_ offset: Int64, in queue: InternalQueue) -> LookUp {
+        context.charge(Steps.message)
+        if !isReading, !has(offset, of: queue) { read(queue.key, offset..<queue.end) }
+        guard !isReading, let window else { return .pending }
+        guard let records = window.records else {
+            evict()
+            return .failed
+        }
+        let position = records.lowerBound { $0.offset < offset }
+        guard position < records.count, records[position].offset == offset else {
+            return window.invalid.contains(offset) ? .invalid : .gap
+        }
+        var record = records[position]
+        guard let envelope = WaitingEnvelope(removingFrom: &record.headers) else { return .invalid }
+        return .message(WaitingMessage(record: record, envelope: envelope))
+    }
+
+    private func read(_ key: PartitionKey, _ offsets: Range<Int64>) {
+        let reader = RangeReader(context.replica.reader, key, from: offsets.lowerBound, to: offsets.upperBound)
+        reader.needsOnlyRecords = true
+        evict()
+        isReading = true
+        var isInCall = true
+        reader.next(maximumBytes: maximumBytes, maximumRanges: Self.maximumRanges) { [self] stretch in
+            guard context.isOpen else { return }
+            isReading = false
+            window = stretch.flatMap { decode($0, key, from: offsets.lowerBound) }
+                ?? Window(key: key, offsets: offsets.lowerBound..<offsets.lowerBound + 1)
+            if !isInCall { onRead() }
+        }
+        isInCall = false
+    }
+
+    /// Decodes the batches. Only nodes write them, so none is compressed.
+    private func decode(_ stretch: RangeReader.Stretch, _ key: PartitionKey, from offset: Int64) -> Window? {
+        var (records, invalid, start) = ([Record](), OffsetRanges(), offset)
+        let isFramed = stretch.forEachBatch { batch, header in
+            start = min(start, header.baseOffset)
+            if header.isControl { return }
+            do {
+                records += try RecordBatch.allRecords(of: batch)
+            } catch {
+                invalid.insert(header.baseOffset..<max(header.baseOffset, header.lastOffset &+ 1))
+            }
+            byteCount += batch.count
+        }
+        let headers = records.reduce(0) { $0 + $1.headers.count }
+        context.charge(Steps.copying(byteCount) + 2 * (records.count + headers))
+        byteCount += 128 * records.count + 48 * headers
+        guard isFramed, stretch.nextOffset > offset else { return nil }
+        return Window(key: key, offsets: start..<stretch.nextOffset, records: records, invalid: invalid)
+    }
+}

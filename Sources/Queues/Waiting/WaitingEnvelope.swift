@@ -1,0 +1,128 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
+
+/// Names of the internal queues. The log stores them: never change them.
+package enum InternalQueueName {
+    package static let open: ByteString = "half"
+    static let parked: ByteString = "parked"
+    private static let delayPrefix = "delay-"
+
+    /// Name of the delay queue with the longest wait that does not exceed `milliseconds`, rounded up to seconds. The
+    /// waits are 1 to 59 seconds, 1 to 59 minutes, and 1 to 24 hours.
+    static func delay(within milliseconds: Int64) -> ByteString {
+        let seconds = (min(max(milliseconds, 1), 86_400_000) + 999) / 1_000
+        let unit: Int64 = seconds < 60 ? 1 : seconds < 3_600 ? 60 : 3_600
+        return ByteString(Array("\(delayPrefix)\(seconds - seconds % unit)".utf8))
+    }
+
+    /// Wait of the delay queue `name`, in milliseconds; nil for another queue.
+    static func wait(of name: ByteString) -> Int64? {
+        let text = name.description
+        return text.hasPrefix(delayPrefix) ? UInt32(text.dropFirst(delayPrefix.count)).map { Int64($0) * 1_000 } : nil
+    }
+}
+
+/// Target of a record in an internal queue, and the event that the record waits for. The envelope is always the last
+/// header, so a client's header of the same name has no effect.
+package struct WaitingEnvelope: Equatable, Sendable {
+    /// The producer of a half message.
+    package struct Origin: Equatable, Sendable {
+        let producerGroup: String
+        let transactionID: String
+        /// Node that has received the message. Its producers get the checks first.
+        let node: UInt32
+        /// Age at which the message is first checked, in milliseconds; nil for the default.
+        let firstCheck: Int64?
+
+        package init(producerGroup: String, transactionID: String, node: UInt32, firstCheck: Int64?) {
+            (self.producerGroup, self.transactionID) = (producerGroup, transactionID)
+            (self.node, self.firstCheck) = (node, firstCheck)
+        }
+    }
+
+    package enum Event: Equatable, Sendable {
+        /// The record has reached this age. `refusals` is the number of times that the target has refused it.
+        case age(milliseconds: Int64, refusals: UInt8)
+        /// The clocks of a majority have reached this time, in milliseconds since 1970.
+        case time(Int64)
+        /// The producer ends the half message.
+        case end(Origin)
+    }
+
+    private static let headerName = "hf.wait"
+
+    let target: PartitionKey
+    let event: Event
+
+    package init(target: PartitionKey, _ event: Event) { (self.target, self.event) = (target, event) }
+
+    /// Takes the envelope from the headers of a stored record; nil if they have no valid one.
+    init?(removingFrom headers: inout [RecordHeader]) {
+        guard let last = headers.popLast(), last.name == Self.headerName, let value = last.value else { return nil }
+        var reader = ByteReader(value)
+        do { try self.init(from: &reader) } catch { return nil }
+    }
+
+    package var header: RecordHeader {
+        var writer = ByteWriter(capacity: 32)
+        encode(into: &writer)
+        return RecordHeader(name: Self.headerName, value: writer.finish())
+    }
+
+    /// Internal queue in which a new record with this envelope begins. A due time begins in the shortest delay queue:
+    /// only the leader knows the clocks of a majority, which the choice of the next queue needs.
+    package var firstQueue: ByteString {
+        switch event {
+        case .age(let milliseconds, _): InternalQueueName.delay(within: milliseconds)
+        case .time: InternalQueueName.delay(within: 0)
+        case .end: InternalQueueName.open
+        }
+    }
+}
+
+extension WaitingEnvelope: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        switch event {
+        case .age(let milliseconds, let refusals): writer.write(target, 1 as UInt8, milliseconds, refusals)
+        case .time(let time): writer.write(target, 2 as UInt8, time)
+        case .end(let origin):
+            writer.write(target, 3 as UInt8, origin.producerGroup, origin.transactionID, origin.node, origin.firstCheck)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        func time() throws(DecodeError) -> Int64 { min(max(try reader.int64(), 0), .max / 2) }
+        let target: PartitionKey = try reader.read()
+        switch try reader.uint8() {
+        case 1: self.init(target: target, .age(milliseconds: try time(), refusals: try reader.read()))
+        case 2: self.init(target: target, .time(try time()))
+        case 3:
+            let origin = Origin(
+                producerGroup: try reader.read(), transactionID: try reader.read(), node: try reader.read(),
+                firstCheck: try reader.read() as Bool ? try time() : nil)
+            self.init(target: target, .end(origin))
+        case let kind: throw .badValue("kind of waiting message", Int64(kind))
+        }
+    }
+}
+
+extension Record {
+    /// Upper bound of the record's size in a batch, in bytes.
+    var sizeInBatch: Int {
+        headers.reduce(36 + (key?.count ?? 0) + (value?.count ?? 0)) {
+            $0 + 10 + $1.name.utf8.count + ($1.value?.count ?? 0)
+        }
+    }
+}
+
+extension Broker {
+    /// Reason why a delayed or half message cannot go to the partition `key`; nil if it can.
+    package func refusal(of record: Record, at key: PartitionKey) -> BrokerError? {
+        guard Int(key.partition) < partitionCount(ofTopic: key.topic) ?? 0 else { return .unknownPartition }
+        let (topic, size) = (settings(ofTopic: key.topic), RecordBatchHeader.size + record.sizeInBatch)
+        if topic.isQueue { return .topicIsQueue }
+        if topic.compacts, record.key == nil { return .keyMissing(at: [0]) }
+        return size > topic.maximumMessageBytes ? .messageTooLarge(size: size, limit: topic.maximumMessageBytes) : nil
+    }
+}

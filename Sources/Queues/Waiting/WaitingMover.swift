@@ -1,0 +1,120 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Moves the messages of internal queues. One log entry both stores the copy and settles the original.
+final class WaitingMover {
+    enum Release {
+        case stored
+        /// The target refuses the message for now. The message is in a delay queue, and will be tried again.
+        case postponed
+        /// The target is deleted, and the message is settled.
+        case dropped
+        /// Nothing has changed, because a delay queue must be created first.
+        case waiting
+    }
+
+    /// Longest wait before a refused message is tried again, in milliseconds.
+    private static let maximumBackoff: Int64 = 3_600_000
+
+    private let context: QueueContext
+    private let log: QueueLog
+    private let writer: MessageWriter
+    /// Internal queues whose declaration is in the log and not applied yet.
+    private var declaring: Set<ByteString> = []
+    /// Value of the budget's account at which the current piece of work must pause.
+    private var stepLimit = 0
+
+    init(_ context: QueueContext, _ log: QueueLog, _ writer: MessageWriter) {
+        (self.context, self.log, self.writer) = (context, log, writer)
+    }
+
+    /// Latest time that is plausible by the clocks of a majority, in milliseconds since 1970.
+    var plausibleTime: Int64 { writer.arrivalTime }
+    /// Time at which a record that is stored now begins to wait, in milliseconds since 1970. A late value only delays
+    /// the record, so the leader's own clock counts, too.
+    private var arrivalTime: Int64 { max(plausibleTime, context.wallMilliseconds) }
+
+    /// Begins a piece of work. It gets a part of the turn's budget, so that the other queues are served, too.
+    func beginWork() {
+        context.charge(1)
+        stepLimit = context.budget.steps(of: .queues) + context.settings.stepsPerTurn / 4
+    }
+
+    /// Whether the work budget and the log have room for another message.
+    var mayContinue: Bool {
+        context.isOpen && context.budget.steps(of: .queues) < stepLimit && !context.isBudgetSpent
+            && !context.replica.isCongested
+    }
+
+    /// Finds an internal queue. If it is missing, begins to create it, and returns nil.
+    func key(of name: ByteString) -> PartitionKey? {
+        if let key = context.broker.internalQueue(named: name) { return key }
+        if declaring.insert(name).inserted {
+            log.propose(.queues(.declareInternal(name))) { [self] _ in declaring.remove(name) }
+        }
+        return nil
+    }
+
+    /// Moves a message to its target. The caller has checked that disks are not low on space.
+    func release(_ message: WaitingMessage, of queue: InternalQueue) -> Release {
+        if dropIfOrphaned(message.record.offset, of: queue, target: message.envelope.target) { return .dropped }
+        guard context.broker.refusal(of: message.record, at: message.envelope.target) != nil else {
+            // If the topic is deleted before this entry, the message ends with the topic's other messages.
+            move(message.record, of: queue, to: message.envelope.target, timestamp: plausibleTime)
+            return .stored
+        }
+        var refusals: UInt8 = 0
+        if case .age(_, let count) = message.envelope.event { refusals = min(count, 32) }
+        let backoff = min(1_000 << Int64(refusals), Self.maximumBackoff)
+        let event = WaitingEnvelope.Event.age(milliseconds: backoff, refusals: refusals + 1)
+        guard requeue(message, of: queue, to: InternalQueueName.delay(within: backoff), event) else { return .waiting }
+        context.environment.waitingEvents.refusals += 1
+        return .postponed
+    }
+
+    /// Moves a message to another internal queue. Returns false, and changes nothing, if that queue is missing.
+    func requeue(
+        _ message: WaitingMessage, of queue: InternalQueue, to name: ByteString, _ event: WaitingEnvelope.Event
+    ) -> Bool {
+        guard let key = key(of: name) else { return false }
+        var record = message.record
+        record.headers.append(WaitingEnvelope(target: message.envelope.target, event).header)
+        move(record, of: queue, to: key, timestamp: arrivalTime)
+        return true
+    }
+
+    private func move(_ record: Record, of queue: InternalQueue, to key: PartitionKey, timestamp: Int64) {
+        log.ensureCapacity(for: record.sizeInBatch)
+        append(record, to: key, timestamp: timestamp)
+        settle(record.offset, of: queue)
+    }
+
+    /// Adds a record to the entry that is being filled, whatever its size.
+    func append(_ record: Record, to key: PartitionKey, timestamp: Int64) {
+        var record = record
+        record.timestamp = timestamp
+        context.charge(Steps.queue + 2 * record.headers.count + Steps.copying(record.sizeInBatch))
+        log.append(record, to: key)
+    }
+
+    /// Drops a message if its topic is deleted. Returns whether it has done so.
+    func dropIfOrphaned(_ offset: Int64, of queue: InternalQueue, target: PartitionKey) -> Bool {
+        if context.broker.hasTopic(target.topic) { return false }
+        context.environment.waitingEvents.dropped += 1
+        settle(offset, of: queue)
+        return true
+    }
+
+    func settle(_ offset: Int64, of queue: InternalQueue) {
+        queue.ready.remove(offset)
+        log.update(internal: queue.key) { $0.settled.insert(offset..<offset + 1) }
+    }
+
+    /// Passes over a record that cannot be decoded. It stays in the log, where a later build may be able to read it.
+    func setAside(_ offset: Int64, of queue: InternalQueue) {
+        queue.ready.remove(offset)
+        context.environment.waitingEvents.unreadable += 1
+    }
+}
