@@ -103,7 +103,7 @@ extension Command {
             "--amqp-listen=\(spool.amqpCluster.isEmpty ? "off" : try arguments.text("amqp-listen"))",
             "--segment-bytes=\(spool.segmentBytes)", "--max-request-bytes=\(spool.segmentBytes)",
             "--snapshot-bytes=\(spool.segmentBytes / 2)", "--cache-bytes=\(16 << 20)", "--rewrite-check-ms=2000",
-            "--election-ms=50", "--heartbeat-ms=10",
+            "--election-ms=50", "--heartbeat-ms=10", "--rocketmq-listen=off",
         ]
         for flag in ["data", "default-partitions", "auto-create-topics", "amqp-vhosts", "admin-listen", "log-level"] {
             words.append("--\(flag)=\(try arguments.text(flag))")

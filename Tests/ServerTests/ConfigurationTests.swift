@@ -181,6 +181,21 @@ import Testing
         #expect(said.contains(expected ? "AMQP clients must log in" : "accepted"))
     }
 
+    @Test(arguments: [
+        ("", "127.0.0.1:9876 unlisted"), ("--rocketmq-listen h:1 --authorization true", "h:1 signed"),
+        ("--rocketmq-listen 0.0.0.0:1 --kafka-advertise k:2", "k:1"), ("--rocketmq-listen off", ""),
+        ("--rocketmq-listen 0.0.0.0:1 --rocketmq-advertise r:2 --rocketmq-tls-listen 0.0.0.0:3", "r:2, r:3"),
+    ])
+    func rocketMQClientsAreToldAnAddressThatTheyCanReach(_ extra: String, _ expected: String) throws {
+        let arguments = Self.minimum + "\(extra) --tls-certificate c --tls-key k".split(separator: " ").map(String.init)
+        let made = try section(RocketMQConfiguration.self, of: configuration(arguments))
+        let ports = zip(made.listeners, made.addresses).map { port, address in
+            "\(address)\(port.advertised == nil ? " unlisted" : "")\(port.listener.needsLogin ? " signed" : "")"
+        }
+        #expect(ports.joined(separator: ", ") == expected)
+        #expect(complaint(Self.minimum + ["--rocketmq-listen", "0.0.0.0:1"]).contains("set rocketmq-advertise"))
+    }
+
     @Test func mistakesInFilesAndEnvironmentAreNamed() {
         let arguments = Self.minimum + ["--config", "f"]
         #expect(complaint(arguments, files: ["f": "x = 1"]).contains("f:1: unknown setting 'x'"))

@@ -136,7 +136,7 @@ extension AMQPSession {
     private func admitGuest(named name: String?) throws(AMQPError) {
         guard link.client.isAnonymous else { return offerTune(to: link.client.user) }
         let host = link.client.host
-        guard host.hasPrefix("127.") || host == "::1" || gateway.settings.allowsRemoteGuests else {
+        guard link.client.isOnLoopback || gateway.settings.allowsRemoteGuests else {
             throw AMQPError(
                 .accessRefused, "guests may connect only on loopback, not from \(host); see the setting amqp-login")
         }

@@ -30,7 +30,7 @@ package final class Rights {
     package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if areUnlimited { return true }
         return decide(Query(operation: operation, type: type, name: name, isAboutDenial: false)) {
-            hub.allows($0.authorize(operation, by: client.principal, at: client.host))
+            hub.allows($0.authorize($1, by: client.principal, at: client.host))
         }
     }
 
@@ -38,15 +38,15 @@ package final class Rights {
     private func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if areUnlimited { return false }
         return decide(Query(operation: operation, type: type, name: name, isAboutDenial: true)) {
-            $0.denies(operation, by: client.principal, at: client.host)
+            $0.denies($1, by: client.principal, at: client.host)
         }
     }
 
-    private func decide(_ query: Query, _ evaluate: (AclTable.Rules) -> Bool) -> Bool {
+    private func decide(_ query: Query, _ evaluate: (AclTable.Rules, AclOperation) -> Bool) -> Bool {
         // Do not cache decisions about `dlq.<queue>`, which also depend on the queues that exist. Do not cache long
         // names either: they would fill the memory.
         if query.name.utf8.count > 256 || query.type == .topic && hub.broker.mayBeDeadLetterQueue(query.name) {
-            return evaluate(hub.broker.rules(for: query.type, query.name))
+            return evaluate(hub.broker.rules(for: query.type, query.name), query.operation)
         }
         let table = hub.broker.acls
         if table.changedAt != changedAt || cache.count >= Self.maximumCached {
@@ -54,9 +54,34 @@ package final class Rights {
             changedAt = table.changedAt
         }
         if let decision = cache[query] { return decision }
-        let decision = evaluate(hub.broker.rules(for: query.type, query.name))
+        let decision =
+            if query.type == .topic, let group = group(owning: query.name) {
+                evaluate(hub.broker.rules(for: .group, group), Self.groupOperation(for: query.operation))
+            } else {
+                evaluate(hub.broker.rules(for: query.type, query.name), query.operation)
+            }
         cache[query] = decision
         return decision
+    }
+
+    private func group(owning topic: String) -> String? {
+        hub.gateways.lazy.compactMap { $0.group(owningTopic: topic) }.first
+    }
+
+    /// The right on a group that stands for `operation` on one of the group's topics. Such a topic has copies of other
+    /// topics' records, so a rule for topic names must not open it.
+    private static func groupOperation(for operation: AclOperation) -> AclOperation {
+        switch operation {
+        case .read, .write: .read
+        case .describe, .describeConfigs: .describe
+        default: .delete
+        }
+    }
+
+    /// Whether the client may create the topic. The right for the whole cluster does not cover the topics of a group.
+    package func allowCreating(topic: String) -> Bool {
+        allow(.create, .cluster, AclResource.clusterName) && group(owning: topic) == nil
+            || allow(.create, .topic, topic)
     }
 
     /// Whether the access rules forbid the operation. If they do, this counts a refusal in the metrics.
@@ -78,4 +103,9 @@ package final class Rights {
         if areUnlimited || hub.settings.access.allowsWithoutACL { return true }
         return hub.broker.acls.allowsAnyResource(.write, on: .topic, by: client.principal, at: client.host)
     }
+}
+
+extension AclResource {
+    /// Name of the only resource of type `cluster`.
+    package static let clusterName = "kafka-cluster"
 }

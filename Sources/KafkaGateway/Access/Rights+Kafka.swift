@@ -30,7 +30,7 @@ extension Rights {
 
     /// Error if the client may not create the topic. The right can be for this topic or for the whole cluster.
     func creationRefusal(_ topic: String) -> KafkaErrorCode? {
-        if allow(.create, .cluster, AclResource.clusterName) { return nil }
+        if allowCreating(topic: topic) { return nil }
         return refusal(.create, .topic, topic)
     }
 

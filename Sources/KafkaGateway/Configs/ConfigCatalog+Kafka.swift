@@ -59,11 +59,6 @@ extension ConfigType {
     }
 }
 
-extension AclResource {
-    /// Name of the only resource of type `cluster`.
-    static let clusterName = "kafka-cluster"
-}
-
 extension QuotaKind {
     /// Name of this kind of quota in Kafka's protocol (KIP-546).
     var name: String {

@@ -47,6 +47,7 @@ final class GracefulShutdown {
         wasLeader = hub.replica.isLeader
         logger.info("stopping", ["leader": wasLeader ? "yes" : "no"])
         listeners.close()
+        for gateway in hub.gateways { gateway.onStopping() }
         hub.node.beginLeadershipTransfer()
     }
 
@@ -59,6 +60,8 @@ final class GracefulShutdown {
         guard redirectClients() || isTimedOut || replica.raft.membership.voters.count == 1 else { return }
         guard queue.pendingBatches == 0 || isTimedOut else { return }
         if !isDisconnected {
+            // Requests on their way to the leader get their responses first. Otherwise clients would repeat them.
+            if closeDeadline == nil, hub.proxy.pendingBytes > 0, replica.leaderID != nil, !isTimedOut { return }
             guard closeSessions() else { return }
             isDisconnected = true
             listeners.closeConnections("shutting down")

@@ -6,6 +6,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
 import HoldfastRaft
+import HoldfastRocketMQGateway
 import HoldfastSimulatedIO
 
 /// Simulated machine that runs the real code of a node. When the process ends, the disk and the clock remain.
@@ -22,6 +23,7 @@ package final class Machine {
     /// Gateway for Kafka clients; nil if clients are not served.
     package private(set) var kafka: KafkaGateway?
     package private(set) var amqp: AMQPGateway?
+    package private(set) var rocketMQ: RocketMQGateway?
     /// Error that has stopped the node; nil if there is none.
     package private(set) var fault: NodeError?
     /// Whether the node has learned that it was removed from the cluster.
@@ -97,14 +99,16 @@ package final class Machine {
         return (node, bad + findings)
     }
 
-    /// Lets Kafka clients connect to the running node. With `amqp`, AMQP clients may connect, too.
+    /// Lets Kafka clients connect to the running node. `amqp` and `rocketMQ` add those protocols.
     @discardableResult package func serve(
         _ settings: GatewaySettings = GatewaySettings(), kafka kafkaSettings: KafkaSettings = KafkaSettings(),
-        amqp amqpSettings: AMQPSettings? = nil, ticksPerGatewayTick: Int = 1
+        amqp amqpSettings: AMQPSettings? = nil, rocketMQ rocketMQSettings: RocketMQSettings? = nil,
+        ticksPerGatewayTick: Int = 1
     ) -> (gateways: GatewayHub, kafka: KafkaGateway) {
         let hub = runtime?.serveClients(settings, ticksPerGatewayTick: ticksPerGatewayTick) { hub in
             kafka = KafkaGateway(hub, settings: kafkaSettings)
             amqp = amqpSettings.map { AMQPGateway(hub, settings: $0) }
+            rocketMQ = rocketMQSettings.map { RocketMQGateway(hub, settings: $0) }
         }
         guard let hub, let kafka else { fatalError("node \(id) is down") }
         return (hub, kafka)
@@ -121,6 +125,7 @@ package final class Machine {
         runtime = nil
         kafka = nil
         amqp = nil
+        rocketMQ = nil
         transport = nil
         _ = resume()
         if losesPower { return disk.losePower() }
@@ -187,11 +192,15 @@ enum MachineData {
 }
 
 extension Advertisement {
-    /// Addresses that a simulated node gives to clients, such as node1:9001, and node1:9101 for clients that log in.
+    /// Addresses that a simulated node gives to clients, such as node1:9001, node1:9101 for Kafka clients that log
+    /// in, and node1:9801 for RocketMQ clients.
     package static func simulated(_ node: NodeID) -> Advertisement {
-        let listeners = [(KafkaListener.plain, UInt32(9000)), (.sasl, 9100)].map { door, port in
-            ListenerAddress(
-                door.rawValue, Endpoint(host: "node\(node)", port: UInt16(clamping: port + node.rawValue)))
+        let ports: [(String, UInt32)] = [
+            (KafkaListener.plain.rawValue, 9000), (KafkaListener.sasl.rawValue, 9100),
+            (RocketMQListener.plain.rawValue, 9800),
+        ]
+        let listeners = ports.map { name, port in
+            ListenerAddress(name, Endpoint(host: "node\(node)", port: UInt16(clamping: port + node.rawValue)))
         }
         return Advertisement(listeners: listeners)
     }

@@ -51,6 +51,17 @@ package func isLoopbackAddress(_ host: String) -> Bool {
 /// Whether `host` is an IPv4 or IPv6 address, and not a name.
 package func isAddressLiteral(_ host: String) -> Bool { SocketAddress.literal(host, 1) != nil }
 
+/// IPv4 address of `host`; nil if the name is unknown, or stands for an IPv6 address. Blocks on the name service.
+package func resolveIPv4(_ host: String) -> String? {
+    if host.lowercased() == "localhost" { return "127.0.0.1" }
+    do throws(SystemError) {
+        let text = try SocketAddress(host: host, port: 1).description
+        return text.hasPrefix("[") ? nil : withoutPort(text)
+    } catch {
+        return nil
+    }
+}
+
 /// Host of "host:port".
 func withoutPort(_ address: String) -> String { String(address[..<(address.lastIndex(of: ":") ?? address.endIndex)]) }
 

@@ -1,0 +1,34 @@
+import HoldfastGatewayCore
+
+/// Counters since the process began.
+package struct RocketMQMetrics: Sendable {
+    /// Messages that were stored for this node's producers, and messages that its consumers have pulled.
+    package internal(set) var traffic = Traffic()
+    package internal(set) var requests: UInt64 = 0
+    /// Requests that have ended with an error.
+    package internal(set) var failedRequests: UInt64 = 0
+    /// Oneway requests that have ended with an error. Their clients do not know that.
+    package internal(set) var failedOnewayRequests: UInt64 = 0
+    /// Connections that were closed because of a malformed frame.
+    package internal(set) var malformedFrames: UInt64 = 0
+
+    package init() {}
+}
+
+extension RocketMQGateway {
+    package var totalTraffic: Traffic { metrics.traffic }
+
+    package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
+        page.gauge("holdfast_rocketmq_connections", "open RocketMQ connections to this node", listeners.connections)
+        for (name, help, count) in [
+            ("requests", "requests received", metrics.requests),
+            ("failed_requests", "requests that ended with an error", metrics.failedRequests),
+            ("failed_oneway_requests", "oneway requests that ended with an error", metrics.failedOnewayRequests),
+            ("malformed_frames", "connections closed because of a malformed frame", metrics.malformedFrames),
+            ("sent", "messages stored for producers", metrics.traffic.recordsIn),
+            ("sent_bytes", "bytes of messages stored for producers", metrics.traffic.bytesIn),
+        ] {
+            page.counter("holdfast_rocketmq_\(name)_total", help, count)
+        }
+    }
+}

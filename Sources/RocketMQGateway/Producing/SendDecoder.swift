@@ -1,0 +1,122 @@
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastGatewayCore
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// The records of one send, and what the producer wants done with them.
+struct DecodedSend: Sendable {
+    enum Delay: Equatable {
+        /// A delay level, from 1.
+        case level(Int)
+        case duration(Duration)
+        /// A due time, in milliseconds since 1970.
+        case until(Int64)
+    }
+
+    var records: [NewRecord] = []
+    /// Size of the bodies and properties, in bytes.
+    var bytes = 0
+    var delay: Delay?
+    /// Whether the message waits for the producer's commit.
+    var isHalf = false
+}
+
+/// Turns a send into records. It uses no state of the node, so any thread can run it.
+struct SendDecoder: Sendable {
+    /// Maximum size of a body, also after decompression, in bytes. The messages of a batch count together.
+    static let maximumBodyBytes = 4 << 20
+    /// Maximum number of messages in a batch. Clients give each message an id, so their largest batch has fewer.
+    private static let maximumMessages = 1 << 16
+
+    let header: SendRequest
+    let body: ByteSlice
+    let envelope: MessageEnvelope
+    /// Timestamp of the records, in milliseconds since 1970.
+    let timestamp: Int64
+
+    /// Whether decoding does more than refer to the body, so that its time grows with the body's size.
+    var readsBody: Bool { header.isBatch || header.systemFlags.codec != SystemFlags.Codec.none }
+
+    /// Decodes the send; nil if the body has more than `limit` bytes, or decompresses to more.
+    func decode(limit: Int) throws(RocketMQError) -> DecodedSend? {
+        guard let body = try plainBody(limit: limit) else { return nil }
+        var send = DecodedSend(bytes: body.count + header.properties.bytes.count)
+        guard header.isBatch else {
+            try add(BatchMessage(flag: header.flag, body: body, properties: header.properties), to: &send)
+            return send
+        }
+        for message in try BatchMessage.list(from: body, limit: Self.maximumMessages) { try add(message, to: &send) }
+        guard send.delay == nil, !send.isHalf else { throw .illegal("a batch cannot have delayed or half messages") }
+        return send
+    }
+
+    /// Decodes a send of any allowed size.
+    func decode() -> Result<DecodedSend, RocketMQError> {
+        do {
+            return try decode(limit: Self.maximumBodyBytes).map { .success($0) }
+                ?? .failure(.illegal("the body has more than \(Self.maximumBodyBytes) bytes"))
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    private func plainBody(limit: Int) throws(RocketMQError) -> ByteSlice? {
+        guard let codec = header.systemFlags.codec else { throw .illegal("the compression of the body is unknown") }
+        guard body.count <= limit else { return nil }
+        do throws(CompressionError) {
+            switch codec {
+            case .none: return body
+            // A copy frees the rest of the codec's buffer, which is much larger than a small body.
+            case .zlib: return try Zlib.decompress(body, limit: limit).detached()
+            case .lz4: return try Compression.decompress(body, .lz4, limit: limit).detached()
+            case .zstd: return try Compression.decompress(body, .zstd, limit: limit).detached()
+            }
+        } catch {
+            if case .tooLarge = error { return nil }
+            throw .illegal("the body cannot be decompressed with \(codec)")
+        }
+    }
+
+    /// Adds the record of one message. Properties that only instruct the broker are not stored. They would take effect
+    /// again if an application sent a received message on.
+    private func add(_ message: BatchMessage, to send: inout DecodedSend) throws(RocketMQError) {
+        var record = NewRecord(value: message.body, timestamp: timestamp)
+        record.headers.reserveCapacity(4)
+        var level: Int64 = 0
+        for (name, value) in message.properties {
+            if name.equals("KEYS") {
+                record.key = value.isEmpty ? nil : value
+            } else if name.equals("DELAY") {
+                level = try Self.number(name, value)
+            } else if name.equals("TRAN_MSG") {
+                send.isHalf = send.isHalf || value.text.lowercased() == "true"
+            } else if !name.equals("WAIT") {
+                let text = name.text
+                guard !text.utf8.starts(with: MessageEnvelope.reservedPrefix.utf8) else {
+                    throw .illegal("names of properties must not begin with '\(MessageEnvelope.reservedPrefix)'")
+                }
+                record.headers.append(RecordHeader(name: text, value: value))
+                if let delay = try Self.timer(name, value) { send.delay = delay }
+            }
+        }
+        if level > 0 { send.delay = .level(Int(level)) }
+        var envelope = envelope
+        envelope.flag = message.flag
+        record.headers.append(envelope.header)
+        send.records.append(record)
+    }
+
+    /// The delay that one property asks for; nil if it is no such property.
+    private static func timer(_ name: ByteSlice, _ value: ByteSlice) throws(RocketMQError) -> DecodedSend.Delay? {
+        if name.equals("TIMER_DELAY_SEC") { return .duration(.seconds(try number(name, value))) }
+        if name.equals("TIMER_DELAY_MS") { return .duration(.milliseconds(try number(name, value))) }
+        guard name.equals("TIMER_DELIVER_MS") || name.equals("__STARTDELIVERTIME") else { return nil }
+        return .until(try number(name, value))
+    }
+
+    private static func number(_ name: ByteSlice, _ value: ByteSlice) throws(RocketMQError) -> Int64 {
+        guard let number = value.decimal else { throw .illegal("the property \(name.text) is not a number") }
+        return number
+    }
+}

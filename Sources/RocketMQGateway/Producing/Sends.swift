@@ -1,0 +1,159 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// State of one session's sends. While a send waits for its topic or for a worker thread, the link holds that frame
+/// and all later ones. So the sends of a connection keep their order.
+struct SendState {
+    /// IPv4 address of the client; 0 if it has none.
+    let bornAddress: UInt32
+    /// Topic that was just looked up, with the lookup's error. It is set while the link releases the held frames, so
+    /// that they do not repeat the lookup one after the other.
+    fileprivate var lookup: (topic: RocketMQTopic, error: RocketMQError?)?
+    /// Result from the worker thread, with the body that it belongs to.
+    fileprivate var decoded: (body: ByteSlice, result: Result<DecodedSend, RocketMQError>)?
+
+    init(clientHost: String) {
+        bornAddress = MessageHost(ipv4: clientHost, port: 0).map { UInt32($0.address) } ?? 0
+    }
+}
+
+/// Handles sends (10, 310, 320). SEND_OK means that a majority has the records, as the topic's settings require.
+final class Sends {
+    /// Maximum size of a compressed body or a batch that the event loop decodes itself, in bytes.
+    private static let maximumInlineBytes = 64 << 10
+    /// Maximum size of such bodies in one turn of the event loop, in bytes.
+    private static let inlineBytesPerTurn = 2 << 20
+
+    private unowned let gateway: RocketMQGateway
+    private unowned let hub: GatewayHub
+    private var inlineBytes = 0
+    /// Counter that spreads the sends without a partition.
+    private var nextPartition: UInt32 = 0
+
+    init(_ gateway: RocketMQGateway) { (self.gateway, hub) = (gateway, gateway.hub) }
+
+    func endTurn() { inlineBytes = 0 }
+
+    func send(_ request: Request) throws(RocketMQError) {
+        let header = try SendRequest(request.command)
+        let topic = try RocketMQTopic(header.topic)
+        try request.require(.write, topic)
+        if topic == .template { throw RocketMQError(.noPermission, "topic \(topic.name) takes no messages") }
+        // After a refusal, the client's retry at another node makes no duplicate. A oneway send has no retry.
+        if gateway.isStopping, !request.responder.isOneway { throw .unavailable("the node stops") }
+        guard let key = partition(header.partition, of: topic) else { return try lookUp(topic, header, request) }
+        guard let send = try decode(request, header, topic, key) else { return }
+        let link = request.session.link
+        if link.hasProduceQuota { _ = link.chargeProduce(send.bytes, hasResponse: !request.responder.isOneway) }
+        guard send.delay == nil, !send.isHalf else { throw .illegal("delayed and half messages are not supported") }
+        let (responder, count, bytes) = (request.responder, send.records.count, send.bytes)
+        hub.proxy.append(send.records, to: key, deadline: hub.now + gateway.settings.sendTimeout) { result in
+            switch result {
+            case .success(let stored):
+                Self.acknowledge(responder, key.partition, at: key, stored.baseOffset, count: count, bytes: bytes)
+            case .failure(let error): responder.fail(RocketMQError(error))
+            }
+        }
+    }
+
+    /// Responds with SEND_OK for `count` messages that are stored at `key`, from `offset` on.
+    private static func acknowledge(
+        _ responder: Responder, _ partition: UInt32, at key: PartitionKey, _ offset: Int64, count: Int, bytes: Int
+    ) {
+        let session = responder.session
+        session.gateway.metrics.traffic.recordsIn += UInt64(count)
+        session.gateway.metrics.traffic.bytesIn += UInt64(bytes)
+        if responder.isOneway { return responder.finish() }
+        let ids = (0..<Int64(count)).map {
+            OffsetMessageID(host: session.storeHost, locator: Locator(key, offset: offset &+ $0).rawValue)
+        }
+        responder.respond(fields: SendResponse(messageIDs: ids, partition: Int32(partition), offset: offset).fields)
+    }
+
+    // MARK: Topics
+
+    /// Key of the partition that a send names; nil if this node does not know it.
+    private func partition(_ partition: Int32, of topic: RocketMQTopic) -> PartitionKey? {
+        guard let found = gateway.topics.find(topic) else { return nil }
+        // A client that knows only the template's route takes a group's topic to have several partitions.
+        if topic.group != nil { return found.key(partition) ?? found.key(0) }
+        if partition >= 0 { return found.key(partition) }
+        nextPartition &+= 1
+        return found.key(Int32(nextPartition % UInt32(found.partitionCount)))
+    }
+
+    /// Holds the send until the topic is created, or until this node knows what the leader knows. The client may have
+    /// its route from a node that is ahead of this one.
+    private func lookUp(_ topic: RocketMQTopic, _ header: SendRequest, _ request: Request) throws(RocketMQError) {
+        let session = request.session
+        let exists = gateway.topics.find(topic) != nil
+        if let lookup = session.sending.lookup, lookup.topic == topic {
+            let outside = RocketMQError(.systemError, "topic \(topic.name) has no queue \(header.partition)")
+            throw lookup.error ?? (exists ? outside : .unknown(topic))
+        }
+        if let group = topic.group { try GroupName.parse(group) }
+        let responder = try request.responder.holding(request.frame.count)
+        session.link.hold(request.frame)
+        let resume = { (error: RocketMQError?) in
+            responder.finish()
+            session.sending.lookup = (topic, error)
+            session.link.release()
+            session.sending.lookup = nil
+        }
+        let deadline = hub.now + gateway.settings.sendTimeout
+        guard !exists, topic.group != nil || mayCreate(topic, header, request.rights) else {
+            return gateway.topics.catchUp(deadline: deadline, completion: resume)
+        }
+        let count = min(max(Int(header.defaultPartitionCount), 1), Routes.templatePartitions)
+        gateway.topics.create(topic, partitions: count, deadline: deadline) { resume($0.error) }
+    }
+
+    private func mayCreate(_ topic: RocketMQTopic, _ header: SendRequest, _ rights: Rights) -> Bool {
+        gateway.settings.autoCreateTopics && header.defaultTopic.text == RocketMQTopic.template.name
+            && rights.allowCreating(topic: topic.storedName)
+    }
+
+    // MARK: Decoding
+
+    /// Decodes a send. Returns nil if a worker thread does that; then the session receives the frame again.
+    private func decode(
+        _ request: Request, _ header: SendRequest, _ topic: RocketMQTopic, _ key: PartitionKey
+    ) throws(RocketMQError) -> DecodedSend? {
+        let (session, body) = (request.session, request.command.body)
+        if let decoded = session.sending.decoded.take(), decoded.body.storage === body.storage,
+            decoded.body.lower == body.lower
+        {
+            return try decoded.result.get()
+        }
+        let envelope = MessageEnvelope(
+            flag: header.flag, bornTimestamp: header.bornTimestamp, bornAddress: session.sending.bornAddress,
+            retryCount: topic.group == nil ? 0 : header.reconsumeTimes)
+        let decoder = SendDecoder(
+            header: header, body: body, envelope: envelope, timestamp: timestamp(header.bornTimestamp, in: key))
+        guard decoder.readsBody else { return try decoder.decode().get() }
+        if inlineBytes < Self.inlineBytesPerTurn {
+            // A failed attempt costs time, too.
+            inlineBytes += Self.maximumInlineBytes
+            if let send = try decoder.decode(limit: Self.maximumInlineBytes) {
+                inlineBytes += send.bytes - Self.maximumInlineBytes
+                return send
+            }
+        }
+        request.responder.finish()
+        session.link.hold(request.frame, during: { decoder.decode() }) { session.sending.decoded = (body, $0) }
+        return nil
+    }
+
+    /// Timestamp for a record: the birth time, if the topic keeps the times of producers and accepts this one.
+    /// RocketMQ refuses no message because of its producer's clock.
+    private func timestamp(_ born: Int64, in key: PartitionKey) -> Int64 {
+        let (now, settings) = (hub.proxy.leaderMilliseconds, hub.broker.settings(ofTopic: key.topic))
+        let isKept = !settings.usesLogAppendTime && born > 0
+            && settings.timestampLimits.refusal(of: born, at: now...now) == nil
+        return isKept ? born : now
+    }
+}

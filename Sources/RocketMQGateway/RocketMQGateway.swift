@@ -1,0 +1,64 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRocketMQWire
+
+extension ProtocolID {
+    package static let rocketMQ = ProtocolID(rawValue: 4)
+}
+
+/// Serves RocketMQ's remoting protocol on one node, as name server and broker. It owns the parts that all sessions
+/// share. Only the event loop uses it.
+package final class RocketMQGateway: Gateway {
+    package unowned let hub: GatewayHub
+    package let settings: RocketMQSettings
+    package internal(set) var metrics = RocketMQMetrics()
+    /// Called with a line for the operator's log.
+    package var onWarning: ((_ message: String, _ fields: [(String, String)]) -> Void)?
+    /// Whether the node is about to stop.
+    private(set) var isStopping = false
+    /// Memory that `Responder.holding` has counted for all sessions, in bytes.
+    var heldBytes = 0
+    private var openedSessions: UInt64 = 0
+
+    let topics: Topics
+    private(set) lazy var routes = Routes(self)
+    private(set) lazy var sends = Sends(self)
+    private(set) lazy var authenticator = Authenticator(self)
+
+    package init(_ hub: GatewayHub, settings: RocketMQSettings) {
+        self.hub = hub
+        self.settings = settings
+        topics = Topics(hub)
+        hub.add(self)
+    }
+
+    package var descriptor: GatewayDescriptor {
+        GatewayDescriptor(
+            name: "rocketmq", displayName: "RocketMQ",
+            framing: .lengthPrefixed(maximum: RemotingCommand.maximumFrameBytes))
+    }
+
+    package var protocolID: ProtocolID { .rocketMQ }
+
+    package var listeners: [ClientListener] {
+        RocketMQListener.allCases.flatMap { [$0.listener(needsLogin: false), $0.listener(needsLogin: true)] }
+    }
+
+    package func makeSession(_ link: ClientLink) -> any ClientSession {
+        // Routes need the node's lag, which only a connected proxy measures.
+        if hasLevel { hub.proxy.connect() }
+        openedSessions += 1
+        return RocketMQSession(self, link, number: openedSessions)
+    }
+
+    package func group(owningTopic name: String) -> String? { RocketMQTopic(storedName: name)?.group }
+
+    package func onStopping() { isStopping = true }
+
+    package func endTurn() { sends.endTurn() }
+
+    /// Whether the cluster level allows RocketMQ clients.
+    var hasLevel: Bool { hub.replica.level >= .delayedMessages }
+}

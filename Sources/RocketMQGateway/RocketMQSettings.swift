@@ -1,0 +1,44 @@
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+
+package struct RocketMQSettings: Sendable {
+    /// Address of one of this node's listeners, as clients are told.
+    package struct OwnAddress: Sendable {
+        package let endpoint: Endpoint
+        /// IPv4 address of the endpoint's host. Messages and their ids cannot contain a host name.
+        package let ipv4: String
+
+        package init(_ endpoint: Endpoint, ipv4: String) {
+            self.endpoint = endpoint
+            self.ipv4 = ipv4
+        }
+    }
+
+    /// Addresses by the name of the listener. The node's `Advertisement` counts for a listener that is missing here.
+    package var ownAddresses: [String: OwnAddress] = [:]
+    /// Whether clients of other hosts may use a listener without login.
+    package var allowsRemoteGuests = false
+    /// Whether a send that names the template topic creates its topic.
+    package var autoCreateTopics = true
+    /// Time that a send waits for a majority. Clients give up after 3 seconds, and need time for a retry.
+    package var sendTimeout = Duration.seconds(2)
+    /// Time without a leader after which routes name only other nodes.
+    package var maximumTimeWithoutLeader = Duration.seconds(2)
+    /// Lag behind the leader after which routes name only other nodes.
+    package var maximumLag = Duration.seconds(5)
+    /// Memory for requests that wait outside `LeaderProxy`, in bytes. See `Responder.holding`.
+    package var maximumHeldBytes = 64 << 20
+
+    package init() {}
+}
+
+/// A node's port for RocketMQ clients. The raw value names the port in the node's `Advertisement`.
+package enum RocketMQListener: String, CaseIterable, Sendable {
+    case plain = "rocketmq"
+    case tls = "rocketmq-tls"
+
+    package func listener(needsLogin: Bool) -> ClientListener {
+        ClientListener(name: rawValue, usesTLS: self == .tls, needsLogin: needsLogin)
+    }
+}

@@ -1,0 +1,90 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+/// One request of a client. Its handler either throws, or ends it exactly once through `responder`.
+struct Request {
+    let command: RemotingCommand
+    /// The bytes of `command`, for a handler that lets the link hold the request.
+    let frame: ByteSlice
+    let responder: Responder
+
+    var session: RocketMQSession { responder.session }
+    var rights: Rights { session.link.rights }
+
+    func respond(_ code: ResponseCode = .success, fields: HeaderFields = [:], body: ByteSlice = .empty) {
+        responder.respond(code, fields: fields, body: body)
+    }
+
+    func fail(_ error: RocketMQError) { responder.fail(error) }
+
+    /// Throws unless the client has this right. The topics of a group follow the group's rules.
+    func require(_ operation: AclOperation, _ topic: RocketMQTopic) throws(RocketMQError) {
+        if rights.mustRefuse(operation, .topic, topic.storedName) { throw refusal(operation, "topic \(topic.name)") }
+    }
+
+    func require(_ operation: AclOperation, group: String) throws(RocketMQError) {
+        if rights.mustRefuse(operation, .group, group) { throw refusal(operation, "group \(group)") }
+    }
+
+    private func refusal(_ operation: AclOperation, _ resource: String) -> RocketMQError {
+        RocketMQError(.noPermission, "\(rights.client.principal) lacks the right '\(operation)' on \(resource)")
+    }
+}
+
+/// The means to end a request. It does not refer to the frame, so a waiting request keeps no receive buffer in memory.
+/// Responses may leave in any order. A oneway request and a closed connection get none.
+struct Responder {
+    let session: RocketMQSession
+    let isOneway: Bool
+    private let opaque: Int32
+    private let format: RemotingCommand.Format
+    private var heldBytes = 0
+
+    init(_ session: RocketMQSession, _ command: RemotingCommand) {
+        self.session = session
+        (isOneway, opaque, format) = (command.isOneway, command.opaque, command.format)
+        session.openRequests += 1
+    }
+
+    /// Returns a responder to use instead of this one. `bytes` count as held until it ends the request. Above
+    /// `maximumHeldBytes`, sessions that hold memory stop reading. Above twice that limit, this method throws.
+    func holding(_ bytes: Int) throws(RocketMQError) -> Responder {
+        guard session.gateway.heldBytes <= 2 * session.gateway.settings.maximumHeldBytes else {
+            throw RocketMQError(.refused(.entryFull))
+        }
+        var responder = self
+        responder.heldBytes += bytes
+        session.heldBytes += bytes
+        return responder
+    }
+
+    func respond(_ code: ResponseCode = .success, fields: HeaderFields = [:], body: ByteSlice = .empty) {
+        end(with: RemotingCommand(response: code, opaque: opaque, format: format, fields: fields, body: body))
+    }
+
+    func fail(_ error: RocketMQError) {
+        let gateway = session.gateway
+        gateway.metrics.failedRequests += 1
+        if isOneway {
+            gateway.metrics.failedOnewayRequests += 1
+            gateway.onWarning?(
+                "a oneway request of a RocketMQ client has failed",
+                [("host", session.link.client.host), ("reason", error.description)])
+        }
+        end(with: RemotingCommand(response: error.code, opaque: opaque, format: format, remark: error.remark))
+    }
+
+    /// Ends the request without a response.
+    func finish() {
+        session.openRequests -= 1
+        if heldBytes > 0 { session.heldBytes -= heldBytes }
+        if session.link.isPaused { session.link.markDirty() }
+    }
+
+    private func end(with response: RemotingCommand) {
+        if !isOneway { session.write(response) }
+        finish()
+    }
+}

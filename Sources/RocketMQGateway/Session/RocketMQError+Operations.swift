@@ -1,0 +1,38 @@
+import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+extension RocketMQError {
+    /// Translates an error of the cluster. Each error that may go away gets code 14, which all clients retry.
+    init(_ error: OperationError) {
+        switch error {
+        case .unknownTopic, .refused(.unknownTopic), .refused(.unknownPartition):
+            self.init(.topicNotExist, "the topic does not exist")
+        case .refused(.entryFull): self = .unavailable("too many requests wait for the leader")
+        case .refused(let reason):
+            switch reason {
+            case .queueFull, .tooMany, .levelTooLow: self = .unavailable(reason.description)
+            case .messageTooLarge, .headersTooLarge, .keyMissing, .timestampOutOfRange:
+                self.init(.messageIllegal, reason.description)
+            default: self.init(.systemError, reason.description)
+            }
+        case .reservedTopic(let reason): self.init(.noPermission, reason)
+        case .emptyGroupName: self.init(.systemError, "the name of the group is empty")
+        case .notLeader, .timedOut:
+            self = .unavailable("no majority of the nodes has confirmed the request in time; it may still take effect")
+        case .writesBlocked: self = .unavailable("messages are refused because disks are low on space")
+        case .notEnoughReplicas: self = .unavailable("fewer nodes are reachable than min.insync.replicas requires")
+        case .notEnoughReplicasAfterAppend:
+            self = .unavailable("the message has fewer copies than min.insync.replicas requires")
+        case .unreadable: self = .unavailable("the log cannot be read now")
+        }
+    }
+
+    static func unavailable(_ remark: String) -> RocketMQError { RocketMQError(.serviceNotAvailable, remark) }
+
+    static func illegal(_ remark: String) -> RocketMQError { RocketMQError(.messageIllegal, remark) }
+
+    static func unknown(_ topic: RocketMQTopic) -> RocketMQError {
+        RocketMQError(.topicNotExist, "topic \(topic.name) does not exist")
+    }
+}

@@ -1,0 +1,120 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRocketMQWire
+
+/// One connection of a RocketMQ client. The session stays on the node with the socket, also when the leader changes.
+final class RocketMQSession: ClientSession {
+    /// Size from which a body is sent without a copy, in bytes.
+    private static let largeBodyBytes = 4 << 10
+
+    let gateway: RocketMQGateway
+    let link: ClientLink
+    /// Number that no other session of this process has. Later sessions have higher numbers.
+    let number: UInt64
+    /// This node's address in messages and their ids. C++ clients connect to it for a send-back.
+    let storeHost: MessageHost
+    var sending: SendState
+    /// Number of requests that have not ended yet.
+    var openRequests = 0
+    /// Memory that `Responder.holding` has counted for this session, in bytes.
+    var heldBytes = 0 { didSet { gateway.heldBytes += heldBytes - oldValue } }
+    /// Output of this turn that comes before the bytes in `output`.
+    private var pieces: [StoredBytes] = []
+    /// Size of `pieces`, in bytes.
+    private var pieceBytes = 0
+    private var output = ByteWriter(capacity: 0)
+    private var lastOpaque: Int32 = 0
+
+    init(_ gateway: RocketMQGateway, _ link: ClientLink, number: UInt64) {
+        self.gateway = gateway
+        self.link = link
+        self.number = number
+        storeHost = gateway.routes.storeHost(of: link.client.listener)
+        sending = SendState(clientHost: link.client.host)
+        link.pausesWhenCongested = false
+    }
+
+    // MARK: Requests
+
+    func receive(_ frame: ByteSlice) {
+        let command: RemotingCommand
+        do { command = try RemotingCommand(frame: frame) } catch {
+            gateway.metrics.malformedFrames += 1
+            return link.close(reason: "malformed RocketMQ frame: \(error.remark)")
+        }
+        // The node sends only oneway requests, so it expects no response.
+        if command.isResponse { return }
+        gateway.metrics.requests += 1
+        let request = Request(command: command, frame: frame, responder: Responder(self, command))
+        guard gateway.authenticator.admit(request) else { return }
+        link.beginQuotas(clientID: nil)
+        do { try handle(request) } catch { request.fail(error) }
+        link.endQuotas()
+    }
+
+    private func handle(_ request: Request) throws(RocketMQError) {
+        guard gateway.hasLevel else {
+            throw .unavailable(
+                "RocketMQ clients need cluster level \(ClusterLevel.delayedMessages), and the cluster has level "
+                    + "\(link.replica.level); run `holdfast cluster upgrade`")
+        }
+        switch request.command.requestCode {
+        case .sendMessage, .sendMessageV2, .sendBatchMessage: try gateway.sends.send(request)
+        case .getRouteInfoByTopic: try gateway.routes.route(request)
+        default:
+            throw RocketMQError(.requestCodeNotSupported, "request code \(request.command.code) is not supported")
+        }
+    }
+
+    // MARK: Output
+
+    /// Bytes that wait for the socket.
+    var unsentBytes: Int { pieceBytes + output.count + link.queuedBytes }
+
+    /// Sends a oneway request to the client. Returns false and sends nothing if the client has too much unread output.
+    @discardableResult func send(oneway code: RequestCode, fields: HeaderFields, body: ByteSlice = .empty) -> Bool {
+        let hub = link.hub
+        guard link.isOpen, unsentBytes <= (hub.responseBudget > 0 ? hub.settings.maximumQueuedBytes : 0) else {
+            return false
+        }
+        lastOpaque &+= 1
+        write(RemotingCommand(code, opaque: lastOpaque, isOneway: true, fields: fields, body: body))
+        return true
+    }
+
+    func write(_ command: RemotingCommand) {
+        guard link.isOpen else { return }
+        if output.count == 0 { output.reserve(512) }
+        command.encodeHead(into: &output)
+        if command.body.count < Self.largeBodyBytes {
+            output.bytes(command.body)
+        } else {
+            pieceBytes += output.count + command.body.count
+            pieces += [.memory(output.finish()), .memory(command.body)]
+        }
+        link.markDirty()
+    }
+
+    func sendReady() {
+        if output.count > 0 { pieces.append(.memory(output.finish())) }
+        guard !pieces.isEmpty else { return }
+        let ready = pieces
+        (pieces, pieceBytes) = ([], 0)
+        link.send(ready)
+    }
+
+    func onSent() {}
+
+    var backlog: SessionBacklog {
+        let holdsTooMuch = heldBytes > 0 && gateway.heldBytes > gateway.settings.maximumHeldBytes
+        return SessionBacklog(
+            isEmpty: openRequests == 0, isFull: holdsTooMuch || link.hub.proxy.isFull, bytes: pieceBytes + output.count)
+    }
+
+    func onEnd() {
+        (pieces, pieceBytes, output) = ([], 0, ByteWriter(capacity: 0))
+    }
+}

@@ -1,0 +1,73 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastDigests
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// Turns the records of one partition into messages. It never fails, so no record can stall a consumer.
+///
+/// A key or a header that a property cannot hold arrives in base64, as the property `NAME.base64`. If something does
+/// not fit into a message at all, the property `HOLDFAST_OMITTED` says so. The record itself stays as it is.
+struct MessageEncoder {
+    /// Maximum size of a body, in bytes. Java clients close the connection at a frame of 16 MiB.
+    static let maximumBodyBytes = 15 << 20
+    /// Properties that clients need for their own work. They come first, so that they always fit.
+    private static let essentials = ["TAGS", "UNIQ_KEY", "RETRY_TOPIC", "ORIGIN_MESSAGE_ID", "PGROUP"]
+
+    let topic: RocketMQTopic
+    let key: PartitionKey
+    let storeHost: MessageHost
+
+    init(_ topic: RocketMQTopic, _ key: PartitionKey, _ storeHost: MessageHost) {
+        (self.topic, self.key, self.storeHost) = (topic, key, storeHost)
+    }
+
+    func append(_ record: Record, to writer: inout ByteWriter) { message(record).encode(into: &writer) }
+
+    func message(_ record: Record) -> StoredMessage {
+        let hasRoom = record.value?.count ?? 0 <= Self.maximumBodyBytes
+        let body = hasRoom ? record.value ?? .empty : .empty
+        var properties = Self.properties(of: record, omitted: hasRoom ? nil : "body")
+        if !properties.isComplete {
+            properties = Self.properties(of: record, omitted: hasRoom ? "properties" : "body,properties")
+        }
+        var message = StoredMessage(
+            topic: topic.name, partition: Int32(key.partition), offset: record.offset,
+            locator: Locator(key, offset: record.offset).rawValue, body: body, bodyCRC: Zlib.crc32(body),
+            properties: properties.list)
+        let envelope = MessageEnvelope(of: record, in: topic)
+        (message.flag, message.reconsumeTimes) = (envelope.flag, envelope.retryCount)
+        (message.bornTimestamp, message.bornHost) = (envelope.bornTimestamp, MessageHost(ipv4: envelope.bornAddress))
+        (message.storeTimestamp, message.storeHost) = (record.timestamp, storeHost)
+        return message
+    }
+
+    private static func properties(of record: Record, omitted: String?) -> (list: PropertyList, isComplete: Bool) {
+        var (writer, isComplete) = (PropertyWriter(), true)
+        func add(_ name: String, _ value: ByteSlice) {
+            let isAdded = value.count <= PropertyList.maximumBytes
+                && (isText(value) ? writer.add(name, value) : writer.add(name + ".base64", Base64.encode(value)))
+            if !isAdded { isComplete = false }
+        }
+        if let omitted { writer.add("HOLDFAST_OMITTED", omitted) }
+        // Clients take the last of several properties with one name.
+        for name in essentials {
+            if let header = record.headers.last(where: { $0.name == name }) { add(name, header.value ?? .empty) }
+        }
+        if let key = record.key { add("KEYS", key) }
+        for header in record.headers where !essentials.contains(header.name) {
+            if header.name.utf8.starts(with: MessageEnvelope.reservedPrefix.utf8) { continue }
+            if record.key == nil || header.name != "KEYS" { add(header.name, header.value ?? .empty) }
+        }
+        return (writer.finish(), isComplete)
+    }
+
+    /// Whether `value` is UTF-8 without the separators of a property list.
+    private static func isText(_ value: ByteSlice) -> Bool {
+        value.withUnsafeBytes { bytes in
+            bytes.allSatisfy { $0 > 2 && $0 < 0x80 }
+                || !bytes.contains { $0 == 1 || $0 == 2 } && String(field: value) != nil
+        }
+    }
+}

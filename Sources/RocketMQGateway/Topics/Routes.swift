@@ -1,0 +1,99 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRocketMQWire
+
+/// The name server: it tells clients the partitions of a topic, and the nodes that stand for the two broker names.
+final class Routes {
+    static let clusterName = "DefaultCluster"
+    /// Broker name for consumers and producers.
+    static let brokerName = "holdfast-0"
+    /// Broker name for producers only. They retry at the other name when a node dies.
+    static let writerName = "holdfast-0-w"
+    /// Number of partitions of the template topic. A producer uses at most so many for a new topic; 4 by default.
+    static let templatePartitions = 8
+
+    private unowned let gateway: RocketMQGateway
+    private var hub: GatewayHub { gateway.hub }
+
+    init(_ gateway: RocketMQGateway) { self.gateway = gateway }
+
+    /// Handles the request for a topic's route (105).
+    func route(_ request: Request) throws(RocketMQError) {
+        let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
+        let responder = request.responder
+        // Idle producers find their broker by this route, so it exists even if sends create no topics.
+        if topic == .template { return respond(to: responder, partitions: Self.templatePartitions) }
+        try request.require(.describe, topic)
+        if let found = gateway.topics.find(topic) { return respond(to: responder, partitions: found.partitionCount) }
+        // Another node may have just created the topic. After code 17, a consumer would wait for half a minute.
+        let finish = { [unowned self] (error: RocketMQError?) in
+            guard let found = gateway.topics.find(topic) else { return responder.fail(error ?? .unknown(topic)) }
+            respond(to: responder, partitions: found.partitionCount)
+        }
+        let deadline = hub.now + gateway.settings.sendTimeout
+        guard topic.holdsRetries, request.rights.allow(.read, .topic, topic.storedName) else {
+            return gateway.topics.catchUp(deadline: deadline, completion: finish)
+        }
+        try GroupName.parse(topic.group ?? "")
+        gateway.topics.create(topic, deadline: deadline) { finish($0.error) }
+    }
+
+    private func respond(to responder: Responder, partitions: Int) {
+        let brokers = brokers(for: responder.session.link.client.listener, partitions: partitions)
+        responder.respond(body: TopicRoute(cluster: Self.clusterName, brokers: brokers).body)
+    }
+
+    /// The broker names with their nodes. Both names have all partitions, so a key keeps its partition.
+    func brokers(for listener: ClientListener, partitions: Int) -> [TopicRoute.Broker] {
+        let names: [(String, TopicRoute.Permission)] = [(Self.brokerName, [.read, .write]), (Self.writerName, .write)]
+        return zip(names, endpoints(of: listener)).map { name, endpoint in
+            TopicRoute.Broker(
+                name: name.0, address: endpoint.description, partitionCount: Int32(partitions), permission: name.1)
+        }
+    }
+
+    /// Addresses to which clients should connect, the best first.
+    private func endpoints(of listener: ClientListener) -> [Endpoint] {
+        let replica = hub.replica
+        let own = ownAddress(of: listener).map { [$0.endpoint] } ?? []
+        let others = replica.membership.announcedVoters.filter { $0 != replica.node }
+        let behind = replica.membership.voterStatus?.outOfSync ?? []
+        let connected = others.filter(hub.node.connectedPeers.contains)
+        let usable = connected.filter { $0 == replica.leaderID }
+            + connected.filter { $0 != replica.leaderID && !behind.contains($0) }
+        let addresses = { (nodes: [NodeID]) in
+            nodes.compactMap { replica.membership.advertisement(of: $0).endpoint(of: listener.name) }
+                .filter { !own.contains($0) }
+        }
+        if isUsable { return own + addresses(usable) }
+        // This node may be cut off, so a node that it cannot reach may work well.
+        let elsewhere = addresses(usable + others.filter { !usable.contains($0) })
+        return elsewhere.isEmpty ? own : elsewhere
+    }
+
+    private var isUsable: Bool {
+        !gateway.isStopping && hub.timeWithoutLeader < gateway.settings.maximumTimeWithoutLeader
+            && hub.proxy.lag < gateway.settings.maximumLag
+    }
+
+    /// This node's address for messages and their ids. The IP address is 0.0.0.0 if the node knows none.
+    func storeHost(of listener: ClientListener) -> MessageHost {
+        guard let own = ownAddress(of: listener) else { return MessageHost() }
+        let port = UInt32(own.endpoint.port)
+        return MessageHost(ipv4: own.ipv4, port: port) ?? MessageHost(port: port)
+    }
+
+    private func ownAddress(of listener: ClientListener) -> RocketMQSettings.OwnAddress? {
+        gateway.settings.ownAddresses[listener.name]
+            ?? hub.replica.membership.advertisement(of: hub.replica.node).endpoint(of: listener.name)
+            .map { RocketMQSettings.OwnAddress($0, ipv4: $0.host) }
+    }
+}
+
+extension Result {
+    /// The error of a failure; nil for a success.
+    var error: Failure? { if case .failure(let error) = self { error } else { nil } }
+}

@@ -1,0 +1,85 @@
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRocketMQGateway
+import HoldfastSystemIO
+
+/// Settings for RocketMQ clients.
+struct RocketMQConfiguration: ProtocolConfiguration {
+    static let listenerSettings = [
+        Setting("rocketmq-listen", "HOST:PORT|off", "name server and broker for RocketMQ clients", "127.0.0.1:9876"),
+        Setting("rocketmq-advertise", "HOST:PORT", "address that RocketMQ clients are told (default: rocketmq-listen)"),
+        Setting("rocketmq-tls-listen", "HOST:PORT|off", "address for RocketMQ clients with TLS", "off"),
+        Setting("rocketmq-tls-advertise", "HOST:PORT", "address that RocketMQ clients with TLS are told"),
+        Setting(
+            "rocketmq-login", "true|false",
+            "check the signatures of RocketMQ clients (default: true if other clients are checked)"),
+        Setting("rocketmq-remote-guests", "true|false", "without rocketmq-login, serve other machines, too", "false"),
+    ]
+
+    static let advertisedListener: String? = RocketMQListener.plain.rawValue
+
+    private(set) var listeners: [ListenerConfiguration] = []
+    /// Address that clients are told, for each of `listeners`.
+    private(set) var addresses: [Address] = []
+    private(set) var settings = RocketMQSettings()
+
+    /// Reads the RocketMQ settings. If other ports check their clients, RocketMQ requires signatures by default, so
+    /// that clients cannot bypass those checks.
+    init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError) {
+        let needsLogin = values.isGiven("rocketmq-login") ? try values.boolean("rocketmq-login") : checksClients
+        settings.autoCreateTopics = try values.boolean("auto-create-topics")
+        settings.allowsRemoteGuests = try values.boolean("rocketmq-remote-guests")
+        if needsLogin, settings.allowsRemoteGuests {
+            throw ConfigurationError(
+                "rocketmq-remote-guests is true, but RocketMQ clients must log in; remove it, or set rocketmq-login "
+                    + "to false")
+        }
+        for kind in RocketMQListener.allCases where try values.text("\(kind.rawValue)-listen") != "off" {
+            let setting = "\(kind.rawValue)-listen"
+            let address = try values.address(setting)
+            let advertised = try Self.advertised(kind, listen: address, values)
+            addresses.append(advertised)
+            // The default port may be taken by another node or by RocketMQ itself. That is not fatal, so other nodes
+            // must not send their clients there.
+            let isDefault = !values.isGiven(setting)
+            listeners.append(ListenerConfiguration(
+                setting: setting, listener: kind.listener(needsLogin: needsLogin), address: address,
+                sharesConnectionLimit: kind == .plain, advertised: isDefault ? nil : advertised, isOptional: isDefault))
+        }
+    }
+
+    /// Address that clients are told. A listener on 0.0.0.0 takes the host from another advertised address.
+    private static func advertised(
+        _ kind: RocketMQListener, listen: Address, _ values: SettingValues
+    ) throws(ConfigurationError) -> Address {
+        let setting = "\(kind.rawValue)-advertise"
+        var address = try values.optionalAddress(setting) ?? listen
+        let source = values.isGiven("rocketmq-advertise") ? "rocketmq-advertise" : "kafka-advertise"
+        if !values.isGiven(setting), !listen.isReachable, let other = try values.optionalAddress(source) {
+            address = Address(host: other.host, port: listen.port)
+        }
+        if address.isReachable { return address }
+        throw ConfigurationError(
+            "clients cannot connect to \(address): set \(setting) to the address by which they reach this node")
+    }
+
+    var checksClients: Bool { listeners.contains { $0.listener.needsLogin } }
+
+    func makeGateway(_ hub: GatewayHub, _ common: Configuration, _ logger: LineLogger) -> any Gateway {
+        var settings = settings
+        for (port, address) in zip(listeners, addresses) {
+            let ipv4 = resolveIPv4(address.host)
+            if ipv4 == nil {
+                logger.warning(
+                    "the address for RocketMQ clients has no IPv4 address; C++ and Python consumers may fail to return "
+                        + "messages, so set \(port.listener.name)-advertise to one", ["address": address])
+            }
+            settings.ownAddresses[port.listener.name] = .init(address.endpoint, ipv4: ipv4 ?? "")
+        }
+        let gateway = RocketMQGateway(hub, settings: settings)
+        gateway.onWarning = { message, fields in
+            logger.warning(message, ["details": fields.map { "\($0): \($1)" }.joined(separator: "; ")])
+        }
+        return gateway
+    }
+}

@@ -1,0 +1,107 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastSimulator
+import HoldfastTestSupport
+
+@testable import HoldfastRocketMQGateway
+
+/// Nodes with RocketMQ gateways, over simulated disks, links and clocks. They run only while a test calls a method.
+final class RocketMQCluster {
+    let nodes: SimulatedCluster
+    /// The first leader.
+    let leader: Machine
+    /// The other nodes, by ascending id.
+    let followers: [Machine]
+
+    /// Starts the nodes, waits for a leader, and creates the topic "t" with two partitions.
+    init(
+        count: Int = 3, node: (inout NodeSettings) -> Void = { _ in },
+        rocketMQ: (inout RocketMQSettings) -> Void = { _ in }, clients: (inout GatewaySettings) -> Void = { _ in }
+    ) throws {
+        var (nodeSettings, ownSettings, clientSettings) = (NodeSettings(), RocketMQSettings(), GatewaySettings())
+        nodeSettings.log.segmentBytes = 64 << 10
+        node(&nodeSettings)
+        rocketMQ(&ownSettings)
+        clients(&clientSettings)
+        let nodes = try SimulatedCluster(count: count, seed: 7, settings: nodeSettings)
+        guard nodes.run(until: { nodes.leader != nil }), let leader = nodes.leader else {
+            throw TestError("no leader was elected")
+        }
+        (self.nodes, self.leader, followers) = (nodes, leader, nodes.members.filter { $0 !== leader })
+        for member in nodes.members { member.serve(clientSettings, rocketMQ: ownSettings) }
+        try createTopic("t", partitions: 2)
+    }
+
+    deinit { for member in nodes.members where member.node != nil { nodes.crash(member, losesPower: false) } }
+
+    /// Hub of the present leader.
+    var hub: GatewayHub {
+        get throws {
+            guard let hub = nodes.leader?.gateways else { throw TestError("there is no leader") }
+            return hub
+        }
+    }
+
+    /// Connects a client, by default to the first follower. `user` is the subject of its certificate.
+    func connect(
+        to machine: Machine? = nil, from host: String = "127.0.0.1", needsLogin: Bool = false, user: String? = nil
+    ) throws -> RocketMQClient {
+        guard let gateway = (machine ?? followers.first ?? leader).rocketMQ else { throw TestError("the node is down") }
+        let client = RocketMQClient(self, gateway, host: host)
+        let listener = RocketMQListener.plain.listener(needsLogin: needsLogin)
+        client.link = gateway.hub.open(client, by: listener, of: gateway, user: user)
+        return client
+    }
+
+    func run(milliseconds: Int) { nodes.run(milliseconds: milliseconds) }
+
+    /// Runs until all nodes have applied what is committed now.
+    func settle() { run(milliseconds: 100) }
+
+    func apply(_ command: Command) throws {
+        try hub.propose([command]) { _ in }
+        settle()
+    }
+
+    func createTopic(_ name: String, partitions: Int = 1, _ configs: KeyValuePairs<String, String> = [:]) throws {
+        let changes = configs.map { ConfigChange(name: $0, value: $1) }
+        try apply(try hub.topics.planCreation(name, partitions: partitions, configs: changes).command)
+    }
+
+    func key(_ topic: String = "t", _ partition: UInt32 = 0) throws -> PartitionKey {
+        guard let number = try hub.broker.topicNumber(named: topic) else { throw TestError("no topic \(topic)") }
+        return PartitionKey(topic: number, partition: partition)
+    }
+
+    /// The records of a partition, as a Kafka client reads them.
+    func records(_ topic: String = "t", _ partition: UInt32 = 0) throws -> [Record] {
+        var fetched: Result<FetchedRecords, OperationError>?
+        try hub.partitions.read(
+            try key(topic, partition), from: 0, maximumBytes: 64 << 20, isolation: .readCommitted, waitingUntil: .zero,
+            in: WatchSet()
+        ) { fetched = $0 }
+        nodes.settle()
+        guard let batches = try fetched?.get().batches else { throw TestError("the read did not end") }
+        return try batches.flatMap { try RecordBatch.allRecords(of: $0) }
+    }
+
+    func bodies(_ topic: String = "t", _ partition: UInt32 = 0) throws -> [String] {
+        try records(topic, partition).map { $0.value?.text ?? "null" }
+    }
+
+    /// Cuts a node off from all other nodes, or connects it again.
+    func isolate(_ machine: Machine, _ isCut: Bool = true) {
+        for other in nodes.members where other !== machine { nodes.network.setLink(machine.id, other.id, up: !isCut) }
+    }
+
+    /// Lets `user` do `operation`.
+    func allow(_ user: String, _ operation: AclOperation, _ type: AclResourceType, _ name: String) throws {
+        let rule = AclRule(principal: "User:\(user)", host: "*", operation: operation, isDenial: false)
+        try apply(.access(.add([AclBinding(resource: AclResource(type: type, name: name), rule: rule)])))
+    }
+}

@@ -1,0 +1,108 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastRocketMQWire
+import HoldfastSimulator
+import Testing
+
+@testable import HoldfastRocketMQGateway
+
+struct TopicTests {
+    private func route(_ client: RocketMQClient, _ topic: String = "t") throws -> [String] {
+        try TopicRoute(body: try client.call(.route(topic)).body).brokers.map {
+            "\($0.name) \($0.address) \($0.partitionCount) \($0.permission.rawValue)"
+        }
+    }
+
+    private func names(_ first: Machine, _ second: Machine, partitions: Int = 2) -> [String] {
+        [
+            "holdfast-0 node\(first.id):980\(first.id) \(partitions) 6",
+            "holdfast-0-w node\(second.id):980\(second.id) \(partitions) 2",
+        ]
+    }
+
+    @Test func routesNameThisNodeAndAnotherThatWorks() throws {
+        let cluster = try RocketMQCluster()
+        let (leader, first, second) = (cluster.leader, cluster.followers[0], cluster.followers[1])
+        let (client, atLeader) = (try cluster.connect(), try cluster.connect(to: leader))
+        #expect(try route(client) == names(first, leader))
+        #expect(try route(atLeader) == names(leader, first))
+        #expect(try route(client, "TBW102") == names(first, leader, partitions: 8))
+        #expect(try route(client, "%RETRY%g") == names(first, leader, partitions: 1))
+        for topic in ["new", "%DLQ%g"] { #expect(try client.code(.route(topic)) == .topicNotExist) }
+        cluster.isolate(first)
+        cluster.run(milliseconds: 3000)
+        #expect(try route(atLeader) == names(leader, second))
+        #expect(try [names(leader, second), names(second, leader)].contains(route(client)))
+    }
+
+    @Test func theTopicsOfAGroupFollowItsRulesInAllProtocols() throws {
+        let cluster = try RocketMQCluster(count: 1, clients: { $0.access.isEnforced = true })
+        try cluster.allow("member", .read, .group, "ns%g")
+        try cluster.allow("other", .all, .topic, "*")
+        try cluster.allow("other", .all, .cluster, AclResource.clusterName)
+        let (member, other) = (try cluster.connect(user: "member"), try cluster.connect(user: "other"))
+        for request in [RemotingCommand.route("%RETRY%ns%g"), .send("m", to: "%DLQ%ns%g")] {
+            #expect(try other.code(request) == .noPermission && member.code(request) == .success)
+        }
+        for request in [RemotingCommand.route("t"), .send("m"), .send("m", to: "new")] {
+            #expect(try member.code(request) == .noPermission && other.code(request) == .success)
+        }
+        #expect(try cluster.hub.broker.topic(named: ".DLQ.ns.g")?.settings.retentionMilliseconds == -1)
+        // Kafka and AMQP sessions use the same `Rights`.
+        let (own, foreign) = (try #require(member.link?.rights), try #require(other.link?.rights))
+        #expect(!AclOperation.allCases.contains { foreign.allow($0, .topic, ".DLQ.ns.g") })
+        #expect(!foreign.allowCreating(topic: ".RETRY.h") && !own.allow(.alterConfigs, .topic, ".DLQ.ns.g"))
+        try cluster.allow("member", .write, .topic, "newer")
+        #expect(try member.code(.send("m", to: "newer")) == .topicNotExist)
+    }
+
+    @Test(arguments: [true, false]) func guestsOfOtherHostsNeedASetting(isAllowed: Bool) throws {
+        let cluster = try RocketMQCluster(count: 1, rocketMQ: { $0.allowsRemoteGuests = isAllowed })
+        let guest = try cluster.connect(from: "10.0.0.1")
+        #expect(try guest.code(.route("t")) == (isAllowed ? .success : .noPermission))
+        #expect((guest.closeReason == nil) == isAllowed)
+        #expect(try cluster.connect(from: "10.0.0.1", user: "certified").code(.route("t")) == .success)
+        #expect(try cluster.connect(needsLogin: true).code(.route("t")) == .noPermission)
+    }
+
+    @Test func aLocatorAlwaysMeansItsOwnPartition() throws {
+        for topic: UInt32 in [0, 5, 1 << 14, 5 + 1 << 20, 1 << 25, 1 << 31 - 1] {
+            for partition: UInt32 in [0, 3, 4, 32, 9999] {
+                for offset: Int64 in [0, 8191, 1 << 33 + 1, 1 << 50] {
+                    let key = PartitionKey(topic: topic, partition: partition)
+                    let locator = try #require(Locator(rawValue: Locator(key, offset: offset).rawValue))
+                    #expect(locator.key == key)
+                    #expect([-8000, 0, 8000].allSatisfy { locator.offset(near: offset + $0) == offset })
+                }
+            }
+        }
+        #expect(Locator(PartitionKey(topic: 9, partition: 3), offset: 1).offset(near: 1 << 41) == 1)
+        #expect(Locator(rawValue: -1) == nil && Locator(rawValue: .max)?.offset(near: .max) ?? -1 >= 0)
+    }
+
+    @Test func anyRecordBecomesAMessage() throws {
+        let encoder = MessageEncoder(try RocketMQTopic("t"), PartitionKey(topic: 0, partition: 0), MessageHost())
+        let header = { (name: String, value: String?) in
+            RecordHeader(name: name, value: value.map { ByteSlice(utf8: $0) })
+        }
+        let forged = MessageEnvelope(flag: 1, bornTimestamp: 2, bornAddress: 0, retryCount: 16).header
+        var record = Record(
+            offset: 3, timestamp: 4, key: ByteSlice([0xff]), value: nil,
+            headers: [header("null", nil), header("a", "\u{2}TAGS\u{1}x"), header("hf.rocketmq", "short")])
+        var message = encoder.message(record)
+        #expect(message.properties.map { "\($0.name.text)=\($0.value.text)" } == [
+            "KEYS.base64=/w==", "null=", "a.base64=AlRBR1MBeA==",
+        ])
+        #expect(message.body.isEmpty && message.bornTimestamp == 4 && message.storeTimestamp == 4)
+        let long = String(repeating: "x", count: 32_750)
+        record.headers = [header("long", long), header("b\u{1}", ""), header("", ""), header("TAGS", "t"), forged]
+        record.value = ByteSlice([UInt8](repeating: 0, count: MessageEncoder.maximumBodyBytes + 1))
+        message = encoder.message(record)
+        #expect(message.properties.map(\.value.text) == ["body,properties", "t", "/w=="])
+        #expect(message.body.isEmpty && message.flag == 1 && message.reconsumeTimes == 0)
+    }
+}
