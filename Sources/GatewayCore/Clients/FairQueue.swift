@@ -8,7 +8,10 @@ package final class FairQueue {
 
     private struct Job {
         let link: ClientLink
+        let outlivesLink: Bool
         let work: Work
+
+        var isDropped: Bool { link.isClosed && !outlivesLink }
     }
 
     /// Values by name, which are served round-robin.
@@ -41,11 +44,12 @@ package final class FairQueue {
 
     package init(concurrency: Int = 1) { freeSlots = concurrency }
 
-    /// Adds a job for `link`. If the client disconnects before the job begins, the job is dropped. The connections of
-    /// one host that give the same `user` count as one client.
-    package func add(_ link: ClientLink, user: String? = nil, _ work: @escaping Work) {
+    /// Adds a job for `link`. If the client disconnects before the job begins, the job is dropped, unless it
+    /// `outlivesLink`. The connections of one host that give the same `user` count as one client.
+    package func add(_ link: ClientLink, user: String? = nil, outlivesLink: Bool = false, _ work: @escaping Work) {
         if count >= sweepCount { sweep() }
-        insert(Job(link: link, work: work), host: link.client.host, client: user ?? "\(link.number)")
+        let job = Job(link: link, outlivesLink: outlivesLink, work: work)
+        insert(job, host: link.client.host, client: user ?? "\(link.number)")
         run()
     }
 
@@ -60,7 +64,7 @@ package final class FairQueue {
         for host in old.order {
             let clients = old.values[host] ?? RoundRobin()
             for client in clients.order {
-                for job in clients.values[client] ?? [] where !job.link.isClosed {
+                for job in clients.values[client] ?? [] where !job.isDropped {
                     insert(job, host: host, client: client)
                 }
             }
@@ -74,7 +78,7 @@ package final class FairQueue {
         isRunning = true
         defer { isRunning = false }
         while freeSlots > 0, let job = next() {
-            if job.link.isClosed { continue }
+            if job.isDropped { continue }
             freeSlots -= 1
             job.work { [weak self] in
                 self?.freeSlots += 1
