@@ -25,6 +25,7 @@ package final class RocketMQGateway: Gateway {
     let topics: Topics
     private(set) lazy var routes = Routes(self)
     private(set) lazy var sends = Sends(self)
+    private(set) lazy var consumers = Consumers(self)
     private(set) lazy var authenticator = Authenticator(self)
 
     package init(_ hub: GatewayHub, settings: RocketMQSettings) {
@@ -32,6 +33,8 @@ package final class RocketMQGateway: Gateway {
         self.settings = settings
         topics = Topics(hub)
         hub.add(self)
+        // The leader serves the consumers of other nodes, even if it has no client itself.
+        _ = consumers
     }
 
     package var descriptor: GatewayDescriptor {
@@ -57,7 +60,20 @@ package final class RocketMQGateway: Gateway {
 
     package func onStopping() { isStopping = true }
 
-    package func endTurn() { sends.endTurn() }
+    package func onRoleChange() { consumers.members.onRoleChange() }
+    package func onProxyConnected() { consumers.clients.onProxyConnected() }
+    package func onProxyClosed(_ session: ProxySession) { consumers.members.onProxyClosed(session) }
+    package var hasWaitingReaders: Bool { consumers.pulls.weight > 0 }
+    package func hasMembers(inGroup name: String) -> Bool { consumers.members.hasMembers(inGroup: name) }
+
+    package func tick() { consumers.tick(now: hub.now) }
+
+    package func endTurn() {
+        sends.endTurn()
+        consumers.endTurn()
+    }
+
+    package func abandon() { consumers.abandon() }
 
     /// Whether the cluster level allows RocketMQ clients.
     var hasLevel: Bool { hub.replica.level >= .delayedMessages }

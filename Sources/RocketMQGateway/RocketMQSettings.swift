@@ -29,6 +29,7 @@ package struct RocketMQSettings: Sendable {
     package var maximumLag = Duration.seconds(5)
     /// Memory for requests that wait outside `LeaderProxy`, in bytes. See `Responder.holding`.
     package var maximumHeldBytes = 64 << 20
+    package var consumers = ConsumerSettings()
 
     package init() {}
 }

@@ -11,6 +11,12 @@ package struct RocketMQMetrics: Sendable {
     package internal(set) var failedOnewayRequests: UInt64 = 0
     /// Connections that were closed because of a malformed frame.
     package internal(set) var malformedFrames: UInt64 = 0
+    /// Consumers whose tag filter differed from that of another member of their group. Only the leader counts them.
+    package internal(set) var filterConflicts: UInt64 = 0
+    /// Consumers that joined a group with Kafka members. Only the leader counts them.
+    package internal(set) var protocolConflicts: UInt64 = 0
+    /// Offsets of consumers that were not stored in time.
+    package internal(set) var droppedOffsets: UInt64 = 0
 
     package init() {}
 }
@@ -20,6 +26,7 @@ extension RocketMQGateway {
 
     package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
         page.gauge("holdfast_rocketmq_connections", "open RocketMQ connections to this node", listeners.connections)
+        page.gauge("holdfast_rocketmq_pulls", "pulls that wait for their response", consumers.pulls.weight)
         for (name, help, count) in [
             ("requests", "requests received", metrics.requests),
             ("failed_requests", "requests that ended with an error", metrics.failedRequests),
@@ -27,6 +34,11 @@ extension RocketMQGateway {
             ("malformed_frames", "connections closed because of a malformed frame", metrics.malformedFrames),
             ("sent", "messages stored for producers", metrics.traffic.recordsIn),
             ("sent_bytes", "bytes of messages stored for producers", metrics.traffic.bytesIn),
+            ("pulled", "messages sent to consumers", metrics.traffic.recordsOut),
+            ("pulled_bytes", "bytes of messages sent to consumers", metrics.traffic.bytesOut),
+            ("filter_conflicts", "consumers whose tag filter differed from their group's", metrics.filterConflicts),
+            ("protocol_conflicts", "consumers that joined a group with Kafka members", metrics.protocolConflicts),
+            ("dropped_offsets", "offsets of consumers that were not stored in time", metrics.droppedOffsets),
         ] {
             page.counter("holdfast_rocketmq_\(name)_total", help, count)
         }

@@ -17,6 +17,9 @@ final class RocketMQSession: ClientSession {
     /// This node's address in messages and their ids. C++ clients connect to it for a send-back.
     let storeHost: MessageHost
     var sending: SendState
+    var pulling = PullState()
+    /// The client's groups; nil if it has sent no heartbeat lately.
+    var registration: Registration?
     /// Number of requests that have not ended yet.
     var openRequests = 0
     /// Memory that `Responder.holding` has counted for this session, in bytes.
@@ -63,6 +66,17 @@ final class RocketMQSession: ClientSession {
         }
         switch request.command.requestCode {
         case .sendMessage, .sendMessageV2, .sendBatchMessage: try gateway.sends.send(request)
+        case .pullMessage, .litePullMessage: try gateway.consumers.pulls.pull(request)
+        case .heartbeat: try gateway.consumers.clients.heartbeat(request)
+        case .unregisterClient: try gateway.consumers.clients.unregister(request)
+        case .getConsumerListByGroup: try gateway.consumers.clients.listMembers(request)
+        case .checkClientConfig: try gateway.consumers.checkFilter(request)
+        case .queryConsumerOffset: try gateway.consumers.offsets.query(request)
+        case .updateConsumerOffset: try gateway.consumers.offsets.update(request)
+        case .searchOffsetByTimestamp: try gateway.consumers.offsets.search(request)
+        case .getMaxOffset: try gateway.consumers.offsets.bound(.stableEnd, request)
+        case .getMinOffset: try gateway.consumers.offsets.bound(.logStart, request)
+        case .getEarliestMessageStoreTime: try gateway.consumers.offsets.earliestTime(request)
         case .getRouteInfoByTopic: try gateway.routes.route(request)
         default:
             throw RocketMQError(.requestCodeNotSupported, "request code \(request.command.code) is not supported")
@@ -115,6 +129,7 @@ final class RocketMQSession: ClientSession {
     }
 
     func onEnd() {
+        gateway.consumers.onEnd(self)
         (pieces, pieceBytes, output) = ([], 0, ByteWriter(capacity: 0))
     }
 }

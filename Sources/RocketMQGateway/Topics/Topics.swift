@@ -18,7 +18,7 @@ final class Topics {
         }
     }
 
-    private unowned let hub: GatewayHub
+    unowned let hub: GatewayHub
 
     init(_ hub: GatewayHub) {
         self.hub = hub

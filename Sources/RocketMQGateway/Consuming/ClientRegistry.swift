@@ -1,0 +1,254 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+/// What the last heartbeat of a connection has said.
+struct Registration {
+    struct Group {
+        let consumer: Heartbeat.Consumer
+        /// Filter of each topic, by the name that clients use. `tags` is nil for a filter of another kind.
+        let filters: [String: (tags: TagExpression?, version: Int64)]
+    }
+
+    let client: ClientDescription
+    let groups: [String: Group]
+    /// Size of the heartbeat, in bytes.
+    fileprivate let bytes: Int
+    fileprivate var expiry: Instant
+
+    fileprivate var heartbeat: Heartbeat {
+        var heartbeat = client.heartbeat
+        heartbeat.consumers = heartbeat.consumers.compactMap { groups[$0.group]?.consumer }
+        return heartbeat
+    }
+}
+
+/// The producers and consumers of this node's connections. It reports them to the leader, gets the member lists from
+/// there, and tells consumers when their group has changed.
+final class ClientRegistry {
+    /// Size of a heartbeat that is accepted even if the node has reached its limit, in bytes.
+    private static let guaranteedBytes = 16 << 10
+    /// Size of heartbeats from which a report takes no more connections, in bytes.
+    private static let reportBytes = 256 << 10
+    private static let maximumClientIDBytes = 512
+
+    private unowned let gateway: RocketMQGateway
+    private unowned let hub: GatewayHub
+    private let settings: ConsumerSettings
+    /// Registered sessions by their numbers.
+    private var sessions: [UInt64: RocketMQSession] = [:]
+    /// Numbers of the sessions in each consumer group.
+    private var consumers: [String: Set<UInt64>] = [:]
+    /// Numbers of the sessions in each producer group.
+    private var producers: [String: Set<UInt64>] = [:]
+    private var bytes = 0
+    private var nextExpiry = Instant.zero
+    /// Numbers of the sessions whose changes the leader does not know yet.
+    private var unreported: Set<UInt64> = []
+    /// Highest number that a report has named. The leader need not learn that a later session has gone.
+    private var highestReported: UInt64 = 0
+    private var beginsFullReport = false
+    private var isReporting = false
+    /// Groups whose consumers are told to rebalance at the end of this turn.
+    private var changedGroups: Set<String> = []
+    /// Sessions that are told to rebalance all their groups at the end of this turn.
+    private var reportedSessions: [UInt64] = []
+
+    init(_ gateway: RocketMQGateway) {
+        (self.gateway, hub, settings) = (gateway, gateway.hub, gateway.settings.consumers)
+        hub.proxy.observe(MembersChangedNotice.self) { [unowned self] in
+            guard consumers[$0.group] != nil else { return }
+            changedGroups.insert($0.group)
+            hub.requestTurn?()
+        }
+    }
+
+    /// Sessions whose heartbeats name the producer group, oldest first.
+    func sessions(ofProducerGroup group: String) -> [RocketMQSession] { sessions(producers[group]) }
+
+    /// Sessions whose heartbeats name the consumer group, oldest first.
+    func sessions(ofConsumerGroup group: String) -> [RocketMQSession] { sessions(consumers[group]) }
+
+    private func sessions(_ numbers: Set<UInt64>?) -> [RocketMQSession] {
+        numbers?.sorted().compactMap { sessions[$0] } ?? []
+    }
+
+    // MARK: Requests
+
+    /// Handles a heartbeat (34). A group that is refused does not keep the client out of its other groups.
+    func heartbeat(_ request: Request) throws(RocketMQError) {
+        var heartbeat = try Heartbeat(body: request.command.body)
+        guard (1...Self.maximumClientIDBytes).contains(heartbeat.clientID.utf8.count) else {
+            throw .malformed("the client id must have 1 to \(Self.maximumClientIDBytes) bytes")
+        }
+        var refusal: RocketMQError?
+        heartbeat.consumers.removeAll { consumer in
+            do throws(RocketMQError) {
+                try request.require(.read, group: try GroupName.parse(consumer.group))
+                return false
+            } catch {
+                refusal = refusal ?? error
+                return true
+            }
+        }
+        try register(heartbeat, request)
+        if let refusal { throw refusal }
+        request.respond()
+    }
+
+    /// Handles the request with which a client leaves a group (35).
+    func unregister(_ request: Request) throws(RocketMQError) {
+        let header = try UnregisterRequest(request.command.fields)
+        if var heartbeat = request.session.registration?.heartbeat, heartbeat.clientID == header.clientID {
+            heartbeat.producerGroups.removeAll { $0 == header.producerGroup }
+            heartbeat.consumers.removeAll { $0.group == header.consumerGroup }
+            try register(heartbeat, request)
+        }
+        request.respond()
+    }
+
+    /// Handles the request for a group's members (38).
+    func listMembers(_ request: Request) throws(RocketMQError) {
+        let group = try GroupName.parse(try GroupRequest(request.command.fields).group)
+        try request.require(.describe, group: group)
+        let (responder, language) = (request.responder, request.command.language)
+        let registration = request.session.registration
+        let asker = registration?.groups[group] == nil ? nil : registration?.client.heartbeat.clientID
+        report()
+        hub.proxy.call(ListMembersCall(group: group), deadline: hub.now + settings.queryTimeout) { result in
+            if case .success(let ids) = result, !ids.isEmpty, asker.map(ids.contains) != false {
+                let session = responder.session
+                // A client that does not read could otherwise fill the memory with lists.
+                if session.responseRoom > 0 { return responder.respond(body: ConsumerList(clientIDs: ids).body) }
+            }
+            // Consumers keep their partitions after an error. Go would take it for an empty list, and drop them.
+            if language == .go { return responder.finish() }
+            responder.fail(RocketMQError(.systemError, "the members of group \(group) are not known yet"))
+        }
+    }
+
+    // MARK: Registrations
+
+    private func register(_ heartbeat: Heartbeat, _ request: Request) throws(RocketMQError) {
+        let session = request.session
+        var groups: [String: Registration.Group] = [:]
+        for consumer in heartbeat.consumers {
+            let filters = consumer.subscriptions.map {
+                ($0.topic, (tags: $0.filtersByTag ? TagExpression($0.expression) : nil, version: $0.version))
+            }
+            groups[consumer.group] = .init(consumer: consumer, filters: Dictionary(filters) { _, last in last })
+        }
+        // Clients list groups and subscriptions in any order. A report is due only if their content changes.
+        let reported = groups.values.map(\.consumer).sorted { $0.group < $1.group }.map { consumer in
+            var consumer = consumer
+            consumer.subscriptions.sort { $0.topic < $1.topic }
+            for position in consumer.subscriptions.indices { consumer.subscriptions[position].version = 0 }
+            return consumer
+        }
+        let client = ClientDescription(
+            host: session.link.client.host, language: request.command.language, version: request.command.version,
+            heartbeat: Heartbeat(
+                clientID: heartbeat.clientID, producerGroups: Set(heartbeat.producerGroups).sorted(),
+                consumers: reported))
+        let old = session.registration
+        let size = old.flatMap { $0.client == client ? $0.bytes : nil } ?? client.heartbeat.body.count
+        let growth = size - (old?.bytes ?? 0)
+        guard size <= JSONValue.maximumBodyBytes,
+            size <= Self.guaranteedBytes || growth <= 0 || bytes + growth <= settings.maximumHeartbeatBytes
+        else { throw .unavailable("the node has no room for a heartbeat of \(size) bytes") }
+        let expiry = hub.now + settings.memberLifetime
+        set(Registration(client: client, groups: groups, bytes: size, expiry: expiry), of: session)
+    }
+
+    private func set(_ new: Registration?, of session: RocketMQSession) {
+        let (old, number) = (session.registration, session.number)
+        session.registration = new
+        guard old?.client != new?.client else { return }
+        sessions[number] = new == nil ? nil : session
+        bytes += (new?.bytes ?? 0) - (old?.bytes ?? 0)
+        let (before, after) = (old?.client.heartbeat, new?.client.heartbeat)
+        Self.move(number, in: &producers, from: before?.producerGroups, to: after?.producerGroups)
+        Self.move(number, in: &consumers, from: before?.consumers.map(\.group), to: after?.consumers.map(\.group))
+        if new == nil, number > highestReported { unreported.remove(number) } else { unreported.insert(number) }
+    }
+
+    private static func move(
+        _ number: UInt64, in index: inout [String: Set<UInt64>], from old: [String]?, to new: [String]?
+    ) {
+        for group in old ?? [] {
+            index[group]?.remove(number)
+            if index[group]?.isEmpty == true { index[group] = nil }
+        }
+        for group in new ?? [] { index[group, default: []].insert(number) }
+    }
+
+    /// Sends the next report, unless one is under way. Reports are never given up, so the leader misses no change.
+    private func report() {
+        guard !isReporting, beginsFullReport || !unreported.isEmpty else { return }
+        var (call, size) = (ReportClientsCall(isFirst: beginsFullReport), 0)
+        for number in unreported.sorted() where size < Self.reportBytes {
+            let registration = sessions[number]?.registration
+            call.changes.append((number, registration?.client))
+            size += 64 + (registration?.bytes ?? 0)
+            unreported.remove(number)
+            highestReported = max(highestReported, number)
+        }
+        call.isLast = unreported.isEmpty
+        (isReporting, beginsFullReport) = (true, false)
+        let numbers = call.changes.map(\.number)
+        hub.proxy.call(call, deadline: .distantFuture) { [unowned self] _ in
+            isReporting = false
+            // These consumers may have requested their lists before the leader knew them, or while there was no leader.
+            reportedSessions += numbers
+            report()
+            hub.requestTurn?()
+        }
+    }
+
+    // MARK: Events
+
+    func onEnd(_ session: RocketMQSession) { set(nil, of: session) }
+
+    func onProxyConnected() {
+        (beginsFullReport, unreported) = (true, Set(sessions.keys))
+        report()
+    }
+
+    func tick(now: Instant) {
+        guard now >= nextExpiry else { return }
+        nextExpiry = now + settings.memberLifetime / 100
+        for session in sessions.values where session.registration?.expiry ?? now <= now { set(nil, of: session) }
+    }
+
+    func endTurn() {
+        report()
+        guard !changedGroups.isEmpty || !reportedSessions.isEmpty else { return }
+        let (groups, reported) = (changedGroups, Set(reportedSessions))
+        (changedGroups, reportedSessions) = ([], [])
+        for group in groups.sorted() {
+            for session in sessions(ofConsumerGroup: group) where !reported.contains(session.number) {
+                notify(session, group: group)
+            }
+        }
+        for session in sessions(reported) {
+            for consumer in session.registration?.client.heartbeat.consumers ?? [] {
+                notify(session, group: consumer.group)
+            }
+        }
+    }
+
+    /// Tells a consumer to request the member list again (40). Broadcasting consumers do not use the list.
+    private func notify(_ session: RocketMQSession, group: String) {
+        guard session.registration?.groups[group]?.consumer.model == .clustering else { return }
+        session.send(oneway: .notifyConsumerIDsChanged, fields: GroupRequest(group: group).fields)
+    }
+}
+
+extension RocketMQSession {
+    /// Size of the messages that the client may still get, in bytes; negative if it has too many unread.
+    var responseRoom: Int {
+        let hub = link.hub
+        return (hub.responseBudget > 0 ? hub.settings.maximumQueuedBytes : 64 << 10) - unsentBytes
+    }
+}

@@ -1,0 +1,149 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+/// A client's connection, as its node reports it to the leader.
+package struct ClientDescription: Equatable, Sendable {
+    package let host: String
+    package let language: Language
+    /// The client's version, in RocketMQ's numbering.
+    package let version: Int32
+    /// The client's id and groups. The versions of the subscriptions are 0, because each rebalance changes them.
+    package let heartbeat: Heartbeat
+}
+
+extension ClientDescription: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(host, language.rawValue, version, heartbeat.body)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        host = try reader.read()
+        language = Language(rawValue: try reader.read()) ?? .other
+        version = try reader.read()
+        let body: ByteSlice = try reader.read()
+        do { heartbeat = try Heartbeat(body: body) } catch { throw .badValue("heartbeat", Int64(body.count)) }
+    }
+}
+
+/// Call with the connections of a node that have changed.
+struct ReportClientsCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 120
+
+    /// Whether this call begins a full report, which has all connections of the node.
+    var isFirst: Bool
+    /// Whether the node has nothing more to report.
+    var isLast = false
+    /// Connections by their numbers on the node. `client` is nil if the connection has left all groups.
+    var changes: [(number: UInt64, client: ClientDescription?)] = []
+}
+
+extension ReportClientsCall {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(isFirst, isLast, UInt32(changes.count))
+        for change in changes { writer.write(change.number, change.client) }
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(isFirst: try reader.read(), isLast: try reader.read())
+        for _ in 0..<(try reader.uint32()) { changes.append((try reader.read(), try reader.read())) }
+    }
+}
+
+/// Call for the ids of a group's members, in ascending order.
+struct ListMembersCall: LeaderCall {
+    typealias Response = [String]
+    static let id: CallID = 121
+
+    let group: String
+}
+
+extension ListMembersCall {
+    func encode(into writer: inout ByteWriter) { writer.write(group) }
+    init(from reader: inout ByteReader) throws(DecodeError) { self.init(group: try reader.read()) }
+}
+
+/// Notice that a group has gained or lost a member.
+struct MembersChangedNotice: LeaderNotice {
+    static let id: CallID = 122
+
+    let group: String
+}
+
+extension MembersChangedNotice {
+    func encode(into writer: inout ByteWriter) { writer.write(group) }
+    init(from reader: inout ByteReader) throws(DecodeError) { self.init(group: try reader.read()) }
+}
+
+/// Call that commits offsets of one group. Partitions that no longer exist are ignored.
+struct CommitOffsetsCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 123
+
+    struct Offset {
+        let key: PartitionKey
+        let offset: Int64
+        /// Whether the offset may replace a larger one. An offset from a pull may not, because it has waited.
+        let mayDecrease: Bool
+    }
+
+    let group: String
+    var offsets: [Offset] = []
+}
+
+extension CommitOffsetsCall {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(group, UInt32(offsets.count))
+        for offset in offsets { writer.write(offset.key, offset.offset, offset.mayDecrease) }
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(group: try reader.read())
+        for _ in 0..<(try reader.uint32()) {
+            offsets.append(Offset(key: try reader.read(), offset: try reader.read(), mayDecrease: try reader.read()))
+        }
+    }
+}
+
+/// Call for one offset of a partition. It names the topic, because the calling node may not know the topic yet.
+struct FindOffsetCall: LeaderCall {
+    /// The offset; nil if the group has none, or if no record is as late as the time.
+    typealias Response = Int64?
+    static let id: CallID = 124
+
+    enum Kind: UInt8, BinaryCodable {
+        case logStart
+        /// The offset up to which consumers can read.
+        case stableEnd
+        /// The end including open transactions.
+        case end
+        /// The first record at or after `timestamp`.
+        case time
+        /// The committed offset of `group`.
+        case committed
+        /// Like `committed`, but the log start if the group must miss none of the partition's records.
+        case start
+        /// Like `start`, for a consumer that would otherwise begin at the end. The leader commits that beginning.
+        case startOrEnd
+    }
+
+    let kind: Kind
+    /// Stored name of the topic.
+    let topic: String
+    let partition: UInt32
+    var group = ""
+    /// Time in milliseconds since 1970.
+    var timestamp: Int64 = 0
+}
+
+extension FindOffsetCall {
+    func encode(into writer: inout ByteWriter) { writer.write(kind, topic, partition, group, timestamp) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(
+            kind: try reader.read(), topic: try reader.read(), partition: try reader.read(), group: try reader.read(),
+            timestamp: try reader.read())
+    }
+}

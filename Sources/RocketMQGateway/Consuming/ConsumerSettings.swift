@@ -1,0 +1,29 @@
+import HoldfastBytes
+
+/// Times and bounds for RocketMQ's consumers.
+package struct ConsumerSettings: Sendable {
+    /// Time without a heartbeat after which a connection leaves its groups.
+    package var memberLifetime = Duration.seconds(120)
+    /// Time for which a new leader waits for the nodes' reports. A node that has lost its session has as long.
+    package var reportWait = Duration.seconds(1)
+    /// Maximum size of the heartbeats that a node keeps, in bytes. Small heartbeats are accepted beyond it.
+    package var maximumHeartbeatBytes = 32 << 20
+    /// Time that a query waits for the leader. Go and Java clients give up after 3 s.
+    package var queryTimeout = Duration.milliseconds(2500)
+
+    /// Interval at which a node passes on the offsets in pulls.
+    package var offsetInterval = Duration.seconds(1)
+    /// Time after which a node drops an offset that it could not pass on.
+    package var offsetLifetime = Duration.seconds(5)
+    /// Maximum number of offsets that wait on a node.
+    package var maximumWaitingOffsets = 100_000
+    /// Size in bytes below which a new group reads a partition from its beginning, if no record was deleted.
+    package var youngPartitionBytes: Int64 = 1 << 30
+
+    /// Maximum number of pulls without a response on a node. One connection may have a tenth.
+    package var maximumPulls = 100_000
+    /// Maximum size of the batches that a node keeps between pulls, in bytes.
+    package var cursorCacheBytes = 128 << 20
+
+    package init() {}
+}

@@ -1,0 +1,199 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRocketMQWire
+
+/// The leader's list of the RocketMQ clients of all nodes. It is not logged: each new leader collects it again.
+final class MemberDirectory {
+    /// A client in a group. It usually has two connections, one for each broker name.
+    struct Member {
+        let id: String
+        /// The connection that has reported last, which may have ended since.
+        fileprivate(set) var client: ClientDescription
+        fileprivate(set) var consumer: Heartbeat.Consumer
+        fileprivate var connections = 0
+    }
+
+    private final class Report {
+        var clients: [UInt64: ClientDescription] = [:]
+        /// Connections from before the current full report that it has not named yet.
+        var stale: Set<UInt64> = []
+        var isComplete = false
+        /// Time at which the clients are removed, because the node's session has ended; nil while it has one.
+        var expiry: Instant?
+    }
+
+    private unowned let hub: GatewayHub
+    private let settings: ConsumerSettings
+    private let warn: (GroupConflict, String) -> Void
+    private var reports: [NodeID: Report] = [:]
+    /// Members of each group, sorted by id.
+    private var groups: [String: [Member]] = [:]
+    /// Groups whose members have changed since the last notice.
+    private var changed: Set<String> = []
+    /// Time until which this leader waits for the first reports; nil if it no longer waits.
+    private var waitsUntil: Instant?
+    /// Calls that wait for these reports.
+    private var waiting: [() -> Void] = []
+
+    init(_ hub: GatewayHub, _ settings: ConsumerSettings, warn: @escaping (GroupConflict, String) -> Void) {
+        (self.hub, self.settings, self.warn) = (hub, settings, warn)
+        hub.proxy.serve(ReportClientsCall.self) { [unowned self] call, session, respond in
+            record(call, of: session.node)
+            respond(.success(EmptyResponse()))
+            if !changed.isEmpty { hub.requestTurn?() }
+        }
+        hub.proxy.serve(ListMembersCall.self) { [unowned self] call, _, respond in
+            whenComplete { [unowned self] in
+                respond($0 ? .success(members(of: call.group).map(\.id)) : .failure(.notLeader))
+            }
+        }
+    }
+
+    /// Members of a group, sorted by id. The list may be incomplete outside of `whenComplete`.
+    func members(of group: String) -> [Member] { groups[group] ?? [] }
+
+    /// Connections of all nodes for which `isWanted` is true, by node and age. A client may have several.
+    func clients(where isWanted: (ClientDescription) -> Bool) -> [ClientDescription] {
+        reports.sorted { $0.key < $1.key }.flatMap { _, report in
+            report.clients.filter { isWanted($0.value) }.sorted { $0.key < $1.key }.map(\.value)
+        }
+    }
+
+    /// Whether the group has members. While reports are missing, a group with RocketMQ's offsets may have some.
+    func hasMembers(inGroup name: String) -> Bool {
+        if groups[name] != nil { return true }
+        guard waitsUntil != nil else { return false }
+        return hub.broker.offsets(ofGroup: name).contains { $0.metadata == CommittedOffset.permanentMetadata }
+    }
+
+    /// Waits for the reports that a new leader lacks, and confirms leadership. `completion` gets false if this node
+    /// does not lead.
+    func whenComplete(_ completion: @escaping (Bool) -> Void) {
+        guard waitsUntil != nil else { return hub.replica.readBarrier(completion) }
+        waiting.append { [unowned self] in hub.replica.readBarrier(completion) }
+    }
+
+    // MARK: Reports
+
+    private func record(_ call: ReportClientsCall, of node: NodeID) {
+        if call.isFirst {
+            let report = reports[node] ?? Report()
+            (report.stale, report.expiry, report.isComplete) = (Set(report.clients.keys), nil, false)
+            reports[node] = report
+        }
+        // In a new session, a node may repeat a call from before its full report. Such a call is ignored.
+        guard let report = reports[node], report.expiry == nil else { return }
+        for (number, client) in call.changes { replace(number, in: report, by: client) }
+        guard call.isLast else { return }
+        for number in report.stale.sorted() { replace(number, in: report, by: nil) }
+        report.isComplete = true
+        let nodes = hub.replica.membership.announcedVoters + hub.replica.membership.identifiedNodes
+        if nodes.allSatisfy({ reports[$0]?.isComplete == true }) { endWait() }
+    }
+
+    private func replace(_ number: UInt64, in report: Report, by client: ClientDescription?) {
+        report.stale.remove(number)
+        let old = report.clients[number]
+        guard old != client else { return }
+        report.clients[number] = client
+        if let client { for consumer in client.heartbeat.consumers { join(client, consumer) } }
+        if let old { for consumer in old.heartbeat.consumers { leave(old.heartbeat.clientID, consumer.group) } }
+    }
+
+    private func join(_ client: ClientDescription, _ consumer: Heartbeat.Consumer) {
+        let id = client.heartbeat.clientID
+        var members = groups.removeValue(forKey: consumer.group) ?? []
+        let position = members.lowerBound { $0.id < id }
+        let isNew = position == members.count || members[position].id != id
+        if isNew {
+            members.insert(Member(id: id, client: client, consumer: consumer), at: position)
+            changed.insert(consumer.group)
+        }
+        if consumer.model == .clustering, isNew || members[position].consumer != consumer {
+            checkConflicts(of: consumer, id: id, with: members.first { $0.id != id })
+        }
+        (members[position].client, members[position].consumer) = (client, consumer)
+        members[position].connections += 1
+        groups[consumer.group] = members
+    }
+
+    private func leave(_ id: String, _ group: String) {
+        guard var members = groups.removeValue(forKey: group) else { return }
+        let position = members.lowerBound { $0.id < id }
+        members[position].connections -= 1
+        if members[position].connections == 0 {
+            members.remove(at: position)
+            changed.insert(group)
+        }
+        if !members.isEmpty { groups[group] = members }
+    }
+
+    /// Warns of a member that may make its group miss messages. Each member was compared when it came, so one other
+    /// member stands for all.
+    private func checkConflicts(of consumer: Heartbeat.Consumer, id: String, with other: Member?) {
+        let group = consumer.group
+        if hub.broker.group(named: group)?.memberCount ?? 0 > 0 {
+            warn(.protocols, "group \(group) has Kafka and RocketMQ members; they overwrite each other's offsets")
+        }
+        guard let other else { return }
+        let filters = Dictionary(other.consumer.subscriptions.map { ($0.topic, $0.expression) }) { first, _ in first }
+        for subscription in consumer.subscriptions {
+            guard let filter = filters[subscription.topic], filter != subscription.expression,
+                TagExpression(filter) != TagExpression(subscription.expression)
+            else { continue }
+            let quote = { (text: String) in String(text.prefix(200)).debugDescription }
+            return warn(
+                .filters,
+                "members of group \(group) have different filters for topic \(quote(subscription.topic)): "
+                    + "\(quote(filter)) (\(quote(other.id))) and \(quote(subscription.expression)) (\(quote(id))); "
+                    + "each skips messages that the other wants, so give them one filter or separate groups")
+        }
+    }
+
+    // MARK: Events
+
+    private func endWait() {
+        let calls = waiting
+        (waitsUntil, waiting) = (nil, [])
+        for call in calls { call() }
+    }
+
+    func onRoleChange() {
+        endWait()
+        (reports, groups, changed) = ([:], [:], [])
+        if hub.replica.isLeader { waitsUntil = hub.now + settings.reportWait }
+    }
+
+    /// The node's clients stay listed for a moment, because the node usually connects again at once.
+    func onProxyClosed(_ session: ProxySession) { reports[session.node]?.expiry = hub.now + settings.reportWait }
+
+    func tick(now: Instant) {
+        if let waitsUntil, waitsUntil <= now { endWait() }
+        for (node, report) in reports where report.expiry ?? .distantFuture <= now {
+            for number in report.clients.keys { replace(number, in: report, by: nil) }
+            reports[node] = nil
+        }
+    }
+
+    func endTurn() {
+        guard !changed.isEmpty, waitsUntil == nil else { return }
+        let sessions = hub.proxy.sessions
+        for group in changed.sorted() {
+            for session in sessions where groups[group] != nil { session.notify(MembersChangedNotice(group: group)) }
+        }
+        changed = []
+    }
+
+    func abandon() { waiting = [] }
+}
+
+/// A state of a consumer group that clients accept, but in which the group may miss messages.
+enum GroupConflict {
+    /// Members filter one topic by different tags.
+    case filters
+    /// The group has members of Kafka's protocol, too.
+    case protocols
+}

@@ -1,0 +1,142 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+
+/// Passes the offsets of this node's consumers on to the leader. A group has at most one call under way. Meanwhile it
+/// keeps the newest offset of each partition.
+final class OffsetCommitter {
+    typealias Completion = (OperationError?) -> Void
+
+    private struct Offset {
+        let value: CommitOffsetsCall.Offset
+        /// Time after which the offset is dropped, because another node may have committed a newer one.
+        let deadline: Instant
+    }
+
+    /// Offsets that go to the leader in one call, and the callers that wait for them.
+    private struct Batch {
+        var offsets: [PartitionKey: Offset] = [:]
+        var waiters: [Completion] = []
+
+        var count: Int { offsets.count + waiters.count }
+    }
+
+    private final class Group {
+        let name: String
+        var open = Batch()
+        /// The batch whose call is under way.
+        var sealed: Batch?
+        /// Whether `open` is sent as soon as possible. Otherwise it waits for the next interval.
+        var isUrgent = false
+
+        init(_ name: String) { self.name = name }
+    }
+
+    private unowned let gateway: RocketMQGateway
+    private unowned let hub: GatewayHub
+    private let settings: ConsumerSettings
+    private var groups: [String: Group] = [:]
+    /// Groups that have become urgent in this turn of the event loop.
+    private var due: [Group] = []
+    /// Number of offsets and waiters in all batches.
+    private var count = 0
+    private var nextInterval = Instant.zero
+
+    init(_ gateway: RocketMQGateway) {
+        (self.gateway, hub, settings) = (gateway, gateway.hub, gateway.settings.consumers)
+    }
+
+    /// Takes an offset. One that a client commits by its own request goes at once, and may decrease the group's offset.
+    /// Returns false if too many offsets wait.
+    @discardableResult
+    func commit(_ offset: Int64, of key: PartitionKey, group name: String, isExplicit: Bool) -> Bool {
+        let earlier = groups[name]?.open.offsets[key]?.value
+        if let earlier, earlier.offset > offset, !isExplicit { return true }
+        if earlier == nil {
+            guard count < settings.maximumWaitingOffsets else {
+                gateway.metrics.droppedOffsets += 1
+                return false
+            }
+            count += 1
+        }
+        let group = group(named: name)
+        group.open.offsets[key] = Offset(
+            value: .init(key: key, offset: offset, mayDecrease: isExplicit || earlier?.mayDecrease == true),
+            deadline: hub.now + settings.offsetLifetime)
+        if isExplicit { hurry(group) }
+        return true
+    }
+
+    /// Calls `completion` when the group's offsets that this node has taken so far are stored or dropped.
+    func whenStored(group name: String, _ completion: @escaping Completion) {
+        guard let group = groups[name], group.sealed != nil || !group.open.offsets.isEmpty else {
+            return completion(nil)
+        }
+        guard count < 2 * settings.maximumWaitingOffsets else { return completion(.refused(.entryFull)) }
+        count += 1
+        if group.open.offsets.isEmpty {
+            group.sealed?.waiters.append(completion)
+        } else {
+            group.open.waiters.append(completion)
+            hurry(group)
+        }
+    }
+
+    /// Sends the group's offsets now, unless a call is under way. A later call of this node then finds them.
+    func flush(group name: String) { if let group = groups[name] { send(group) } }
+
+    private func group(named name: String) -> Group {
+        if let group = groups[name] { return group }
+        let group = Group(name)
+        groups[name] = group
+        return group
+    }
+
+    private func hurry(_ group: Group) {
+        if !group.isUrgent { due.append(group) }
+        group.isUrgent = true
+    }
+
+    private func send(_ group: Group) {
+        guard group.sealed == nil, group.open.count > 0 else { return }
+        (group.sealed, group.open, group.isUrgent) = (group.open, Batch(), false)
+        sendSealed(of: group)
+    }
+
+    private func sendSealed(of group: Group) {
+        guard let batch = group.sealed else { return }
+        let now = hub.now
+        let fresh = batch.offsets.values.filter { $0.deadline > now }.sorted { $0.value.key < $1.value.key }
+        guard let deadline = fresh.map(\.deadline).min() else { return finish(group, stored: 0, .timedOut) }
+        hub.proxy.call(CommitOffsetsCall(group: group.name, offsets: fresh.map(\.value)), deadline: deadline) {
+            [unowned self] result in
+            switch result {
+            case .success: finish(group, stored: fresh.count, fresh.count < batch.offsets.count ? .timedOut : nil)
+            // The call had the deadline of its oldest offset. The younger offsets still have time.
+            case .failure(.timedOut) where hub.now >= deadline: sendSealed(of: group)
+            case .failure(let error): finish(group, stored: 0, error)
+            }
+        }
+    }
+
+    private func finish(_ group: Group, stored: Int, _ error: OperationError?) {
+        guard let batch = group.sealed.take() else { return }
+        count -= batch.count
+        gateway.metrics.droppedOffsets += UInt64(batch.offsets.count - stored)
+        if group.open.count == 0 { groups[group.name] = nil }
+        for waiter in batch.waiters { waiter(error) }
+        if group.isUrgent { send(group) }
+    }
+
+    func tick(now: Instant) {
+        guard now >= nextInterval else { return }
+        nextInterval = now + settings.offsetInterval
+        for group in groups.values.sorted(by: { $0.name < $1.name }) { hurry(group) }
+    }
+
+    func endTurn() {
+        while let group = due.popLast() { send(group) }
+    }
+
+    func abandon() { (groups, due) = ([:], []) }
+}

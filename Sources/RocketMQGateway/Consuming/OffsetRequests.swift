@@ -1,0 +1,137 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// Handles the requests for the offsets of groups (14, 15) and of partitions (29 to 32).
+final class OffsetRequests {
+    /// The offset that tells a C++ client to try again at its next rebalance.
+    private static let unknownOffset: Int64 = -2
+
+    private unowned let gateway: RocketMQGateway
+    private unowned let hub: GatewayHub
+    private let reader: RecordReader
+    private let committer: OffsetCommitter
+
+    init(_ gateway: RocketMQGateway, _ reader: RecordReader, _ committer: OffsetCommitter) {
+        (self.gateway, hub, self.reader, self.committer) = (gateway, gateway.hub, reader, committer)
+    }
+
+    private var deadline: Instant { hub.now + gateway.settings.consumers.queryTimeout }
+
+    /// Handles the request for a group's offset (14).
+    ///
+    /// Java 4 and C++ take any error for "no offset", and then skip to the end of the partition. C++ does so after a
+    /// timeout, too. So if the leader cannot be reached, C++ gets a negative offset, and other clients get no response.
+    func query(_ request: Request) throws(RocketMQError) {
+        let header = try QueryOffsetRequest(request.command.fields)
+        let group = try GroupName.parse(header.group)
+        try request.require(.describe, group: group)
+        var kind = header.allowsLogStart ? FindOffsetCall.Kind.start : .committed
+        if kind == .start, let consumer = request.session.registration?.groups[group]?.consumer,
+            consumer.kind == .push, consumer.model == .clustering, ![.firstOffset, .timestamp].contains(consumer.start)
+        {
+            kind = .startOrEnd
+        }
+        var call = try makeCall(kind, header.topic, header.partition, request)
+        call.group = group
+        let (responder, language) = (request.responder, request.command.language)
+        committer.flush(group: group)
+        hub.proxy.call(call, deadline: deadline) { result in
+            switch result {
+            case .success(let offset?): responder.respond(fields: OffsetResponse(offset: offset).fields)
+            case .success(nil), .failure(.unknownTopic): responder.respond(.queryNotFound)
+            case .failure where language == .cpp:
+                responder.respond(fields: OffsetResponse(offset: Self.unknownOffset).fields)
+            case .failure: responder.finish()
+            }
+        }
+    }
+
+    /// Handles the request that stores a group's offset (15).
+    func update(_ request: Request) throws(RocketMQError) {
+        let header = try UpdateOffsetRequest(request.command.fields)
+        let (topic, group) = (try RocketMQTopic(header.topic), try GroupName.parse(header.group))
+        try request.require(.read, group: group)
+        try request.require(.read, topic)
+        let (key, responder) = (try gateway.topics.readableKey(header.partition, of: topic), request.responder)
+        // Clients commit a negative offset for a partition whose offset they do not know.
+        if header.offset < 0 { return request.respond() }
+        guard committer.commit(header.offset, of: key, group: group, isExplicit: true) else {
+            throw RocketMQError(.refused(.entryFull))
+        }
+        if responder.isOneway { return responder.finish() }
+        committer.whenStored(group: group) { error in
+            if let error { responder.fail(RocketMQError(error)) } else { responder.respond() }
+        }
+    }
+
+    /// Handles the requests for a partition's end (30) and its start (31).
+    func bound(_ kind: FindOffsetCall.Kind, _ request: Request) throws(RocketMQError) {
+        let header = try PartitionRequest(request.command.fields)
+        let responder = request.responder
+        find(try makeCall(kind, header.topic, header.partition, request), responder) {
+            responder.respond(fields: OffsetResponse(offset: $0 ?? 0).fields)
+        }
+    }
+
+    /// Handles the request for the offset at a time (29). After the last message, that is the end of the partition.
+    func search(_ request: Request) throws(RocketMQError) {
+        let header = try SearchOffsetRequest(request.command.fields)
+        let end = try makeCall(.stableEnd, header.topic, header.partition, request)
+        var call = FindOffsetCall(kind: .time, topic: end.topic, partition: end.partition)
+        let isUpper = header.isUpperBoundary
+        call.timestamp = min(max(header.timestamp, 0), .max - 1) + (isUpper ? 1 : 0)
+        let responder = request.responder
+        // The end comes first. A message that arrives between the two calls is then not skipped.
+        find(end, responder) { [unowned self] end in
+            find(call, responder) { found in
+                let offset = min(found ?? .max, end ?? 0)
+                responder.respond(fields: OffsetResponse(offset: isUpper ? max(offset - 1, 0) : offset).fields)
+            }
+        }
+    }
+
+    /// Handles the request for the time of a partition's first message (32).
+    func earliestTime(_ request: Request) throws(RocketMQError) {
+        let header = try PartitionRequest(request.command.fields)
+        let topic = try RocketMQTopic(header.topic)
+        try request.require(.describe, topic)
+        let key = try gateway.topics.readableKey(header.partition, of: topic)
+        findFirstTime(key, from: 0, try request.responder.holding(256))
+    }
+
+    private func findFirstTime(_ key: PartitionKey, from start: Int64, _ responder: Responder) {
+        reader.schedule(for: responder.session.link, outlivesLink: true) { [unowned self] done in
+            let offset = max(start, hub.broker.partition(key)?.logStartOffset ?? 0)
+            reader.read(key, from: offset, .init(), connection: responder.session.number) { [unowned self] result in
+                switch result {
+                case .success(let (records, next)) where records.isEmpty && next > offset:
+                    findFirstTime(key, from: next, responder)
+                case .success(let (records, _)):
+                    responder.respond(fields: TimestampResponse(timestamp: records.first?.timestamp ?? -1).fields)
+                case .failure(let error): responder.fail(RocketMQError(error))
+                }
+                done()
+            }
+        }
+    }
+
+    private func makeCall(
+        _ kind: FindOffsetCall.Kind, _ name: String, _ partition: Int32, _ request: Request
+    ) throws(RocketMQError) -> FindOffsetCall {
+        let topic = try RocketMQTopic(name)
+        try request.require(.describe, topic)
+        return FindOffsetCall(kind: kind, topic: topic.storedName, partition: UInt32(bitPattern: partition))
+    }
+
+    private func find(_ call: FindOffsetCall, _ responder: Responder, _ completion: @escaping (Int64?) -> Void) {
+        hub.proxy.call(call, deadline: deadline) { result in
+            switch result {
+            case .success(let offset): completion(offset)
+            case .failure(let error): responder.fail(RocketMQError(error))
+            }
+        }
+    }
+}

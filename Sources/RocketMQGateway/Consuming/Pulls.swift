@@ -1,0 +1,248 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// The pulls of one session that have no response yet.
+struct PullState {
+    fileprivate let watches = WatchSet()
+    /// Sum of their `Pull.weight`.
+    fileprivate var weight = 0
+}
+
+/// Handles pulls (11, 361) from this node's own log.
+final class Pulls {
+    fileprivate static let maximumMessages = 32
+    /// Maximum size of the messages in a response, in bytes. The first message may be larger.
+    fileprivate static let maximumBytes = 256 << 10
+    private static let maximumWaitMilliseconds: Int64 = 60_000
+
+    private unowned let gateway: RocketMQGateway
+    fileprivate let reader: RecordReader
+    private let offsets: OffsetCommitter
+    /// Sum of `Pull.weight` over all sessions.
+    fileprivate(set) var weight = 0
+
+    init(_ gateway: RocketMQGateway, _ reader: RecordReader, _ offsets: OffsetCommitter) {
+        (self.gateway, self.reader, self.offsets) = (gateway, reader, offsets)
+    }
+
+    func pull(_ request: Request) throws(RocketMQError) {
+        let (header, session) = (try PullRequest(request.command.fields), request.session)
+        let (topic, group) = (try RocketMQTopic(header.topic), try GroupName.parse(header.group))
+        try request.require(.read, group: group)
+        try request.require(.read, topic)
+        let key = try gateway.topics.readableKey(header.partition, of: topic)
+        let pull = Pull(self, request.responder, header, topic, key, try Self.ownFilter(of: header))
+        _ = try pull.filter()
+        if header.flags.contains(.commitsOffset), header.commitOffset >= 0 {
+            offsets.commit(header.commitOffset, of: key, group: group, isExplicit: false)
+        }
+        let limit = gateway.settings.consumers.maximumPulls
+        guard weight + pull.weight <= limit, session.pulling.weight + pull.weight <= limit / 10 else {
+            throw .unavailable("too many pulls wait on this node")
+        }
+        weight += pull.weight
+        session.pulling.weight += pull.weight
+        let wait = header.flags.contains(.suspends) ? min(header.suspendMilliseconds, Self.maximumWaitMilliseconds) : 0
+        pull.start(deadline: gateway.hub.now + .milliseconds(wait))
+    }
+
+    /// The filter that the pull itself brings; nil if the subscription of the heartbeat counts.
+    private static func ownFilter(of header: PullRequest) throws(RocketMQError) -> TagExpression? {
+        guard ["TAG", ""].contains(header.expressionType), !header.flags.contains(.hasClassFilter) else {
+            throw .unsupportedFilter
+        }
+        return header.flags.contains(.hasSubscription) ? TagExpression(header.subscription ?? "*") : nil
+    }
+
+    func onEnd(_ session: RocketMQSession) {
+        gateway.hub.longPolls.cancel(session.pulling.watches)
+        weight -= session.pulling.weight
+        session.pulling.weight = 0
+    }
+}
+
+/// One pull, until its response.
+private final class Pull: LongPollRequest {
+    /// Share of `ConsumerSettings.maximumPulls`: 1, and more for a long filter.
+    let weight: Int
+
+    private let pulls: Pulls
+    private let responder: Responder
+    private let group: String
+    private let topic: RocketMQTopic
+    private let key: PartitionKey
+    private let ownFilter: TagExpression?
+    private let subscriptionVersion: Int64
+    private var limits: RecordCursor.Limits
+    /// Next offset to read. It passes the records that the filter refuses.
+    private var offset: Int64
+    private var hasSkipped = false
+    private var deadline = Instant.zero
+
+    init(
+        _ pulls: Pulls, _ responder: Responder, _ header: PullRequest, _ topic: RocketMQTopic, _ key: PartitionKey,
+        _ filter: TagExpression?
+    ) {
+        (self.pulls, self.responder, self.topic, self.key) = (pulls, responder, topic, key)
+        (group, offset) = (header.group, header.offset)
+        (ownFilter, subscriptionVersion) = (filter, header.subscriptionVersion)
+        weight = 1 + (header.subscription?.utf8.count ?? 0) / 128
+        limits = RecordCursor.Limits(
+            count: min(max(Int(header.maxMessages), 1), Pulls.maximumMessages),
+            bytes: min(Int(header.maxBytes ?? .max), Pulls.maximumBytes))
+    }
+
+    private var session: RocketMQSession { responder.session }
+    private var hub: GatewayHub { session.link.hub }
+
+    /// The filter that counts now. If the connection's heartbeat is missing or older than the pull, all messages pass:
+    /// clients filter by tag again, but cannot get back what the node has skipped.
+    func filter() throws(RocketMQError) -> TagExpression {
+        if let ownFilter { return ownFilter }
+        guard let known = session.registration?.groups[group]?.filters[topic.name], known.version >= subscriptionVersion
+        else { return TagExpression("*") }
+        guard let tags = known.tags else { throw .unsupportedFilter }
+        return tags
+    }
+
+    func start(deadline: Instant) {
+        self.deadline = deadline
+        if offset < 0 { return findGroupOffset() }
+        if offset > hub.broker.partition(key)?.endOffset ?? .max { checkOffset() } else { advance() }
+    }
+
+    /// A Java orderly consumer pulls at -1 after its query for the offset has failed. Code 21 would make it commit the
+    /// log start.
+    private func findGroupOffset() {
+        find(.committed) { [self] result in
+            switch result {
+            case .success(let committed):
+                offset = committed ?? hub.broker.partition(key)?.logStartOffset ?? 0
+                respond(.pullRetryImmediately)
+            case .failure(let error): fail(RocketMQError(error))
+            }
+        }
+    }
+
+    /// This node may be behind the node at which the consumer has read before. Only the leader knows the end.
+    private func checkOffset() {
+        find(.end) { [self] result in
+            guard case .success(let end?) = result, offset > end else { return advance() }
+            respondWithLogStart()
+        }
+    }
+
+    private func find(_ kind: FindOffsetCall.Kind, _ completion: @escaping (Result<Int64?, OperationError>) -> Void) {
+        let call = FindOffsetCall(kind: kind, topic: topic.storedName, partition: key.partition, group: group)
+        let timeout = session.gateway.settings.consumers.queryTimeout
+        hub.proxy.call(call, deadline: hub.now + timeout, completion: completion)
+    }
+
+    /// Whether the partition exists, and has nothing to read at `offset`.
+    private var isAtEnd: Bool { hub.broker.partition(key).map { offset >= $0.lastStableOffset } ?? false }
+
+    private func advance() {
+        if session.link.isClosed { return }
+        guard isAtEnd else { return pulls.reader.schedule(for: session.link) { [self] in read(done: $0) } }
+        guard hub.now < deadline else { return respond(hasSkipped ? .pullRetryImmediately : .pullNotFound) }
+        let query = PollQuery([.init(key, offset: offset)], isReadCommitted: true)
+        hub.longPolls.add(self, to: hub.longPolls.watch(query, for: session.pulling.watches), deadline: deadline)
+    }
+
+    func onChange(endWait: () -> Void) {
+        if isAtEnd { return }
+        endWait()
+        advance()
+    }
+
+    /// A change of leader ends the wait, too. The pull then begins another.
+    func onExpired(_ watch: PartitionWatch) { advance() }
+
+    private func read(done: @escaping () -> Void) {
+        // A cached cursor may still have deleted records.
+        guard offset >= hub.broker.partition(key)?.logStartOffset ?? 0 else {
+            respondWithLogStart()
+            return done()
+        }
+        do throws(RocketMQError) {
+            guard hub.broker.hasTopic(key.topic) else { throw .unknown(topic) }
+            // The rules may have changed while the pull has waited.
+            if session.link.rights.mustRefuse(.read, .topic, topic.storedName) {
+                throw RocketMQError(.noPermission, "the right to read topic \(topic.name) was revoked")
+            }
+            (limits.filter, limits.firstBytes) = (try filter(), session.responseRoom)
+            limits.bytes = min(limits.bytes, limits.firstBytes)
+        } catch {
+            fail(error)
+            return done()
+        }
+        pulls.reader.read(key, from: offset, limits, connection: session.number) { [self] result in
+            switch result {
+            case .success(let (records, next)): onRead(records, nextOffset: next)
+            case .failure(.refused(.offsetOutOfRange)): respondWithLogStart()
+            case .failure(let error): fail(RocketMQError(error))
+            }
+            done()
+        }
+    }
+
+    private func onRead(_ records: [Record], nextOffset: Int64) {
+        (hasSkipped, offset) = (hasSkipped || nextOffset > offset, nextOffset)
+        // Without messages, code 20 bounds the work of one pull, and lets the consumer commit what the filter refused.
+        // A client without room for a message gets that response only when it has read the earlier ones.
+        if records.isEmpty { return isAtEnd ? advance() : respond(.pullRetryImmediately) }
+        let encoder = MessageEncoder(topic, key, session.storeHost)
+        var writer = ByteWriter(capacity: records.reduce(0) { $0 + 320 + ($1.value?.count ?? 0) })
+        for record in records { encoder.append(record, to: &writer) }
+        session.gateway.metrics.traffic.recordsOut += UInt64(records.count)
+        session.gateway.metrics.traffic.bytesOut += UInt64(writer.count)
+        if session.link.hasFetchQuota { _ = session.link.chargeFetch(writer.count) }
+        respond(.success, body: writer.finish())
+    }
+
+    private func respondWithLogStart() {
+        offset = hub.broker.partition(key)?.logStartOffset ?? 0
+        respond(.pullOffsetMoved)
+    }
+
+    private func respond(_ code: ResponseCode, body: ByteSlice = .empty) {
+        let partition = hub.broker.partition(key)
+        let header = PullResponse(
+            nextOffset: offset, minOffset: partition?.logStartOffset ?? 0,
+            maxOffset: max(partition?.lastStableOffset ?? 0, offset))
+        if end() { responder.respond(code, fields: header.fields, body: body) }
+    }
+
+    private func fail(_ error: RocketMQError) { if end() { responder.fail(error) } }
+
+    /// Returns false if the connection has ended, which has ended its pulls.
+    private func end() -> Bool {
+        if session.link.isClosed { return false }
+        pulls.weight -= weight
+        session.pulling.weight -= weight
+        return true
+    }
+}
+
+extension RocketMQError {
+    static let unsupportedFilter = RocketMQError(
+        .subscriptionParseFailed, "Holdfast filters only by tag; SQL92 and class filters are not supported")
+}
+
+extension Topics {
+    /// Key of a partition that consumers may read. A pull would not settle the messages of a queue, and the queue's own
+    /// consumers would remove them meanwhile.
+    func readableKey(_ partition: Int32, of topic: RocketMQTopic) throws(RocketMQError) -> PartitionKey {
+        guard let found = find(topic) else { throw .unknown(topic) }
+        guard hub.broker.isQueue(topic: found.number) == false else {
+            throw RocketMQError(.noPermission, "topic \(topic.name) belongs to a queue; consume it with an AMQP client")
+        }
+        guard let key = found.key(partition) else {
+            throw RocketMQError(.systemError, "topic \(topic.name) has no queue \(partition)")
+        }
+        return key
+    }
+}

@@ -1,0 +1,199 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastGatewayCore
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// Decodes the batches of one read in small steps. It is a value, so a step may run on any thread.
+///
+/// Stored batches are input: a Kafka client may have written anything into them. A record whose headers cannot be
+/// read comes without them. The rest of a batch that cannot be decoded comes as one *placeholder*: its body is the
+/// stored batch, and it has the header `x-unreadable-batch`. So the consumer neither stalls nor misses it.
+struct RecordCursor: Sendable {
+    /// The records that one step may take.
+    struct Limits: Sendable {
+        var filter = TagExpression("*")
+        var count = 1
+        /// Maximum size of the messages together, in bytes. The first message may be larger.
+        var bytes = 0
+        /// Maximum size of the first message, in bytes.
+        var firstBytes = Int.max
+    }
+
+    /// The result of one step.
+    struct Step: Sendable {
+        var records: [Record] = []
+        /// Cost of the step, in units of about one byte copied.
+        var work = 0
+        /// Whether the step has stopped at a batch that takes too long for the event loop.
+        var needsOtherThread = false
+    }
+
+    private struct Batch {
+        let bytes: ByteSlice
+        let header: RecordBatchHeader
+        var records: RecordIterator
+        /// Memory of the decompressed records, in bytes; 0 if the batch is not compressed.
+        let decompressedBytes: Int
+    }
+
+    /// Cost after which a step ends.
+    private static let maximumWork = 1 << 20
+    /// Approximate size of a message without body and properties, in bytes.
+    private static let overhead = 128
+    /// Maximum size of the headers that are decoded, in bytes. The largest list of properties fits.
+    private static let maximumHeaderBytes = 128 << 10
+    /// Size of a batch above which the search for an offset inside it runs on another thread, in bytes.
+    private static let maximumSearchedBytes = 128 << 10
+
+    /// Offset of the next record, or of the gap before it.
+    private(set) var offset: Int64
+    private let end: Int64
+    /// The batches after `batch`.
+    private var rest: ByteSlice
+    private var batch: Batch?
+    /// A decoded record that no step has taken yet, and its approximate size as a message.
+    private var next: (record: Record, bytes: Int)?
+
+    init(_ fetched: FetchedRecords, from offset: Int64) {
+        (self.offset, end) = (offset, fetched.nextOffset)
+        // The batches are copied, because a cached cursor would otherwise keep whole log entries in memory.
+        var writer = ByteWriter(capacity: fetched.batches.reduce(0) { $0 + $1.count })
+        for batch in fetched.batches { writer.bytes(batch) }
+        rest = writer.finish()
+    }
+
+    var isAtEnd: Bool { offset >= end }
+    var memoryBytes: Int { 512 + rest.storage.capacity + (batch?.decompressedBytes ?? 0) }
+
+    /// Takes the next records that pass the filter.
+    mutating func step(_ limits: Limits, isOnEventLoop: Bool) -> Step {
+        var (step, bytes) = (Step(), 0)
+        while !isAtEnd, step.records.count < limits.count, step.work < Self.maximumWork, !step.needsOtherThread {
+            guard let (record, size) = next else {
+                if batch == nil { openBatch(&step, isOnEventLoop: isOnEventLoop) } else { decodeRecord(&step) }
+                continue
+            }
+            if limits.filter.matchesAll || limits.filter.matches(record.headers.last { $0.name == "TAGS" }?.value) {
+                guard bytes + size <= (step.records.isEmpty ? limits.firstBytes : limits.bytes) else { break }
+                step.records.append(record)
+                bytes += size
+                step.work += size
+            }
+            (offset, next) = (record.offset + 1, nil)
+        }
+        return step
+    }
+
+    /// Begins the next batch, and skips its records before `offset`.
+    private mutating func openBatch(_ step: inout Step, isOnEventLoop: Bool) {
+        // The read has checked that the batches are complete, so only the end of `rest` has no header.
+        guard case .success(let header) = Result(catching: { try RecordBatch.framedHeader(rest) }) else {
+            return offset = end
+        }
+        let isCompressed = header.codec != CompressionCodec.none
+        let isSlow = isCompressed || header.baseOffset < offset && header.totalLength > Self.maximumSearchedBytes
+        if isSlow, isOnEventLoop { return step.needsOtherThread = true }
+        let bytes = rest.slice(0, header.totalLength)
+        rest = rest.dropFirst(header.totalLength)
+        step.work += Self.overhead
+        do {
+            let body = try Compression.records(of: bytes, header)
+            if isCompressed { step.work += body.count }
+            var records = RecordIterator(header: header, body: body)
+            records.maximumHeaderBytes = 0
+            var ahead = records
+            while header.baseOffset < offset, let record = try ahead.next(), record.offset < offset {
+                records = ahead
+                step.work += Self.overhead
+            }
+            let memory = isCompressed ? body.storage.capacity : 0
+            batch = Batch(bytes: bytes, header: header, records: records, decompressedBytes: memory)
+        } catch {
+            step.work = Self.maximumWork - 1
+            setPlaceholder(for: bytes, header)
+        }
+    }
+
+    private mutating func decodeRecord(_ step: inout Step) {
+        guard var open = batch.take() else { return }
+        do {
+            guard let record = try Self.read(&open.records) else { return }
+            batch = open
+            let headerBytes = min(open.records.headerBytes, Self.maximumHeaderBytes)
+            step.work += Self.overhead + 8 * headerBytes
+            next = (record, Self.size(of: record) + headerBytes)
+        } catch {
+            setPlaceholder(for: open.bytes, open.header)
+        }
+    }
+
+    /// Reads a record with its headers, or else without them.
+    private static func read(_ records: inout RecordIterator) throws(RecordError) -> Record? {
+        let before = records
+        do {
+            records.maximumHeaderBytes = maximumHeaderBytes
+            return try records.next()
+        } catch {
+            records = before
+            records.maximumHeaderBytes = 0
+            return try records.next()
+        }
+    }
+
+    private static func size(of record: Record) -> Int {
+        overhead + min(record.value?.count ?? 0, MessageEncoder.maximumBodyBytes)
+    }
+
+    /// The placeholder has the batch's last offset, so that a consumer which has committed it does not get another.
+    private mutating func setPlaceholder(for bytes: ByteSlice, _ header: RecordBatchHeader) {
+        guard header.lastOffset >= offset else { return }
+        let mark = RecordHeader(name: "x-unreadable-batch", value: ByteSlice(utf8: "true"))
+        let record = Record(
+            offset: header.lastOffset, timestamp: header.maxTimestamp, key: nil, value: bytes, headers: [mark])
+        next = (record, Self.size(of: record))
+    }
+}
+
+/// Cursors between two pulls, so that each batch is read and decompressed once. The cache has two generations. It
+/// drops the older one when the younger one has half of the memory, and at intervals.
+struct CursorCache {
+    struct Key: Hashable {
+        let connection: UInt64
+        let partition: PartitionKey
+    }
+
+    private static let generationTime = Duration.seconds(10)
+
+    private let limit: Int
+    private var young: [Key: RecordCursor] = [:]
+    private var old: [Key: RecordCursor] = [:]
+    private var youngBytes = 0
+    private var nextRotation = Instant.zero
+
+    init(limit: Int) { self.limit = limit }
+
+    /// Removes a cursor, and returns it if it is at `offset`.
+    mutating func take(_ key: Key, at offset: Int64) -> RecordCursor? {
+        let recent = young.removeValue(forKey: key)
+        youngBytes -= recent?.memoryBytes ?? 0
+        return (old.removeValue(forKey: key) ?? recent).flatMap { $0.offset == offset ? $0 : nil }
+    }
+
+    mutating func put(_ cursor: RecordCursor, _ key: Key) {
+        _ = take(key, at: cursor.offset)
+        guard !cursor.isAtEnd else { return }
+        if youngBytes + cursor.memoryBytes > limit / 2 { rotate() }
+        young[key] = cursor
+        youngBytes += cursor.memoryBytes
+    }
+
+    mutating func tick(now: Instant) {
+        guard now >= nextRotation else { return }
+        nextRotation = now + Self.generationTime
+        rotate()
+    }
+
+    private mutating func rotate() { (old, young, youngBytes) = (young, [:], 0) }
+}

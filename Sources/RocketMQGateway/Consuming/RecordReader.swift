@@ -1,0 +1,94 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
+
+/// Reads single records of partitions from this node's log. It leaves out open and aborted transactions. Few reads run
+/// at a time, clients take turns, and one turn of the event loop does a limited amount of decoding.
+final class RecordReader {
+    typealias Completion = (Result<(records: [Record], nextOffset: Int64), OperationError>) -> Void
+
+    /// Size of one read from the log, in bytes.
+    private static let readBytes = 256 << 10
+    /// Maximum `RecordCursor.Step.work` in one turn of the event loop.
+    private static let workPerTurn = 4 << 20
+
+    private unowned let hub: GatewayHub
+    private let jobs = FairQueue(concurrency: 8)
+    private var cursors: CursorCache
+    /// Reads here never wait for records, so this set stays empty.
+    private let watches = WatchSet()
+    private var work = 0
+    /// Callbacks that free the places of finished jobs. They wait for the next turn, because this turn has done enough.
+    private var deferred: [() -> Void] = []
+
+    init(_ hub: GatewayHub, cacheBytes: Int) {
+        self.hub = hub
+        cursors = CursorCache(limit: cacheBytes)
+    }
+
+    /// Runs `job` when it is the client's turn. The job calls `read` at most once, and then its argument. It is dropped
+    /// if the client has disconnected by then, unless it `outlivesLink`.
+    func schedule(for link: ClientLink, outlivesLink: Bool = false, _ job: @escaping FairQueue.Work) {
+        jobs.add(link, outlivesLink: outlivesLink) { [unowned self] done in
+            job { [unowned self] in
+                if work < Self.workPerTurn { return done() }
+                deferred.append(done)
+                hub.requestTurn?()
+            }
+        }
+    }
+
+    /// Reads records from `offset` on. The result may have none although the partition has more: a step has limits.
+    /// The next read of the same `connection` continues in the decoded batch.
+    func read(
+        _ key: PartitionKey, from offset: Int64, _ limits: RecordCursor.Limits, connection: UInt64,
+        completion: @escaping Completion
+    ) {
+        let cacheKey = CursorCache.Key(connection: connection, partition: key)
+        if let cursor = cursors.take(cacheKey, at: offset) { return decode(cursor, limits, cacheKey, completion) }
+        hub.partitions.read(
+            key, from: offset, maximumBytes: Self.readBytes, isolation: .readCommitted, waitingUntil: .zero, in: watches
+        ) { [self] result in
+            switch result {
+            case .success(let fetched):
+                let cursor = RecordCursor(fetched, from: offset)
+                // A read without visible batches has still walked over aborted ones.
+                work += fetched.batches.isEmpty ? Self.readBytes : cursor.memoryBytes
+                decode(cursor, limits, cacheKey, completion)
+            case .failure(let error): completion(.failure(error))
+            }
+        }
+    }
+
+    private func decode(
+        _ start: RecordCursor, _ limits: RecordCursor.Limits, _ key: CursorCache.Key, _ completion: @escaping Completion
+    ) {
+        let finish = { [self] (cursor: RecordCursor, step: RecordCursor.Step) in
+            work += step.work
+            cursors.put(cursor, key)
+            completion(.success((step.records, cursor.offset)))
+        }
+        var cursor = start
+        let step = cursor.step(limits, isOnEventLoop: true)
+        guard step.needsOtherThread, step.records.isEmpty else { return finish(cursor, step) }
+        work += step.work
+        let job: @Sendable () -> (RecordCursor, RecordCursor.Step) = { [cursor] in
+            var cursor = cursor
+            let step = cursor.step(limits, isOnEventLoop: false)
+            return (cursor, step)
+        }
+        hub.replica.compute(job) { finish($0.0, $0.1) }
+    }
+
+    func tick(now: Instant) { cursors.tick(now: now) }
+
+    func endTurn() {
+        work = 0
+        guard !deferred.isEmpty else { return }
+        let callbacks = deferred
+        deferred = []
+        for done in callbacks { done() }
+    }
+}
