@@ -10,9 +10,8 @@ import HoldfastRocketMQWire
 struct SendState {
     /// IPv4 address of the client; 0 if it has none.
     let bornAddress: UInt32
-    /// Topic that was just looked up, with the lookup's error. It is set while the link releases the held frames, so
-    /// that they do not repeat the lookup one after the other.
-    fileprivate var lookup: (topic: RocketMQTopic, error: RocketMQError?)?
+    /// The last lookup of a topic. Its result holds for a moment, so that the sends behind it do not each wait as long.
+    fileprivate var lookup: (topic: RocketMQTopic, creates: Bool, error: RocketMQError?, end: Instant)?
     /// Result from the worker thread, with the body that it belongs to.
     fileprivate var decoded: (body: ByteSlice, result: Result<DecodedSend, RocketMQError>)?
 
@@ -27,6 +26,8 @@ final class Sends {
     private static let maximumInlineBytes = 64 << 10
     /// Maximum size of such bodies in one turn of the event loop, in bytes.
     private static let inlineBytesPerTurn = 2 << 20
+    /// Time for which a session trusts a lookup that has not found its partition.
+    private static let lookupLifetime = Duration.milliseconds(200)
 
     private unowned let gateway: RocketMQGateway
     private unowned let hub: GatewayHub
@@ -91,23 +92,23 @@ final class Sends {
     private func lookUp(_ topic: RocketMQTopic, _ header: SendRequest, _ request: Request) throws(RocketMQError) {
         let session = request.session
         let exists = gateway.topics.find(topic) != nil
-        if let lookup = session.sending.lookup, lookup.topic == topic {
+        let creates = !exists && (topic.group != nil || mayCreate(topic, header, request.rights))
+        if let lookup = session.sending.lookup, lookup.topic == topic, lookup.creates == creates,
+            hub.now < lookup.end
+        {
             let outside = RocketMQError(.systemError, "topic \(topic.name) has no queue \(header.partition)")
             throw lookup.error ?? (exists ? outside : .unknown(topic))
         }
         if let group = topic.group { try GroupName.parse(group) }
         let responder = try request.responder.holding(request.frame.count)
         session.link.hold(request.frame)
-        let resume = { (error: RocketMQError?) in
+        let resume = { [unowned hub] (error: RocketMQError?) in
             responder.finish()
-            session.sending.lookup = (topic, error)
+            session.sending.lookup = (topic, creates, error, hub.now + Self.lookupLifetime)
             session.link.release()
-            session.sending.lookup = nil
         }
         let deadline = hub.now + gateway.settings.sendTimeout
-        guard !exists, topic.group != nil || mayCreate(topic, header, request.rights) else {
-            return gateway.topics.catchUp(deadline: deadline, completion: resume)
-        }
+        guard creates else { return gateway.topics.catchUp(deadline: deadline, completion: resume) }
         let count = min(max(Int(header.defaultPartitionCount), 1), Routes.templatePartitions)
         gateway.topics.create(topic, partitions: count, deadline: deadline) { resume($0.error) }
     }
