@@ -9,6 +9,7 @@ import Synchronization
 struct Campaign: Sendable {
     let seeds: ClosedRange<UInt64>
     let withQueues: Bool
+    let withRocketMQ: Bool
     let withSpool: Bool
     let jobs: Int
     /// Number of failed seeds after which the campaign stops.
@@ -66,9 +67,8 @@ struct Campaign: Sendable {
             }
             guard let seed else { return }
             CrashReporter.setContext("seed \(seed) of the simulation")
-            let result =
-                withSpool
-                ? SpoolRun(seed: seed).run() : Simulation(plan: .init(seed: seed, withQueues: withQueues)).run()
+            let plan = SimulationPlan(seed: seed, withQueues: withQueues, withRocketMQ: withRocketMQ)
+            let result = withSpool ? SpoolRun(seed: seed).run() : Simulation(plan: plan).run()
             shared.state.withLock { state in
                 state.report.add(result)
                 if state.report.failures.count >= maximumFailures { state.next = nil }
@@ -81,7 +81,7 @@ struct Campaign: Sendable {
         try output.write(report.summary(seconds: seconds, jobs: jobs))
         for failure in report.failures.sorted(by: { $0.seed < $1.seed }) {
             try output.write("\n" + CampaignReport.describe(failure))
-            let flag = withSpool ? " --spool" : withQueues ? " --queues" : ""
+            let flag = (withSpool ? " --spool" : withQueues ? " --queues" : "") + (withRocketMQ ? " --rocketmq" : "")
             try output.write("replay: cluster/simulate --seed \(failure.seed)\(flag)\n")
         }
         // Skip the coverage check for spool runs: they lack most other clients, so the faults for those never occur.

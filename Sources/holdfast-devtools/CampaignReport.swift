@@ -5,6 +5,9 @@ import HoldfastSimulator
 struct CampaignReport {
     private(set) var runs = 0
     private var queueRuns = 0
+    private var rocketMQRuns = 0
+    /// Number of runs that have only Kafka clients.
+    private var kafkaRuns = 0
     private(set) var failures: [SimulationResult] = []
     private var coverage = Coverage()
     private var simulated: UInt64 = 0
@@ -19,6 +22,8 @@ struct CampaignReport {
     mutating func add(_ result: SimulationResult) {
         runs += 1
         if result.hasQueues { queueRuns += 1 }
+        if result.hasRocketMQ { rocketMQRuns += 1 }
+        if !result.hasQueues, !result.hasRocketMQ { kafkaRuns += 1 }
         coverage.add(result.coverage)
         simulated += result.simulated
         acknowledged += result.acknowledged
@@ -30,10 +35,11 @@ struct CampaignReport {
     }
 
     /// Returns the faults that never took effect, if there were enough runs to expect them. Ordinary faults need
-    /// `minimum` runs without queues; queue faults need a tenth as many runs with queues.
+    /// `minimum` runs with only Kafka clients. Events of other clients need a tenth as many runs with those clients.
     func missing(afterRuns minimum: Int) -> [FaultClass] {
         coverage.missing.filter {
-            FaultClass.queueEvents.contains($0) ? queueRuns >= minimum / 10 : runs - queueRuns >= minimum
+            if FaultClass.rocketMQEvents.contains($0) { return rocketMQRuns >= minimum / 10 }
+            return FaultClass.queueEvents.contains($0) ? queueRuns >= minimum / 10 : kafkaRuns >= minimum
         }
     }
 
@@ -57,6 +63,7 @@ struct CampaignReport {
         return TextTable(rows: rows).text + "\n" + TextTable(rows: [
             ["seeds", NumberText.grouped(runs)],
             ["seeds with queues", NumberText.grouped(queueRuns)],
+            ["seeds with RocketMQ clients", NumberText.grouped(rocketMQRuns)],
             ["events", NumberText.grouped(events)],
             ["event hash", String(eventHash, radix: 16)],
             ["simulated seconds", NumberText.grouped(Int(Duration.microseconds(simulated).wholeSeconds))],

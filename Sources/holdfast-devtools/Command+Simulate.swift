@@ -10,6 +10,7 @@ extension Command {
             Flag("seed", "N", "run this seed and print every event"),
             Flag("seeds", "A..B", "run all seeds from A to B"),
             Flag(switch: "queues", "give every seed queues and AMQP clients"),
+            Flag(switch: "rocketmq", "give every seed RocketMQ clients"),
             Flag(switch: "spool", "give every seed a spool, in place of most other clients"),
             Flag("jobs", "N", "number of threads for --seeds", default: "2"),
             Flag("stop-after", "N", "stop after N failed seeds", default: "10"),
@@ -23,13 +24,16 @@ extension Command {
               2. A healthy majority of the nodes must serve the clients.
               3. All remaining nodes must agree on the same data.
 
-            The odd seeds from \(SimulationPlan.firstSeedWithQueues) on have queues and AMQP clients.
+            The odd seeds from \(SimulationPlan.firstSeedWithQueues) on have queues and AMQP clients. The multiples of 5
+            from \(SimulationPlan.firstSeedWithRocketMQ) on have RocketMQ clients.
 
             The exit code is 1 if a seed fails. The output then has the command that repeats it. The exit code is also 1
             if a kind of fault never took effect in \(Campaign.seedsForCoverage) seeds or more.
             """
     ) { arguments throws(CommandError) in
-        if arguments.has("queues"), arguments.has("spool") { throw .usage("give --queues or --spool, not both") }
+        for flag in ["queues", "rocketmq"] where arguments.has(flag) && arguments.has("spool") {
+            throw .usage("give --\(flag) or --spool, not both")
+        }
         if arguments.has("link-graphs") { return try linkGraphs() }
         if arguments.has("link-graph") {
             return try replay(graph: try arguments.integer("link-graph", in: 0...LinkGraphRun.count - 1))
@@ -38,8 +42,8 @@ extension Command {
         case (let seed?, nil): return try replay(try number(seed), arguments)
         case (nil, let seeds?):
             let campaign = Campaign(
-                seeds: try range(seeds), withQueues: arguments.has("queues"), withSpool: arguments.has("spool"),
-                jobs: try arguments.integer("jobs", in: 1...64),
+                seeds: try range(seeds), withQueues: arguments.has("queues"), withRocketMQ: arguments.has("rocketmq"),
+                withSpool: arguments.has("spool"), jobs: try arguments.integer("jobs", in: 1...64),
                 maximumFailures: try arguments.integer("stop-after", in: 1...1_000_000))
             return try campaign.run()
         default: throw .usage("give one of --seed, --seeds, --link-graph and --link-graphs")
@@ -82,7 +86,8 @@ extension Command {
 
     private static func replay(_ seed: UInt64, _ arguments: Arguments) throws(CommandError) -> Int32 {
         let transcript = Transcript()
-        let plan = SimulationPlan(seed: seed, withQueues: arguments.has("queues"))
+        let plan = SimulationPlan(
+            seed: seed, withQueues: arguments.has("queues"), withRocketMQ: arguments.has("rocketmq"))
         let result =
             arguments.has("spool")
             ? SpoolRun(seed: seed, trace: transcript.add).run() : Simulation(plan: plan, trace: transcript.add).run()

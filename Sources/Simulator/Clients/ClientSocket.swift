@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastNode
+import HoldfastRocketMQGateway
 import HoldfastSimulatedIO
 
 /// Connection between a client and the process on a machine, with the state of both ends.
@@ -36,8 +37,12 @@ final class ClientSocket: ClientConnection {
     struct Receiver {
         let receive: (ByteSlice) throws -> Void
         let closed: () -> Void
-        var isKafka = false
+        var listener = Listener.amqp
+        /// Called when the node reads the next request.
+        var onRead: (() -> Void)?
     }
+
+    enum Listener { case kafka, amqp, rocketMQ }
 
     struct PendingCall {
         let correlation: Int32
@@ -82,7 +87,12 @@ final class ClientSocket: ClientConnection {
     }
 
     private func readBacklog() {
-        while isReading, let link, !backlog.isEmpty { link.receive(backlog.removeFirst()) }
+        while isReading, let link, !backlog.isEmpty { pass(backlog.removeFirst(), to: link) }
+    }
+
+    private func pass(_ request: ByteSlice, to link: any ClientInput) {
+        receiver?.onRead?()
+        link.receive(request)
     }
 
     func close(reason: String) {
@@ -93,15 +103,19 @@ final class ClientSocket: ClientConnection {
     func arrived(_ request: ByteSlice, at machine: Machine) {
         guard let link = self.link ?? open(at: machine) else { return }
         self.link = link
-        if isReading, backlog.isEmpty { link.receive(request) } else { backlog.append(request) }
+        if isReading, backlog.isEmpty { pass(request, to: link) } else { backlog.append(request) }
     }
 
     private func open(at machine: Machine) -> (any ClientInput)? {
-        guard receiver?.isKafka == false else {
-            return machine.kafka.map { $0.hub.open(self, by: KafkaListener.plain.listener, of: $0) }
+        switch receiver?.listener ?? .kafka {
+        case .kafka: return machine.kafka.map { $0.hub.open(self, by: KafkaListener.plain.listener, of: $0) }
+        case .amqp:
+            let listener = AMQPListener.plain.listener(needsLogin: false)
+            return machine.amqp.flatMap { machine.gateways?.openOnLeader(self, by: listener, of: $0) }
+        case .rocketMQ:
+            let listener = RocketMQListener.plain.listener(needsLogin: false)
+            return machine.rocketMQ.flatMap { machine.gateways?.open(self, by: listener, of: $0) }
         }
-        let listener = AMQPListener.plain.listener(needsLogin: false)
-        return machine.amqp.flatMap { machine.gateways?.openOnLeader(self, by: listener, of: $0) }
     }
 
     /// Ends the broker's side of the connection. `isNoticed` is false if the broker's process has ended.

@@ -27,6 +27,7 @@ final class Workload {
     private var groups: [SimulatedGroup] = []
     private var compaction: SimulatedCompaction?
     private(set) var queues: SimulatedQueues?
+    private(set) var rocketMQ: SimulatedRocketMQ?
     private unowned var simulation: Simulation?
     let plan: SimulationPlan
     private var random: SimulationRandom
@@ -69,6 +70,8 @@ final class Workload {
         compaction?.begin()
         queues = plan.queues.map { SimulatedQueues(simulation: simulation, plan: $0) }
         queues?.begin()
+        rocketMQ = plan.rocketMQ.map { SimulatedRocketMQ(simulation: simulation, plan: $0) }
+        rocketMQ?.begin()
     }
 
     private func addGroups(_ plan: GroupPlan, to simulation: Simulation) {
@@ -125,6 +128,7 @@ final class Workload {
         for group in groups { group.close() }
         compaction?.close()
         queues?.close()
+        rocketMQ?.close()
     }
 
     /// Whether every value was acknowledged or given up.
@@ -136,7 +140,7 @@ final class Workload {
     /// Whether every producer that waits for acknowledgements has received one since `time`.
     func acknowledgements(since time: UInt64) -> Bool {
         producers.allSatisfy { !$0.isAcknowledged || $0.lastAcknowledgement >= time }
-            && queues?.hasConfirms(since: time) ?? true
+            && queues?.hasConfirms(since: time) ?? true && rocketMQ?.hasAcknowledgements(since: time) ?? true
     }
 
     /// Starts the final checks: clients read all topics to the end, and compare the contents with what was sent.

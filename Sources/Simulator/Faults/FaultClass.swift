@@ -125,6 +125,18 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case deadDiverted = "dead-diverted"
     // Queues: the work budget of a turn was used up, so work was left for the next turn.
     case budgetSpent = "budget-spent"
+    // All further cases are events of RocketMQ clients.
+    case sendRetried = "send-retried"
+    // A send has got SEND_OK although a new leader was elected while it waited.
+    case sendOutlivedLeader = "send-outlived-leader"
+    case failedSendStored = "failed-send-stored"
+    case partitionHandedOver = "partition-handed-over"
+    // A node has got a pull for an offset that it does not have yet.
+    case pulledAhead = "pulled-ahead"
+    // A group's offset has gone back, because two consumers have committed at the same time.
+    case offsetRewound = "offset-rewound"
+    case levelRefused = "level-refused"
+    case levelRaised = "level-raised"
 }
 
 /// Number of times that each fault has taken effect.

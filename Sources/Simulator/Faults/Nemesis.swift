@@ -44,6 +44,11 @@ final class Nemesis {
     /// Whether `machine` may have lost written entries, which only the others can restore.
     func mayLackEntries(_ machine: Machine) -> Bool { plan.hasRelaxed && victims.contains(machine.number) }
 
+    /// Number of lasting faults so far.
+    var faultCount: Int { nextNumber }
+    /// Whether no lasting fault is active.
+    var isIdle: Bool { activeFaults.isEmpty && !isLosingWrites }
+
     func begin(in simulation: Simulation) {
         guard !plan.faults.isEmpty else { return }
         simulation.schedule(.nemesis, after: pause)
@@ -116,17 +121,7 @@ final class Nemesis {
             simulation.clusterOperator.begin(fault)
         case .transferToMember: transferToMember(in: simulation)
         case .transfer, .clientKilled, .clientStalled, .overload: disturbClients(fault, in: simulation)
-        case .lostWrite, .tornWrite, .reorderedWrites, .lostName, .memberReturned, .stateFetched: break
-        // The simulated consumer groups cause these events themselves.
-        case .groupMemberCrashed, .groupMemberPaused, .groupMemberLeft, .staticMemberReplaced, .groupProtocolChanged,
-            .sharedWithClassic, .classicRebalance, .consumerRebalance, .staleCommitRefused, .groupTransactionCommitted,
-            .groupTransactionAborted, .slowRevocation, .unstableOffsets, .formerCoordinatorAsked:
-            break
-        case .partitionCleaned, .segmentsRewritten, .replacementRefused, .committedUnflushed, .rejoined,
-            .acknowledgedByLeader, .leaderAckLost, .redelivered, .publishRefused, .publishReturned, .queueTransaction,
-            .queueReadByKafka, .queueWrittenByKafka, .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit,
-            .deadDiverted, .budgetSpent:
-            break
+        default: preconditionFailure("\(fault) is an effect of faults or of clients, and cannot be injected")
         }
     }
 

@@ -16,7 +16,7 @@ extension SimulationPlan {
     /// Creates a plan in which a blocking client replaces most other clients.
     package init(forBlockingClient seed: UInt64) {
         self.init(seed: seed)
-        (queues, groups, compaction, transactionalProducers) = (nil, nil, nil, 0)
+        (queues, rocketMQ, groups, compaction, transactionalProducers) = (nil, nil, nil, nil, 0)
         faults.removeAll { [.crashAtAnswer, .leaderFrozen].contains($0) }
         (producers, consumers, maximumValueBytes) = (1, 0, 16)
         produceInterval = max(produceInterval, 100_000)
@@ -45,7 +45,8 @@ package final class BlockingClientSocket {
 
     fileprivate init(_ socket: ClientSocket, isAMQP: Bool, in simulation: Simulation) {
         (self.socket, self.simulation) = (socket, simulation)
-        socket.receiver = .init(receive: { [weak self] in self?.received.append($0) }, closed: {}, isKafka: !isAMQP)
+        socket.receiver = .init(
+            receive: { [weak self] in self?.received.append($0) }, closed: {}, listener: isAMQP ? .amqp : .kafka)
     }
 
     package var isClosed: Bool { socket.isClosed }

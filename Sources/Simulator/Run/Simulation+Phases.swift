@@ -7,6 +7,7 @@ import HoldfastSimulatedIO
 package struct SimulationResult: Sendable {
     package let seed: UInt64
     package let hasQueues: Bool
+    package let hasRocketMQ: Bool
     /// First violation; nil if the run has passed.
     package let violation: String?
     package let coverage: Coverage
@@ -50,17 +51,30 @@ extension Simulation {
         for machine in machines { machine.gateways?.abandon() }
         dropTimers()
         return SimulationResult(
-            seed: plan.seed, hasQueues: plan.queues != nil, violation: violation, coverage: coverage,
-            eventHash: eventHash, events: eventCount, simulated: now,
-            acknowledged: history.acknowledgedCount + (workload.queues?.history.confirmedCount ?? 0),
+            seed: plan.seed, hasQueues: plan.queues != nil, hasRocketMQ: plan.rocketMQ != nil, violation: violation,
+            coverage: coverage, eventHash: eventHash, events: eventCount, simulated: now,
+            acknowledged: history.acknowledgedCount + (workload.queues?.history.confirmedCount ?? 0)
+                + (workload.rocketMQ?.history.acknowledgedCount ?? 0),
             elections: observer.elections, recovery: recovery, lostNodes: machines.count(where: \.health.isKeptDown))
+    }
+
+    /// Runs until `pendingReason` returns nil. After `livenessBound`, reports the last reason as a violation. Returns
+    /// false after a violation.
+    func wait(for pendingReason: () -> String?) -> Bool {
+        let limit = now + Self.livenessBound
+        while let wrong = pendingReason() {
+            if now >= limit { fail(wrong) }
+            _ = run(until: now + 50_000) { false }
+            if violation != nil { return false }
+        }
+        return true
     }
 
     /// Checks I17: after the faults, a healthy majority must serve without the other nodes.
     private func converge() -> UInt64 {
         logEvent("phase", "liveness", "faults end")
         nemesis.stop(in: self)
-        guard endChanges() else { return 0 }
+        guard endChanges(), workload.rocketMQ?.upgrade?.finish() ?? true else { return 0 }
         let voters = machines.filter { clusterOperator.membership.voters.contains($0.id.rawValue) }
         let majority = voters.count / 2 + 1
         var core = voters.filter { !$0.health.isKeptDown && !$0.health.isDamaged }
@@ -115,7 +129,8 @@ extension Simulation {
         guard run(until: now + Self.livenessBound, { self.workload.isDrained }) else {
             return fail("I17: values are still unacknowledged long after all faults ended")
         }
-        workload.queues?.audit()
+        workload.rocketMQ?.audit()
+        if violation == nil { workload.queues?.audit() }
         guard violation == nil else { return }
         workload.beginFinalAudit()
         guard run(until: now + Self.livenessBound, { self.workload.isAudited }) else {

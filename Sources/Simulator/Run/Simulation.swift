@@ -8,6 +8,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
 import HoldfastRaft
+import HoldfastRocketMQGateway
 import HoldfastSimulatedIO
 
 /// One run: production nodes on simulated machines, with clients, faults and checks. It depends only on the seed.
@@ -169,6 +170,7 @@ package final class Simulation {
     /// Ends a turn of the machine's event loop, and checks the invariants. Call it after each event on the machine.
     func finishTurn(_ machine: Machine) {
         let work = machine.endTurn()
+        workload.rocketMQ?.observe(machine)
         let budget = plan.settings.stepsPerTurn
         if let wrong = MessageLedger.checkTurn(steps: work.steps, budget: budget) { fail(wrong) }
         if work.isCutShort { takeAnotherTurn(machine) }
@@ -242,7 +244,9 @@ package final class Simulation {
 
     private func install(_ node: Node, on machine: Machine) {
         let usesQueues = plan.queues != nil || blockingClient != nil
-        machine.serve(kafka: plan.kafka, amqp: usesQueues ? AMQPSettings() : nil, ticksPerGatewayTick: 3)
+        machine.serve(
+            plan.rocketMQ?.gateways ?? GatewaySettings(), kafka: plan.kafka, amqp: usesQueues ? AMQPSettings() : nil,
+            rocketMQ: plan.rocketMQ?.settings, ticksPerGatewayTick: 3)
         machine.runtime?.onRoleChange = { [unowned self, unowned machine] change in
             self.trace.mix(change.term)
             self.logEvent("node \(machine.id)", "\(change.role)", "term \(change.term)")

@@ -29,6 +29,7 @@ package struct SimulationPlan: Sendable {
     package var groups: GroupPlan?
     package var compaction: CompactionPlan?
     var queues: QueuePlan?
+    var rocketMQ: RocketMQPlan?
     package var partitions: Int
     package var produceInterval: UInt64
     package var maximumValueBytes: Int
@@ -42,9 +43,11 @@ package struct SimulationPlan: Sendable {
     /// Lowest seed that can have queues: odd seeds from here on do. Runs with lower seeds use an older cluster level
     /// (feature version), which has no queues.
     package static let firstSeedWithQueues: UInt64 = 1_000_000
+    /// Lowest seed that can have RocketMQ clients: the multiples of 5 from here on do.
+    package static let firstSeedWithRocketMQ: UInt64 = 2_000_000
 
-    /// Creates the plan of a seed. With `withQueues`, the run has queues even if its seed does not ask for them.
-    package init(seed: UInt64, withQueues: Bool = false) {
+    /// Creates the plan of a seed. `withQueues` and `withRocketMQ` add these clients even if the seed has none.
+    package init(seed: UInt64, withQueues: Bool = false, withRocketMQ: Bool = false) {
         self.init(drawing: seed)
         if seed >= Self.firstSeedWithQueues, seed % 3 == 0 { settings.maximumIndexCheckpoints = 4 }
         if withQueues || seed >= Self.firstSeedWithQueues && seed % 2 == 1 {
@@ -52,14 +55,32 @@ package struct SimulationPlan: Sendable {
         } else if seed < Self.firstSeedWithQueues {
             settings.levels = .first ... .quotas
         }
+        if withRocketMQ || seed >= Self.firstSeedWithRocketMQ && seed % 5 == 0 { addRocketMQ() }
     }
 
-    /// Adds queues. They replace most other clients, so that the run does not get longer.
+    /// Adds queues, in place of most other clients.
     private mutating func addQueues() {
         let queues = QueuePlan(seed: seed)
         self.queues = queues
         (settings.stepsPerTurn, settings.maximumRoutingSteps) = (queues.stepsPerTurn, queues.routingSteps)
-        if let fault = queues.fault { faults += Array(repeating: fault, count: 1 + faults.count / 2) }
+        makeRoom(adding: queues.fault)
+    }
+
+    /// Adds RocketMQ clients, in place of most other clients.
+    private mutating func addRocketMQ() {
+        var rocketMQ = RocketMQPlan(seed: seed)
+        // An upgrade needs all members, so none of them may be missing for good.
+        if spares > 0 || faults.contains(where: (FaultClass.dataLossFaults + [.helix]).contains) {
+            rocketMQ.upgradeTime = nil
+        }
+        settings.levels = rocketMQ.upgradeTime == nil ? ClusterLevel.supported : .first ... .transactionsV2
+        self.rocketMQ = rocketMQ
+        makeRoom(adding: rocketMQ.fault)
+    }
+
+    /// Removes most Kafka clients, so that a run with other clients does not get longer. Makes `fault` frequent.
+    private mutating func makeRoom(adding fault: FaultClass?) {
+        if let fault { faults += Array(repeating: fault, count: 1 + faults.count / 2) }
         (groups, compaction, transactionalProducers) = (nil, nil, 0)
         (producers, consumers, maximumValueBytes) = (1, 0, 16)
         produceInterval = max(produceInterval, 100_000)
@@ -187,7 +208,7 @@ extension FaultClass {
 
     private static let consequences: [FaultClass] = [
         .lostWrite, .tornWrite, .reorderedWrites, .lostName, .memberReturned, .stateFetched,
-    ] + groupEvents + rewriteEvents + asyncFlushEvents + leaderAckEvents + queueEvents
+    ] + groupEvents + rewriteEvents + asyncFlushEvents + leaderAckEvents + queueEvents + rocketMQEvents
 
     /// Events that the simulated consumer groups cause themselves.
     static let groupEvents: [FaultClass] = [
@@ -207,6 +228,8 @@ extension FaultClass {
         .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit, .crashAtAnswer, .leaderFrozen, .deadDiverted,
         .budgetSpent,
     ]
+
+    package static let rocketMQEvents = Array(allCases.drop { $0 != .sendRetried })
 
     /// Changes of the members. A run with one of these has extra machines.
     static let membershipFaults: [FaultClass] = [

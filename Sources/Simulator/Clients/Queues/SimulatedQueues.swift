@@ -110,11 +110,10 @@ final class SimulatedQueues {
     func audit() {
         let holders = receivers.filter { $0.style == .holder }
         if !holders.isEmpty { fillLog() }
-        guard wait(for: { self.backlog(unacked: holders.count) ?? self.checkLogSize(held: holders.count) }) else {
-            return
-        }
+        let held = holders.count
+        guard simulation.wait(for: { self.backlog(unacked: held) ?? self.checkLogSize(held: held) }) else { return }
         for holder in holders { holder.stop() }
-        guard wait(for: { self.backlog(unacked: 0) ?? self.history.audit() ?? self.hostile?.ledger.audit() })
+        guard simulation.wait(for: { self.backlog(unacked: 0) ?? self.history.audit() ?? self.hostile?.ledger.audit() })
         else { return }
         hostile?.stop()
         for receiver in receivers where receiver.style == .collector { receiver.stop() }
@@ -127,20 +126,8 @@ final class SimulatedQueues {
         let filler = QueuePublisher(name: "filling publisher", queues: self, random: random.fork(), style: .filling)
         publishers.append(filler)
         filler.connect()
-        _ = wait { self.history.confirmedCount < goal ? "I17: publishes are not confirmed" : nil }
+        _ = simulation.wait { self.history.confirmedCount < goal ? "I17: publishes are not confirmed" : nil }
         filler.stop()
-    }
-
-    /// Runs the simulation until `pendingReason` returns nil. On timeout, reports the last reason as a violation.
-    /// Returns false after a violation.
-    private func wait(for pendingReason: () -> String?) -> Bool {
-        let limit = simulation.now + Simulation.livenessBound
-        while let wrong = pendingReason() {
-            if simulation.now >= limit { simulation.fail(wrong) }
-            _ = simulation.run(until: simulation.now + 50_000) { false }
-            if simulation.violation != nil { return false }
-        }
-        return true
     }
 
     private var leader: Replica? { simulation.machines.first(where: \.isLeader)?.node?.replica }
@@ -176,7 +163,8 @@ final class SimulatedQueues {
         let (broker, settings) = (leader.broker, simulation.plan.settings)
         var topicBytes: [Int64] = [0]
         for topic in broker.topicNumbers where broker.queue(ofTopic: topic) == nil {
-            _ = broker.addLiveBytes(ofTopic: topic, 0..<simulation.plan.partitions, by: [.max], to: &topicBytes)
+            let partitions = 0..<(broker.partitionCount(ofTopic: topic) ?? 0)
+            _ = broker.addLiveBytes(ofTopic: topic, partitions, by: [.max], to: &topicBytes)
         }
         let first = broker.lowestLiveIndex ?? .max
         let needed = leader.log.sealedSegments(through: leader.appliedIndex).filter { $0.last >= first }

@@ -1,0 +1,58 @@
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastRecords
+import HoldfastSimulatedIO
+
+/// Kafka consumer that follows the topics of the RocketMQ clients.
+final class RocketMQTopicReader: KafkaClient {
+    private unowned let workload: SimulatedRocketMQ
+    /// Offset up to which each partition has been read.
+    private(set) var positions: [RocketMQPartition: Int64] = [:]
+    var isStopped = false
+
+    init(workload: SimulatedRocketMQ, random: SimulationRandom) {
+        self.workload = workload
+        super.init(name: "Kafka reader of orders", simulation: workload.simulation, random: random)
+    }
+
+    func step() {
+        guard !isStopped else { return }
+        let partitions = workload.partitions
+        guard !partitions.isEmpty else { return simulation.after(100_000) { [unowned self] in step() } }
+        var request = FetchRequest(maxWaitMs: 200, minBytes: 1, maxBytes: 1 << 18, isolationLevel: 1)
+        for partition in partitions {
+            request.append(
+                topic: ByteSlice(utf8: SimulatedRocketMQ.storedName(of: partition.topic)),
+                partitions: [.init(index: partition.index, fetchOffset: positions[partition] ?? 0, maxBytes: 1 << 18)])
+        }
+        let code = { (response: FetchResponse) in
+            response.partitions.first(where: \.errorCode.isError)?.errorCode ?? response.errorCode
+        }
+        callLeader(request, as: FetchResponse.self, code: code) { [unowned self] response, code in
+            do {
+                guard code == .none else { throw ViolationError(code.name) }
+                for (partition, fetched) in zip(partitions, response.partitions) { try take(fetched, of: partition) }
+            } catch {
+                return simulation.fail("\(error) (\(name))")
+            }
+            simulation.after(random.between(20_000...200_000)) { [unowned self] in step() }
+        }
+    }
+
+    private func take(_ fetched: FetchResponse.Partition, of partition: RocketMQPartition) throws {
+        let start = positions[partition] ?? 0
+        try fetched.forEachCommittedBatch { header, batch, _ in
+            for record in try RecordBatch.decompressed(batch, header) where record.offset >= start {
+                guard record.offset == positions[partition] ?? 0 else {
+                    throw ViolationError("skipped to offset \(record.offset) of \(partition)")
+                }
+                let tag = record.headers.first { $0.name == "TAGS" }?.value
+                let id = try workload.identify(body: record.value ?? .empty, key: record.key, tag: tag)
+                if let wrong = workload.history.read(id, at: record.offset, in: partition) {
+                    throw ViolationError(wrong)
+                }
+                positions[partition] = record.offset + 1
+            }
+        }
+    }
+}

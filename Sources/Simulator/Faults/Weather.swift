@@ -1,0 +1,44 @@
+import HoldfastPorts
+
+/// Watches the effects of the faults, for rules that hold only after a node was cut off, or while all nodes are well.
+final class Weather {
+    /// Time between two looks at the cluster, in microseconds.
+    private static let interval: UInt64 = 50_000
+
+    private unowned let simulation: Simulation
+    private let isolations: Isolations
+    /// Number of faults and process starts at the last look. It shows what has come and gone between two looks.
+    private var disturbances = 0
+    private var calmStart: UInt64?
+
+    init(simulation: Simulation, isolations: Isolations) {
+        (self.simulation, self.isolations) = (simulation, isolations)
+    }
+
+    func begin() {
+        let machines = simulation.machines
+        for machine in machines where machines.allSatisfy({ $0.transport?.connections[machine.id] == nil }) {
+            isolations.record(machine.number, at: simulation.now)
+        }
+        update()
+        simulation.after(Self.interval) { [unowned self] in begin() }
+    }
+
+    /// Time since which all nodes run and are connected, without any lasting fault; nil if that is not so now.
+    var calmSince: UInt64? {
+        update()
+        return calmStart
+    }
+
+    private func update() {
+        let (now, nemesis) = (simulation.now, simulation.nemesis)
+        let count = simulation.machines.reduce(nemesis.faultCount) { $0 + $1.incarnation }
+        let latest = now + simulation.plan.latency.upperBound
+        let isCalm =
+            count == disturbances && nemesis.isIdle && simulation.plan.spares == 0
+            && simulation.machines.allSatisfy { $0.isUp && !$0.isPaused }
+            && simulation.pairs.allSatisfy { $0.connection != nil && $0.lastArrival.allSatisfy { $0 <= latest } }
+        disturbances = count
+        calmStart = isCalm ? calmStart ?? now : nil
+    }
+}
