@@ -121,7 +121,7 @@ struct CommandCodingTests {
         .access(.setAccessKey(user: "", secret: nil)),
     ]
 
-    @Test(arguments: [2, 3, 4]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
+    @Test(arguments: [2, 3, 4, 5]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
         for released in try FormatFiles.samples("level-\(level)/commands", present: commands.map { $0.encode() }) {
             let command = try Command.decode(released)
             #expect(commands.contains(command) && command.encode() == released)

@@ -80,6 +80,18 @@ import Testing
         #expect(waiting.bodies == ["a", "b"])
     }
 
+    @Test(arguments: [0, 1]) func failedDeliveriesSurviveTheLeaderUnlessTheTableIsFull(ranges: Int) throws {
+        let rig = try QueueRig()
+        try rig.replica.queueEnvironment.maximumAttemptRanges = 2 * ranges
+        try rig.declare("q", ["x-delivery-limit": .int32(2)])
+        try rig.publish(["poison"], to: "q")
+        for _ in 0..<2 { try rig.settle([try rig.get("q")], .fail) }
+        try rig.changeLeader()
+        let delivery = try rig.get("q")
+        try rig.settle([delivery], .fail)
+        #expect(try delivery?.failures == 2 * ranges && rig.exists("dlq.q") == (ranges == 1))
+    }
+
     @Test func aPoisonMessageEndsInItsOwnQueueAndCanBeRedriven() throws {
         let rig = try QueueRig()
         try rig.declare("q", ["x-queue-type": .text("quorum")])

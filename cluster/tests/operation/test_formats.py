@@ -14,7 +14,7 @@ from nodes import REPOSITORY, wait_until
 from test_backup import begin, ports, read, transactional, write
 from wire import create_topic
 
-LEVELS = (1, 2, 3, 4)
+LEVELS = (1, 2, 3, 4, 5)
 # Nothing may expire, however old the files become.
 SERVE = (*SMALL["serve_options"], "--offset-retention-minutes", "52560000", "--authorization", "true",
          "--super-users", "User:ANONYMOUS", "--amqp-login", "false")
@@ -38,6 +38,16 @@ def add_state(cluster, name, level):
         ask(cluster, "quota", "set", "--user", name, "producer_byte_rate=1000")
     if level >= 3:
         add_queues(cluster, name)
+    if level >= 5:
+        add_failed_delivery(cluster, f"{name} failed")
+
+
+def add_failed_delivery(cluster, queue):
+    with Client(cluster.leader().amqp_port) as client:
+        client.channel.queue_declare(queue, durable=True)
+        client.publish(queue, b"failed")
+        client.channel.basic_reject(client.take(queue).tag, requeue=True)
+        client.wait_ready(queue, 1)
 
 
 def add_queues(cluster, name):
@@ -119,6 +129,9 @@ def test_released_files_are_read(new_cluster, scratch, level, source):
     if level >= 3:
         check_queues(cluster, "early")
         check_queues(cluster, "late")
+    if level >= 5:
+        with Client(cluster.leader().amqp_port) as client:
+            assert [client.take(f"{name} failed").headers["x-delivery-count"] for name in ("early", "late")] == [1, 1]
     if level == 1:
         quota = ("quota", "set", "--user", "ann", "producer_byte_rate=1000", "--bootstrap", cluster.bootstrap)
         assert "needs cluster level 2" in holdfast(cluster, *quota, code=1)

@@ -1,0 +1,309 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastSimulatedIO
+import Testing
+
+@testable import HoldfastQueues
+@testable import HoldfastSimulator
+
+extension ProxyCluster {
+    fileprivate func ask<Value>(_ body: (@escaping (Result<Value, OperationError>) -> Void) -> Void) throws -> Value {
+        var result: Result<Value, OperationError>?
+        body { result = $0 }
+        cluster.settle()
+        try #require(cluster.run(until: { result != nil }))
+        return try #require(result).get()
+    }
+
+    fileprivate func delay(_ texts: [String], _ due: DelayOperations.Due, hasKey: Bool = true) throws {
+        let hub = hub(try follower())
+        var stored = 0
+        for value in texts.map({ ByteSlice(utf8: $0) }) {
+            // A client's header must not pass for the envelope.
+            let forged = WaitingEnvelope(target: key, .time(0)).header
+            let record = NewRecord(key: hasKey ? value : nil, value: value, headers: [forged], timestamp: 0)
+            hub.delays.append(record, to: key, due: due, deadline: .distantFuture) {
+                if case .success = $0 { stored += 1 }
+            }
+        }
+        cluster.settle()
+        try #require(cluster.run(until: { stored == texts.count }))
+    }
+
+    /// Stores a half message of the group "g", whose transaction id is its text. Returns its offset.
+    @discardableResult fileprivate func half(_ text: String, at member: Machine? = nil) throws -> Int64 {
+        let (hub, record) = (hub(try member ?? follower()), NewRecord(value: ByteSlice(utf8: text), timestamp: 0))
+        return try ask {
+            hub.halfMessages.append(
+                record, to: key, producerGroup: "g", transactionID: text, deadline: hub.now + .seconds(2),
+                completion: $0)
+        }.offset
+    }
+
+    fileprivate func end(
+        _ offset: Int64, _ decision: HalfMessageDecision, group: String = "g", rights: Rights? = nil
+    ) throws -> HalfMessageOutcome {
+        let halfMessages = hub(try follower()).halfMessages
+        return try ask {
+            halfMessages.end(
+                offset: offset, producerGroup: group, transactionID: nil, decision, rights: rights,
+                deadline: .distantFuture, completion: $0)
+        }
+    }
+
+    fileprivate func run(_ command: Command) throws {
+        hub(try leader()).propose([command]) { #expect(OperationError($0[0]) == nil) }
+        cluster.run(milliseconds: 100)
+    }
+
+    fileprivate func configure(_ name: String, _ value: String) throws {
+        try run(.topics(.configure(topic: key.topic, changes: [.init(name: name, value: value)], replacesAll: false)))
+    }
+
+    fileprivate func setHalfMessages(_ change: (inout HalfMessageSettings) -> Void) {
+        for member in cluster.members where member.node != nil { change(&hub(member).halfMessages.settings) }
+    }
+
+    /// Moves the wall clocks of all nodes ahead, and waits until the leader knows.
+    fileprivate func skip(seconds: Int64) {
+        for member in cluster.members { member.clock.wallOffsetMilliseconds += seconds * 1_000 }
+        cluster.run(milliseconds: 1_100)
+    }
+
+    fileprivate var counts: WaitingCounts { get throws { hub(try leader()).waitingCounts } }
+}
+
+/// The schedules are those of the sections on delayed and half messages on the page of the module `Queues`.
+struct WaitingTests {
+    private final class Checks { var all: [(id: String, count: UInt32, at: Instant)] = [] }
+
+    private static func quick(_ settings: inout HalfMessageSettings) {
+        (settings.firstCheck, settings.checkInterval) = (.milliseconds(300), .milliseconds(1_500))
+        (settings.maximumChecks, settings.parkedTopic) = (2, "parked")
+    }
+
+    private func addProducer(at member: Machine, _ nodes: ProxyCluster, _ checks: Checks = Checks()) -> Checks {
+        nodes.hub(member).halfMessages.addProducer(group: "g")
+        nodes.hub(member).halfMessages.observeChecks { [clock = member.clock] in
+            #expect($0.record.value?.text == $0.transactionID && $0.record.headers.isEmpty)
+            checks.all.append(($0.transactionID, $0.count, clock.now))
+        }
+        return checks
+    }
+
+    // MARK: Delays
+
+    @Test func aMessagePassesSeveralQueuesAndIsNeitherEarlyNorLate() throws {
+        let nodes = try ProxyCluster()
+        let (start, delay) = (try nodes.leader().clock.wallMilliseconds, Int64(26 * 3_600 + 125))
+        try nodes.delay(["after"], .after(.seconds(delay)))
+        try nodes.delay(["at"], .at(start + (delay + 2) * 1_000))
+        try nodes.delay(["past"], .at(-5))
+        nodes.cluster.run(milliseconds: 1_100)
+        for seconds: Int64 in [24 * 3_600, 2 * 3_600, 60, 55] { nodes.skip(seconds: seconds) }
+        for (count, due) in [(2, delay), (3, delay + 2)] {
+            let hub = nodes.hub(try nodes.leader())
+            try #require(nodes.cluster.run(until: { hub.waitingCounts.delayed == Int64(3 - count) }))
+            #expect((0..<1_200).contains(try nodes.leader().clock.wallMilliseconds - start - due * 1_000))
+        }
+        #expect(try nodes.stored() == ["past", "after", "at"] && nodes.counts.events.released == 3)
+        let (hub, record) = (nodes.hub(try nodes.follower()), NewRecord(value: nil, timestamp: 0))
+        #expect(throws: OperationError.self) {
+            try nodes.ask {
+                hub.delays.append(record, to: nodes.key, due: .at(.max), deadline: .distantFuture, completion: $0)
+            }
+        }
+    }
+
+    /// Schedule 1: the leader dies at several points of a release that takes many turns.
+    @Test func delayedMessagesArriveOnceAndWithinTheBudget() throws {
+        let nodes = try ProxyCluster { $0.stepsPerTurn = 2_000 }
+        let texts = (0..<600).map { "\($0)" }
+        try nodes.delay(texts, .after(.seconds(1)))
+        func step(until condition: () -> Bool) throws {
+            for _ in 0..<20_000 where !condition() { if !nodes.cluster.step() { nodes.cluster.tick() } }
+            try #require(condition())
+        }
+        for steps in [0, 3, 8] {
+            let leader = try nodes.leader()
+            try step { nodes.hub(leader).waitingCounts.events.released > 0 }
+            for _ in 0..<steps { nodes.cluster.step() }
+            #expect(nodes.hub(leader).waitingCounts.delayed > 0)
+            nodes.cluster.crash(leader, losesPower: true)
+            try nodes.restart(leader)
+            try step { nodes.cluster.leader != nil }
+        }
+        nodes.cluster.run(milliseconds: 1_500)
+        #expect(try nodes.stored() == texts && nodes.cluster.maximumTurnSteps < 8_000)
+    }
+
+    /// Schedule 2.
+    @Test func aFastClockOfTheLeaderMakesNoMessageEarlyOrVeryLate() throws {
+        let nodes = try ProxyCluster()
+        let leader = try nodes.leader()
+        try nodes.delay(["at"], .at(leader.clock.wallMilliseconds + 2_000))
+        try nodes.delay(["after"], .after(.seconds(2)))
+        leader.clock.wallOffsetMilliseconds += 3_600_000
+        try nodes.delay(["later"], .after(.seconds(3)))
+        nodes.cluster.run(milliseconds: 1_900)
+        #expect(try nodes.stored() == [])
+        nodes.cluster.run(milliseconds: 1_400)
+        #expect(try nodes.stored().sorted() == ["after", "at", "later"])
+    }
+
+    /// Schedule 3.
+    @Test func aRefusingTargetLosesNothingAndADeletedOneDrops() throws {
+        let nodes = try ProxyCluster()
+        let offset = try nodes.half("half")
+        try nodes.delay(["keyless"], .after(.seconds(1)), hasKey: false)
+        try nodes.delay(["keyed"], .after(.seconds(1)))
+        try nodes.configure("cleanup.policy", "compact")
+        #expect(try nodes.end(offset, .commit) == .ended)
+        #expect(throws: OperationError.refused(.keyMissing(at: [0]))) { try nodes.half("refused") }
+        nodes.cluster.run(milliseconds: 1_200)
+        #expect(try nodes.stored() == ["keyed"] && nodes.counts.delayed == 2)
+        try nodes.configure("cleanup.policy", "delete")
+        nodes.cluster.run(milliseconds: 2_200)
+        #expect(try nodes.stored().sorted() == ["half", "keyed", "keyless"])
+        try nodes.delay(["orphan"], .after(.seconds(1)))
+        let orphan = try nodes.half("orphan")
+        // The checker looks at the message once. If the topic were gone by then, the end would find nothing.
+        nodes.cluster.run(milliseconds: 100)
+        try nodes.run(.topics(.delete(nodes.key.topic)))
+        #expect(try nodes.end(orphan, .commit) == .targetDeleted)
+        nodes.cluster.run(milliseconds: 1_100)
+        #expect(try nodes.counts.delayed == 0 && nodes.counts.events.dropped == 2)
+    }
+
+    @Test func nothingMovesWhileDisksAreLow() throws {
+        let nodes = try ProxyCluster { $0.minimumFreeBytes = 1 << 20 }
+        let (first, second) = (try nodes.half("a"), try nodes.half("b"))
+        try nodes.delay(["c"], .after(.seconds(1)))
+        for member in nodes.cluster.members { member.disk.capacity = member.disk.usedBytes + 1 << 19 }
+        nodes.cluster.run(milliseconds: 1_500)
+        #expect(throws: OperationError.writesBlocked) { try nodes.end(first, .commit) }
+        #expect(try nodes.end(second, .rollback) == .ended && nodes.stored() == [])
+        for member in nodes.cluster.members { member.disk.capacity = 1 << 40 }
+        nodes.cluster.run(milliseconds: 1_500)
+        #expect(try nodes.end(first, .commit) == .ended && nodes.stored() == ["c", "a"])
+    }
+
+    // MARK: Half messages
+
+    /// Schedule 4: two ends arrive together, and the leader dies after each number of steps.
+    @Test func theFirstEndWinsAlsoAtTwoLeaders() throws {
+        let nodes = try ProxyCluster()
+        var committed: [String] = []
+        for steps in 0..<12 {
+            let (offset, leader) = (try nodes.half("\(steps)"), try nodes.leader())
+            var outcomes: [Result<HalfMessageOutcome, OperationError>] = []
+            for decision in [steps % 3 == 0 ? HalfMessageDecision.rollback : .commit, .commit] {
+                nodes.hub(try nodes.follower()).halfMessages.end(
+                    offset: offset, producerGroup: "g", transactionID: "\(steps)", decision, rights: nil,
+                    deadline: .distantFuture
+                ) { outcomes.append($0) }
+            }
+            #expect(nodes.hub(leader).broker.partition(nodes.key)?.endOffset == Int64(committed.count))
+            for _ in 0..<steps { nodes.cluster.step() }
+            nodes.cluster.crash(leader, losesPower: true)
+            try #require(nodes.cluster.run(until: { outcomes.count == 2 }))
+            #expect(outcomes[1] == .success(.notFound))
+            if steps % 3 != 0 { committed.append("\(steps)") }
+            try nodes.restart(leader)
+            nodes.cluster.run(milliseconds: 200)
+        }
+        #expect(try nodes.stored() == committed && nodes.counts.open == 0)
+    }
+
+    @Test func anEndNeedsTheGroupAndTheRightAndOpenMessagesAreLimited() throws {
+        var settings = GatewaySettings()
+        settings.access.isEnforced = true
+        let nodes = try ProxyCluster(settings: settings)
+        nodes.setHalfMessages { $0.maximumOpen = 1 }
+        let (offset, follower) = (try nodes.half("a"), try nodes.follower())
+        #expect(throws: OperationError.refused(.queueFull)) { try nodes.half("b") }
+        let gateway = nodes.gateway(follower)
+        let rights = nodes.hub(follower).open(NoteConnection(), by: gateway.listeners[0], of: gateway).rights
+        #expect(try nodes.end(offset, .commit, group: "h") == .mismatch)
+        #expect(try nodes.end(offset, .rollback, rights: rights) == .denied)
+        #expect(try nodes.end(.max, .commit) == .notFound && nodes.end(.min, .commit) == .notFound)
+        let rule = AclRule(principal: "User:*", host: "*", operation: .write, isDenial: false)
+        try nodes.run(.access(.add([.init(resource: .init(type: .topic, name: "t", isPrefix: false), rule: rule)])))
+        #expect(try nodes.end(offset, .commit, rights: rights) == .ended && nodes.half("b") == offset + 1)
+    }
+
+    /// Schedules 5 and 6, and then the operator's part.
+    @Test func checksNeedAProducerSurviveTheLeaderAndEndInParking() throws {
+        let nodes = try ProxyCluster()
+        nodes.setHalfMessages(Self.quick)
+        let (leader, follower) = (try nodes.leader(), try nodes.follower())
+        for text in ["a", "b"] { try nodes.half(text) }
+        nodes.cluster.run(milliseconds: 4_000)
+        #expect(try nodes.counts.open == 2 && nodes.counts.events.checks == 0)
+        let checks = addProducer(at: follower, nodes)
+        try #require(nodes.cluster.run(until: { checks.all.count == 2 }))
+        nodes.cluster.crash(leader, losesPower: true)
+        try #require(nodes.cluster.run(until: { checks.all.count == 4 }))
+        #expect(checks.all.map(\.count) == [1, 1, 2, 2] && checks.all[2].at - checks.all[0].at >= .milliseconds(1_490))
+        let hub = nodes.hub(try nodes.leader())
+        #expect(try nodes.ask { hub.halfMessages.list(parked: false, limit: 1, completion: $0) }.map(\.checks) == [2])
+        nodes.cluster.run(milliseconds: 1_700)
+        let parked = try nodes.ask { hub.halfMessages.list(parked: true, limit: 9, completion: $0) }
+        #expect(parked.map(\.transactionID) == ["a", "b"] && parked[0].target == nodes.key && checks.all.count == 4)
+        let copies = try #require(hub.broker.topic(named: "parked"))
+        #expect(copies.partitions[0].endOffset == 2 && copies.settings.retentionMilliseconds == -1)
+        let ends: [(Int64, HalfMessageDecision)] = [(0, .rollback), (1, .commit), (0, .commit), (1, .commit)]
+        let outcomes = try ends.map { offset, decision in
+            try nodes.ask {
+                hub.halfMessages.endParked(offset: offset, decision, deadline: .distantFuture, completion: $0)
+            }
+        }
+        #expect(try outcomes == [.ended, .ended, .notFound, .notFound] && nodes.stored() == ["b"])
+    }
+
+    /// Schedule 7.
+    @Test func badMessagesStopNoCheckAndOldOnesAreParked() throws {
+        let nodes = try ProxyCluster()
+        nodes.setHalfMessages(Self.quick)
+        let (leader, follower) = (try nodes.leader(), try nodes.follower())
+        let (others, own) = (addProducer(at: leader, nodes), addProducer(at: follower, nodes))
+        try nodes.half("orphan")
+        try nodes.run(.topics(.delete(nodes.key.topic)))
+        try nodes.createTopic()
+        let (hub, bare) = (nodes.hub(follower), NewRecord(value: nil, timestamp: 0))
+        let queue = try #require(hub.broker.internalQueue(named: InternalQueueName.open))
+        _ = try nodes.ask { hub.proxy.append([bare], to: queue, deadline: .distantFuture, completion: $0) }
+        let start = hub.now
+        try nodes.half("good")
+        nodes.cluster.run(milliseconds: 500)
+        #expect(own.all.map(\.id) == ["good"] && own.all[0].at - start >= .milliseconds(300) && others.all.isEmpty)
+        for member in [leader, follower] { nodes.hub(member).halfMessages.removeProducer(group: "g") }
+        nodes.skip(seconds: 3 * 86_400)
+        let events = try nodes.counts.events
+        #expect([events.dropped, events.unreadable, events.checks, events.parked] == [1, 1, 1, 1])
+    }
+
+    /// Schedule 8.
+    @Test func noClientReachesAnInternalQueue() throws {
+        let nodes = try ProxyCluster()
+        try nodes.half("a")
+        let hub = nodes.hub(try nodes.leader())
+        let key = try #require(hub.broker.internalQueue(named: InternalQueueName.open))
+        let (manager, name) = (try #require(hub.replica.leader?.queues), QueueName(host: "", name: "half"))
+        #expect(hub.broker.topicNames(from: "", limit: 9) == ["t"] && manager.report(of: name) == nil)
+        #expect(manager.registry.queue(named: name) == nil && manager.registry.queue(QueueID(key.topic)) == nil)
+        var builder = RecordBatchBuilder()
+        builder.append(key: nil, value: nil, timestamp: 0)
+        #expect(throws: OperationError.unknownTopic) {
+            try nodes.ask { hub.partitions.append(builder.finish(), to: key, level: .quorum, completion: $0) }
+        }
+        let record = NewRecord(value: nil, timestamp: 0)
+        #expect(throws: OperationError.refused(.unknownPartition)) {
+            try nodes.ask { hub.delays.append(record, to: key, due: .at(0), deadline: .distantFuture, completion: $0) }
+        }
+    }
+}
