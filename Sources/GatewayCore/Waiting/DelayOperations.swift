@@ -12,8 +12,8 @@ package struct DelayOperations {
         case at(Int64)
     }
 
-    /// Longest delay, in milliseconds: one year.
-    package static let maximumMilliseconds: Int64 = 366 * 86_400_000
+    /// Longest delay: one year.
+    package static let maximum = Duration.days(366)
 
     let hub: GatewayHub
 
@@ -26,11 +26,11 @@ package struct DelayOperations {
         let (event, time): (WaitingEnvelope.Event, Int64)
         switch due {
         case .after(let delay):
-            let milliseconds = max(delay.wholeMilliseconds, 0)
+            let milliseconds = max(delay.millisecondsRoundedUp, 0)
             (event, time) = (.age(milliseconds: milliseconds, refusals: 0), now &+ milliseconds)
         case .at(let due): (event, time) = (.time(due), due)
         }
-        guard time <= now &+ Self.maximumMilliseconds else {
+        guard time <= now &+ Self.maximum.wholeMilliseconds else {
             return completion(.failure(.refused(.timestampOutOfRange(timestamp: time, now: now))))
         }
         hub.proxy.internalQueues.append(record, to: key, event, deadline: deadline, completion: completion)

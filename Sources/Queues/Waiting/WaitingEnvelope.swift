@@ -11,7 +11,7 @@ package enum InternalQueueName {
     /// Name of the delay queue with the longest wait that does not exceed `milliseconds`, rounded up to seconds. The
     /// waits are 1 to 59 seconds, 1 to 59 minutes, and 1 to 24 hours.
     static func delay(within milliseconds: Int64) -> ByteString {
-        let seconds = (min(max(milliseconds, 1), 86_400_000) + 999) / 1_000
+        let seconds = 1 + min(Duration.milliseconds(max(milliseconds, 1) - 1), .days(1) - .seconds(1)).wholeSeconds
         let unit: Int64 = seconds < 60 ? 1 : seconds < 3_600 ? 60 : 3_600
         return ByteString(Array("\(delayPrefix)\(seconds - seconds % unit)".utf8))
     }
@@ -19,7 +19,8 @@ package enum InternalQueueName {
     /// Wait of the delay queue `name`, in milliseconds; nil for another queue.
     static func wait(of name: ByteString) -> Int64? {
         let text = name.description
-        return text.hasPrefix(delayPrefix) ? UInt32(text.dropFirst(delayPrefix.count)).map { Int64($0) * 1_000 } : nil
+        guard text.hasPrefix(delayPrefix), let seconds = UInt32(text.dropFirst(delayPrefix.count)) else { return nil }
+        return Duration.seconds(seconds).wholeMilliseconds
     }
 }
 

@@ -18,7 +18,7 @@ package struct HalfMessageSettings: Sendable {
     /// Number of checks after which a message is parked.
     package var maximumChecks = 15
     /// Age at which a message is parked, even if it was never checked.
-    package var maximumAge = Duration.seconds(3 * 86_400)
+    package var maximumAge = Duration.days(3)
     /// Number of open messages from which new ones are refused.
     package var maximumOpen = 200_000
     /// Topic that gets a copy of each parked message, so that clients can read it; nil for no copies.
