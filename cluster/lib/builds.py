@@ -146,7 +146,8 @@ class Build:
                 for target in json.loads(done.stdout)["targets"]}
 
 
-RELEASE = Build(REPOSITORY / ".build", "release", ("--static-swift-stdlib",))
+# Line tables are enough for backtraces, breakpoints and profiles. Full debug information takes a tenth longer to build.
+RELEASE = Build(REPOSITORY / ".build", "release", ("--static-swift-stdlib", "-Xswiftc", "-gline-tables-only"))
 TESTS = Build(REPOSITORY / ".build" / "tests", "debug", DEBUG_OPTIONS, "tests")
 
 
