@@ -41,7 +41,7 @@ let package = Package(
         .target(name: "CPageAccess", dependencies: ["CPage"]),
         .target(name: "Server", dependencies: ["CPageAccess", "Digests", "Compression", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "HoldfastClient", dependencies: ["KafkaWire", "Records", "Compression", "SystemIO", "Digests", "Bytes"]),
-        .target(name: "Spool", dependencies: ["Server", "HoldfastClient", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "KafkaWire", "AMQPWire", "Node", "LogStore", "Broker", "Compression", "Records", "Raft", "Ports", "Bytes"]),
+        .target(name: "Spool", dependencies: ["Server", "HoldfastClient", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "KafkaWire", "AMQPWire", "Node", "LogStore", "Broker", "Compression", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "SimulatedIO", dependencies: ["Bytes", "Ports", "LogStore"]),
         .target(name: "Simulator", dependencies: ["SimulatedIO", "Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway", "AMQPWire", "AMQPGateway", "RocketMQWire", "RocketMQGateway"]),
         .target(name: "SpoolSimulator", dependencies: ["Simulator", "Spool"]),

@@ -15,14 +15,14 @@ extension Command {
             Flag("data", "DIR", "directory for the messages; created if missing", need: .required),
             Flag("listen", "HOST:PORT", "address for Kafka producers, on loopback", default: "127.0.0.1:9192"),
             Flag(switch: "through", "acknowledge when the cluster has a record, unless the cluster is unreachable"),
-            Flag(
-                "away-ms", "MS", "time without progress that counts as an outage", default: "3000"),
+            Flag("away-ms", "MS", "time without progress that counts as an outage [3000; with RocketMQ 2000]"),
             Flag("max-bytes", "BYTES", "disk space for the messages", default: "\(10 << 30)"),
             Flag("default-partitions", "N", "partitions of a new topic that the cluster does not have", default: "1"),
             Flag("auto-create-topics", "true|false", "create the topics that producers ask for", default: "true"),
             Flag("to-amqp", "HOST:PORT,...", "AMQP addresses of the cluster; needed to accept RabbitMQ clients"),
             Flag("amqp-listen", "HOST:PORT", "address for RabbitMQ publishers, on loopback", default: "127.0.0.1:5772"),
             Flag("amqp-vhosts", "NAME;...", "virtual hosts that RabbitMQ clients may open", default: "/"),
+            Flag("rocketmq-listen", "HOST:PORT", "address for RocketMQ producers, on loopback; needed to accept them"),
             Flag("accept-cluster", "UUID", "deliver to this cluster, although the spool has delivered to another"),
             NewDirectory.giveUpFlag,
             Flag("admin-listen", "HOST:PORT", "address for /metrics and 'holdfast spool status'", default: spoolAdmin),
@@ -67,7 +67,11 @@ extension Command {
         if let limit = cluster.timeoutMilliseconds { settings.client.requestTimeoutMilliseconds = limit }
         settings.maximumBytes = try arguments.integer("max-bytes", in: (64 << 20)...(1 << 50))
         settings.isWriteThrough = arguments.has("through")
-        settings.outageMilliseconds = try arguments.integer("away-ms", in: 100...600_000)
+        // RocketMQ producers give up after 3 seconds, so the local disk must acknowledge before that.
+        settings.outageMilliseconds = arguments.has("rocketmq-listen") ? 2_000 : 3_000
+        if arguments.has("away-ms") {
+            settings.outageMilliseconds = try arguments.integer("away-ms", in: 100...600_000)
+        }
         if let text = arguments.given("accept-cluster") {
             settings.acceptedCluster = ClusterID(text)
             if settings.acceptedCluster == nil { throw .usage("--accept-cluster '\(text)' is not a UUID") }
@@ -91,7 +95,7 @@ extension Command {
     private static func spoolNode(
         _ arguments: Arguments, _ spool: SpoolSettings
     ) throws(CommandError) -> Configuration {
-        for flag in ["listen", "amqp-listen"] {
+        for flag in ["listen", "amqp-listen", "rocketmq-listen"] where arguments.has(flag) {
             let text = try arguments.text(flag)
             guard let address = Address(text) else { throw .usage("--\(flag) '\(text)' is not HOST:PORT") }
             guard isLoopbackAddress(address.host) else {
@@ -103,7 +107,8 @@ extension Command {
             "--amqp-listen=\(spool.amqpCluster.isEmpty ? "off" : try arguments.text("amqp-listen"))",
             "--segment-bytes=\(spool.segmentBytes)", "--max-request-bytes=\(spool.segmentBytes)",
             "--snapshot-bytes=\(spool.segmentBytes / 2)", "--cache-bytes=\(16 << 20)", "--rewrite-check-ms=2000",
-            "--election-ms=50", "--heartbeat-ms=10", "--rocketmq-listen=off",
+            "--election-ms=50", "--heartbeat-ms=10",
+            "--rocketmq-listen=\(arguments.given("rocketmq-listen") ?? "off")",
         ]
         for flag in ["data", "default-partitions", "auto-create-topics", "amqp-vhosts", "admin-listen", "log-level"] {
             words.append("--\(flag)=\(try arguments.text(flag))")

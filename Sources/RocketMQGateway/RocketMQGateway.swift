@@ -26,6 +26,8 @@ package final class RocketMQGateway: Gateway {
     private(set) lazy var routes = Routes(self)
     private(set) lazy var sends = Sends(self)
     private(set) lazy var consumers = Consumers(self)
+    /// Rules of a spool; nil on the nodes of a cluster.
+    package private(set) var spool: SpoolRequests?
     private(set) lazy var authenticator = Authenticator(self)
 
     package init(_ hub: GatewayHub, settings: RocketMQSettings) {
@@ -35,6 +37,7 @@ package final class RocketMQGateway: Gateway {
         hub.add(self)
         // The leader serves the consumers of other nodes, even if it has no client itself.
         _ = consumers
+        if hub.node.settings.isSpool { spool = SpoolRequests(self) }
     }
 
     package var descriptor: GatewayDescriptor {

@@ -48,6 +48,7 @@ final class Sends {
         if gateway.isStopping, !request.responder.isOneway { throw .unavailable("the node stops") }
         guard let key = partition(header.partition, of: topic) else { return try lookUp(topic, header, request) }
         guard let send = try decode(request, header, topic, key) else { return }
+        try gateway.spool?.check(send, to: topic)
         let link = request.session.link
         if link.hasProduceQuota { _ = link.chargeProduce(send.bytes, hasResponse: !request.responder.isOneway) }
         guard send.delay == nil, !send.isHalf else { throw .illegal("delayed and half messages are not supported") }

@@ -64,6 +64,7 @@ final class RocketMQSession: ClientSession {
                 "RocketMQ clients need cluster level \(ClusterLevel.delayedMessages), and the cluster has level "
                     + "\(link.replica.level); run `holdfast cluster upgrade`")
         }
+        if let spool = gateway.spool, try spool.handle(request) { return }
         switch request.command.requestCode {
         case .sendMessage, .sendMessageV2, .sendBatchMessage: try gateway.sends.send(request)
         case .pullMessage, .litePullMessage: try gateway.consumers.pulls.pull(request)

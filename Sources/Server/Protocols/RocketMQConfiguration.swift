@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRocketMQGateway
@@ -67,6 +68,8 @@ struct RocketMQConfiguration: ProtocolConfiguration {
 
     func makeGateway(_ hub: GatewayHub, _ common: Configuration, _ logger: LineLogger) -> any Gateway {
         var settings = settings
+        // A spool delivers a stored message even after a timeout, so the client's retry would only make a duplicate.
+        if common.spoolBytes != nil { settings.sendTimeout = .hours(1) }
         for (port, address) in zip(listeners, addresses) {
             let ipv4 = resolveIPv4(address.host)
             if ipv4 == nil {

@@ -6,6 +6,7 @@ import HoldfastKafkaGateway
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRecords
+import HoldfastRocketMQGateway
 import HoldfastSystemIO
 
 /// Partition of the spool with records to deliver.
@@ -33,6 +34,8 @@ struct Work: Sendable {
 package final class Backlog {
     package static let deadLetterTopic = "holdfast.spool.dead"
     private static let tickInterval = Duration.milliseconds(250)
+    /// Maximum wait for the cluster before a RocketMQ client gets a route. Its send fails if that takes 3 seconds.
+    private static let routeWait = Duration.seconds(1)
     /// Maximum number of partitions in one transaction.
     private static let maximumPartitions = 256
 
@@ -74,10 +77,14 @@ package final class Backlog {
         (self.settings, self.file, self.address) = (settings, file, address)
         (hub, self.logger, self.loop) = (kafka.hub, logger, loop)
         if settings.isWriteThrough { hub.hold = AcknowledgementHold() }
-        kafka.beforeCreating = { [unowned self] names, proceed in
-            if isUnavailable(.topics) { return proceed() }
-            creations.append((names, proceed))
-            offerWork(.topics)
+        kafka.beforeCreating = { [unowned self] in findTopics($0, $1) }
+        for case let rocketMQ as RocketMQGateway in hub.gateways {
+            rocketMQ.spool?.findTopic = { [unowned self] name, proceed in
+                var pending = Optional(proceed)
+                let proceedOnce: () -> Void = { pending.take()?() }
+                loop.after(Self.routeWait, proceedOnce)
+                findTopics([name], proceedOnce)
+            }
         }
         kafka.mayFetch = { [unowned self] topic, rack in
             // Refuse consumers: they would see only undelivered records, and silently miss all other records.
@@ -206,6 +213,13 @@ package final class Backlog {
         guard evenIfEmpty || !work.partitions.isEmpty || !work.requestedTopics.isEmpty else { return }
         routes[route]?.idle = nil
         completion(work)
+    }
+
+    /// Lets the forwarder copy the definitions of topics from the cluster, if that is available. Then calls `proceed`.
+    private func findTopics(_ names: [String], _ proceed: @escaping () -> Void) {
+        if isUnavailable(.topics) { return proceed() }
+        creations.append((names, proceed))
+        offerWork(.topics)
     }
 
     /// Resumes the `count` oldest client requests that wait for a topic. They create any topic that is still missing.
