@@ -57,6 +57,8 @@ final class Sends {
             switch result {
             case .success(let stored):
                 Self.acknowledge(responder, key.partition, at: key, stored.baseOffset, count: count, bytes: bytes)
+            // This node has chosen the timestamp, so the fault is in a node's clock, and a retry may succeed.
+            case .failure(.refused(.timestampOutOfRange)): responder.fail(.unavailable("the nodes' clocks differ"))
             case .failure(let error): responder.fail(RocketMQError(error))
             }
         }

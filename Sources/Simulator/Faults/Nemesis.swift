@@ -121,7 +121,7 @@ final class Nemesis {
             simulation.clusterOperator.begin(fault)
         case .transferToMember: transferToMember(in: simulation)
         case .transfer, .clientKilled, .clientStalled, .overload: disturbClients(fault, in: simulation)
-        default: preconditionFailure("\(fault) is an effect of faults or of clients, and cannot be injected")
+        default: fatalError("\(fault) is an effect of faults or of clients, and cannot be injected")
         }
     }
 
