@@ -23,6 +23,7 @@ package final class RocketMQGateway: Gateway {
     private var openedSessions: UInt64 = 0
 
     let topics: Topics
+    let transactions: Transactions
     private(set) lazy var routes = Routes(self)
     private(set) lazy var sends = Sends(self)
     private(set) lazy var consumers = Consumers(self)
@@ -34,6 +35,7 @@ package final class RocketMQGateway: Gateway {
         self.hub = hub
         self.settings = settings
         topics = Topics(hub)
+        transactions = Transactions(hub, settings)
         hub.add(self)
         // The leader serves the consumers of other nodes, even if it has no client itself.
         _ = consumers
@@ -69,7 +71,10 @@ package final class RocketMQGateway: Gateway {
     package var hasWaitingReaders: Bool { consumers.pulls.weight > 0 }
     package func hasMembers(inGroup name: String) -> Bool { consumers.members.hasMembers(inGroup: name) }
 
-    package func tick() { consumers.tick(now: hub.now) }
+    package func tick() {
+        consumers.tick(now: hub.now)
+        transactions.producers.tick(now: hub.now)
+    }
 
     package func endTurn() {
         sends.endTurn()

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 
 package struct RocketMQSettings: Sendable {
     /// Address of one of this node's listeners, as clients are told.
@@ -30,8 +31,16 @@ package struct RocketMQSettings: Sendable {
     /// Memory for requests that wait outside `LeaderProxy`, in bytes. See `Responder.holding`.
     package var maximumHeldBytes = 64 << 20
     package var consumers = ConsumerSettings()
+    /// Delay of each level, from level 1 on; never empty. The default is RocketMQ's `messageDelayLevel`.
+    package var delayLevels =
+        [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200]
+        .map { (seconds: Int) in Duration.seconds(seconds) }
+    package var halfMessages = HalfMessageSettings()
 
-    package init() {}
+    package init() { halfMessages.parkedTopic = RocketMQTopic.parked.storedName }
+
+    /// Delay of a level. A level above the highest has the delay of the highest.
+    package func delay(ofLevel level: Int) -> Duration { delayLevels[min(max(level, 1), delayLevels.count) - 1] }
 }
 
 /// A node's port for RocketMQ clients. The raw value names the port in the node's `Advertisement`.

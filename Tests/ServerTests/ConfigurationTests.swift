@@ -1,7 +1,9 @@
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastNode
 import HoldfastPorts
+import HoldfastRocketMQGateway
 import HoldfastSystemIO
 import Testing
 
@@ -194,6 +196,15 @@ import Testing
         }
         #expect(ports.joined(separator: ", ") == expected)
         #expect(complaint(Self.minimum + ["--rocketmq-listen", "0.0.0.0:1"]).contains("set rocketmq-advertise"))
+    }
+
+    @Test func delayLevelsAreWrittenAsInRocketMQ() throws {
+        let made = try configuration(Self.minimum + ["--rocketmq-delay-levels", "1s 2m  3h 4d"])
+        let levels = try section(RocketMQConfiguration.self, of: made).settings.delayLevels
+        #expect(levels.map(\.wholeSeconds) == [1, 120, 10_800, 345_600])
+        for text in [" ", "1", "1s x", "0s", "367d"] {
+            #expect(complaint(Self.minimum + ["--rocketmq-delay-levels", text]).contains("is not a list like"))
+        }
     }
 
     @Test func mistakesInFilesAndEnvironmentAreNamed() {

@@ -40,8 +40,6 @@ final class ClientRegistry {
     private var sessions: [UInt64: RocketMQSession] = [:]
     /// Numbers of the sessions in each consumer group.
     private var consumers: [String: Set<UInt64>] = [:]
-    /// Numbers of the sessions in each producer group.
-    private var producers: [String: Set<UInt64>] = [:]
     private var bytes = 0
     private var nextExpiry = Instant.zero
     /// Numbers of the sessions whose changes the leader does not know yet.
@@ -63,9 +61,6 @@ final class ClientRegistry {
             hub.requestTurn?()
         }
     }
-
-    /// Sessions whose heartbeats name the producer group, oldest first.
-    func sessions(ofProducerGroup group: String) -> [RocketMQSession] { sessions(producers[group]) }
 
     /// Sessions whose heartbeats name the consumer group, oldest first.
     func sessions(ofConsumerGroup group: String) -> [RocketMQSession] { sessions(consumers[group]) }
@@ -93,6 +88,7 @@ final class ClientRegistry {
             }
         }
         try register(heartbeat, request)
+        for group in heartbeat.producerGroups { gateway.transactions.producers.add(request.session, to: group) }
         if let refusal { throw refusal }
         request.respond()
     }
@@ -100,6 +96,7 @@ final class ClientRegistry {
     /// Handles the request with which a client leaves a group (35).
     func unregister(_ request: Request) throws(RocketMQError) {
         let header = try UnregisterRequest(request.command.fields)
+        gateway.transactions.producers.remove(request.session.number, from: header.producerGroup)
         if var heartbeat = request.session.registration?.heartbeat, heartbeat.clientID == header.clientID {
             heartbeat.producerGroups.removeAll { $0 == header.producerGroup }
             heartbeat.consumers.removeAll { $0.group == header.consumerGroup }
@@ -168,7 +165,6 @@ final class ClientRegistry {
         sessions[number] = new == nil ? nil : session
         bytes += (new?.bytes ?? 0) - (old?.bytes ?? 0)
         let (before, after) = (old?.client.heartbeat, new?.client.heartbeat)
-        Self.move(number, in: &producers, from: before?.producerGroups, to: after?.producerGroups)
         Self.move(number, in: &consumers, from: before?.consumers.map(\.group), to: after?.consumers.map(\.group))
         if new == nil, number > highestReported { unreported.remove(number) } else { unreported.insert(number) }
     }

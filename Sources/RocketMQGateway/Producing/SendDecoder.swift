@@ -34,6 +34,8 @@ struct SendDecoder: Sendable {
     let envelope: MessageEnvelope
     /// Timestamp of the records, in milliseconds since 1970.
     let timestamp: Int64
+    /// Number of the producer's session.
+    let sender: UInt64
 
     /// Whether decoding does more than refer to the body, so that its time grows with the body's size.
     var readsBody: Bool { header.isBatch || header.systemFlags.codec != SystemFlags.Codec.none }
@@ -101,8 +103,12 @@ struct SendDecoder: Sendable {
             }
         }
         if level > 0 { send.delay = .level(Int(level)) }
+        // Old Java consumers leave `TRAN_MSG` in their own copy of a failed message.
+        if envelope.retryCount > 0 { send.isHalf = false }
+        if send.isHalf, send.delay != nil { throw .illegal("a half message cannot have a delay") }
         var envelope = envelope
         envelope.flag = message.flag
+        if send.isHalf { envelope.sender = sender }
         record.headers.append(envelope.header)
         send.records.append(record)
     }

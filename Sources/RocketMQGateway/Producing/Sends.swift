@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 import HoldfastRocketMQWire
 
@@ -43,7 +44,9 @@ final class Sends {
         let header = try SendRequest(request.command)
         let topic = try RocketMQTopic(header.topic)
         try request.require(.write, topic)
-        if topic == .template { throw RocketMQError(.noPermission, "topic \(topic.name) takes no messages") }
+        if topic == .template || topic == .parked {
+            throw RocketMQError(.noPermission, "topic \(topic.name) takes no messages from clients")
+        }
         // After a refusal, the client's retry at another node makes no duplicate. A oneway send has no retry.
         if gateway.isStopping, !request.responder.isOneway { throw .unavailable("the node stops") }
         guard let key = partition(header.partition, of: topic) else { return try lookUp(topic, header, request) }
@@ -51,31 +54,32 @@ final class Sends {
         try gateway.spool?.check(send, to: topic)
         let link = request.session.link
         if link.hasProduceQuota { _ = link.chargeProduce(send.bytes, hasResponse: !request.responder.isOneway) }
-        guard send.delay == nil, !send.isHalf else { throw .illegal("delayed and half messages are not supported") }
-        let (responder, count, bytes) = (request.responder, send.records.count, send.bytes)
-        hub.proxy.append(send.records, to: key, deadline: hub.now + gateway.settings.sendTimeout) { result in
-            switch result {
-            case .success(let stored):
-                Self.acknowledge(responder, key.partition, at: key, stored.baseOffset, count: count, bytes: bytes)
-            // This node has chosen the timestamp, so the fault is in a node's clock, and a retry may succeed.
-            case .failure(.refused(.timestampOutOfRange)): responder.fail(.unavailable("the nodes' clocks differ"))
-            case .failure(let error): responder.fail(RocketMQError(error))
-            }
-        }
+        try store(send, header, to: key, request.responder)
     }
 
-    /// Responds with SEND_OK for `count` messages that are stored at `key`, from `offset` on.
-    private static func acknowledge(
-        _ responder: Responder, _ partition: UInt32, at key: PartitionKey, _ offset: Int64, count: Int, bytes: Int
-    ) {
-        let session = responder.session
-        session.gateway.metrics.traffic.recordsIn += UInt64(count)
-        session.gateway.metrics.traffic.bytesIn += UInt64(bytes)
-        if responder.isOneway { return responder.finish() }
-        let ids = (0..<Int64(count)).map {
-            OffsetMessageID(host: session.storeHost, locator: Locator(key, offset: offset &+ $0).rawValue)
+    private func store(
+        _ send: DecodedSend, _ header: SendRequest, to key: PartitionKey, _ responder: Responder
+    ) throws(RocketMQError) {
+        let deadline = hub.now + gateway.settings.sendTimeout
+        let receipt = Receipt(responder: responder, target: key, count: send.records.count, bytes: send.bytes)
+        if send.isHalf {
+            return try gateway.transactions.prepare(
+                send.records[0], header, to: key, of: responder.session, deadline: deadline, completion: receipt.send)
         }
-        responder.respond(fields: SendResponse(messageIDs: ids, partition: Int32(partition), offset: offset).fields)
+        guard let delay = send.delay else {
+            return hub.proxy.append(send.records, to: key, deadline: deadline) { result in
+                receipt.send(result.map { WaitingPosition(key: key, offset: $0.baseOffset) }, transactionID: nil)
+            }
+        }
+        let due: DelayOperations.Due =
+            switch delay {
+            case .level(let level): .after(gateway.settings.delay(ofLevel: level))
+            case .duration(let duration): .after(duration)
+            case .until(let time): .at(time)
+            }
+        hub.delays.append(send.records[0], to: key, due: due, deadline: deadline) {
+            receipt.send($0, transactionID: nil)
+        }
     }
 
     // MARK: Topics
@@ -137,7 +141,8 @@ final class Sends {
             flag: header.flag, bornTimestamp: header.bornTimestamp, bornAddress: session.sending.bornAddress,
             retryCount: topic.group == nil ? 0 : header.reconsumeTimes)
         let decoder = SendDecoder(
-            header: header, body: body, envelope: envelope, timestamp: timestamp(header.bornTimestamp, in: key))
+            header: header, body: body, envelope: envelope, timestamp: timestamp(header.bornTimestamp, in: key),
+            sender: session.number)
         guard decoder.readsBody else { return try decoder.decode().get() }
         if inlineBytes < Self.inlineBytesPerTurn {
             // A failed attempt costs time, too.
@@ -159,5 +164,34 @@ final class Sends {
         let isKept = !settings.usesLogAppendTime && born > 0
             && settings.timestampLimits.refusal(of: born, at: now...now) == nil
         return isKept ? born : now
+    }
+}
+
+/// Makes the response to a send when its outcome is known.
+private struct Receipt {
+    let responder: Responder
+    let target: PartitionKey
+    /// Number of messages.
+    let count: Int
+    /// Size of the messages, in bytes.
+    let bytes: Int
+
+    /// `result` has the position of the first message: in `target`, or in the internal queue where it waits.
+    func send(_ result: Result<WaitingPosition, OperationError>, transactionID: String?) {
+        let session = responder.session
+        switch result {
+        case .failure(let error): responder.fail(RocketMQError(error))
+        case .success(let first):
+            session.gateway.metrics.traffic.recordsIn += UInt64(count)
+            session.gateway.metrics.traffic.bytesIn += UInt64(bytes)
+            if responder.isOneway { return responder.finish() }
+            let ids = (0..<Int64(count)).map {
+                let locator = Locator(first.key, offset: first.offset &+ $0)
+                return OffsetMessageID(host: session.storeHost, locator: locator.rawValue)
+            }
+            let response = SendResponse(
+                messageIDs: ids, partition: Int32(target.partition), offset: first.offset, transactionID: transactionID)
+            responder.respond(fields: response.fields)
+        }
     }
 }

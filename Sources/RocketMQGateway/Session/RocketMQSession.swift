@@ -67,6 +67,7 @@ final class RocketMQSession: ClientSession {
         if let spool = gateway.spool, try spool.handle(request) { return }
         switch request.command.requestCode {
         case .sendMessage, .sendMessageV2, .sendBatchMessage: try gateway.sends.send(request)
+        case .endTransaction: try gateway.transactions.end(request)
         case .pullMessage, .litePullMessage: try gateway.consumers.pulls.pull(request)
         case .heartbeat: try gateway.consumers.clients.heartbeat(request)
         case .unregisterClient: try gateway.consumers.clients.unregister(request)
@@ -130,6 +131,7 @@ final class RocketMQSession: ClientSession {
     }
 
     func onEnd() {
+        gateway.transactions.producers.onEnd(self)
         gateway.consumers.onEnd(self)
         (pieces, pieceBytes, output) = ([], 0, ByteWriter(capacity: 0))
     }

@@ -5,7 +5,8 @@ import HoldfastRocketMQWire
 /// The parts of a message for which a record has no place. They are stored in the header `hf.rocketmq`. Kafka clients
 /// can write that header, so it grants nothing.
 ///
-/// Layout: flag (i32), birth time (i64), IPv4 address (u32), retry count (i32). Further bytes are ignored.
+/// Layout: flag (i32), birth time (i64), IPv4 address (u32), retry count (i32); in a half message also the sender (u64).
+/// Further bytes are ignored.
 package struct MessageEnvelope: Equatable, Sendable {
     package static let headerName = "hf.rocketmq"
     /// Prefix of the headers that belong to Holdfast. Clients can neither send nor see such properties.
@@ -20,6 +21,8 @@ package struct MessageEnvelope: Equatable, Sendable {
     package var bornAddress: UInt32 = 0
     /// Number of times that the consumers of a group have failed on the message; never negative.
     package var retryCount: Int32 = 0
+    /// Number of the session that has sent a half message; nil for other messages.
+    var sender: UInt64?
 
     package init(flag: Int32, bornTimestamp: Int64, bornAddress: UInt32, retryCount: Int32) {
         (self.flag, self.bornTimestamp, self.bornAddress) = (flag, bornTimestamp, bornAddress)
@@ -34,6 +37,7 @@ package struct MessageEnvelope: Equatable, Sendable {
         else { return }
         (flag, bornTimestamp, bornAddress) = (bytes.int32(at: 0), bytes.int64(at: 4), bytes.uint32(at: 12))
         if topic.group != nil { retryCount = max(bytes.int32(at: 16), 0) }
+        if bytes.count >= Self.size + 8 { sender = bytes.uint64(at: Self.size) }
     }
 
     package var header: RecordHeader {
@@ -42,6 +46,7 @@ package struct MessageEnvelope: Equatable, Sendable {
         writer.int64(bornTimestamp)
         writer.uint32(bornAddress)
         writer.int32(retryCount)
+        if let sender { writer.uint64(sender) }
         return RecordHeader(name: Self.headerName, value: writer.finish())
     }
 }

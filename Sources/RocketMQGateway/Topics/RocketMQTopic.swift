@@ -10,6 +10,8 @@ package struct RocketMQTopic: Hashable, Sendable {
 
     /// The topic whose route clients use for a topic that does not exist yet.
     static let template = RocketMQTopic(valid: "TBW102")
+    /// The topic with copies of the half messages whose checks are used up.
+    static let parked = RocketMQTopic(valid: "TRANS_CHECK_MAX_TIME_TOPIC")
 
     /// Name that RocketMQ clients use.
     package let name: String

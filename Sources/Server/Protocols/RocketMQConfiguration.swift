@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRocketMQGateway
 import HoldfastSystemIO
 
@@ -15,6 +16,13 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             "rocketmq-login", "true|false",
             "check the signatures of RocketMQ clients (default: true if other clients are checked)"),
         Setting("rocketmq-remote-guests", "true|false", "without rocketmq-login, serve other machines, too", "false"),
+    ]
+
+    static let featureSettings = [
+        Setting("rocketmq-delay-levels", "'1s 1m 1h 1d ...'", "delay of each level (default: RocketMQ's 18 levels)"),
+        Setting("rocketmq-first-check-ms", "MS", "age at which an open half message is first checked", "6000"),
+        Setting("rocketmq-check-interval-ms", "MS", "interval between the checks of a half message", "30000"),
+        Setting("rocketmq-max-checks", "N", "number of checks after which a half message is parked", "15"),
     ]
 
     static let advertisedListener: String? = RocketMQListener.plain.rawValue
@@ -35,6 +43,13 @@ struct RocketMQConfiguration: ProtocolConfiguration {
                 "rocketmq-remote-guests is true, but RocketMQ clients must log in; remove it, or set rocketmq-login "
                     + "to false")
         }
+        if let levels = try values.optionalText("rocketmq-delay-levels") {
+            settings.delayLevels = try Self.delayLevels(levels)
+        }
+        let times = 100...86_400_000
+        settings.halfMessages.firstCheck = .milliseconds(try values.integer("rocketmq-first-check-ms", in: times))
+        settings.halfMessages.checkInterval = .milliseconds(try values.integer("rocketmq-check-interval-ms", in: times))
+        settings.halfMessages.maximumChecks = try values.integer("rocketmq-max-checks", in: 1...10_000)
         for kind in RocketMQListener.allCases where try values.text("\(kind.rawValue)-listen") != "off" {
             let setting = "\(kind.rawValue)-listen"
             let address = try values.address(setting)
@@ -47,6 +62,23 @@ struct RocketMQConfiguration: ProtocolConfiguration {
                 setting: setting, listener: kind.listener(needsLogin: needsLogin), address: address,
                 sharesConnectionLimit: kind == .plain, advertised: isDefault ? nil : advertised, isOptional: isDefault))
         }
+    }
+
+    /// Parses delays in the form of RocketMQ's `messageDelayLevel`.
+    private static func delayLevels(_ text: String) throws(ConfigurationError) -> [Duration] {
+        let units: [Character: TimeUnit] = ["s": .seconds, "m": .minutes, "h": .hours, "d": .days]
+        let words = text.split(separator: " ")
+        let levels = words.compactMap { word -> Duration? in
+            guard let unit = word.last.flatMap({ units[$0] }), let count = Int64(word.dropLast()) else { return nil }
+            return .seconds(count.converted(from: unit, to: .seconds))
+        }
+        guard !levels.isEmpty, levels.count == words.count,
+            levels.allSatisfy({ $0 > .zero && $0 <= DelayOperations.maximum })
+        else {
+            throw ConfigurationError(
+                "rocketmq-delay-levels '\(text)' is not a list like '1s 5m 2h 1d', with delays of at most a year")
+        }
+        return levels
     }
 
     /// Address that clients are told. A listener on 0.0.0.0 takes the host from another advertised address.

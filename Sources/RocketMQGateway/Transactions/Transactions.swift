@@ -1,0 +1,103 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// Translates between RocketMQ's transactions and `HalfMessages`: half sends, ends (37) and checks (39).
+final class Transactions {
+    /// Time that an end waits for a leader. Clients never repeat an end, and the next check may be far away.
+    private static let endTimeout = Duration.seconds(10)
+
+    let producers: ProducerRegistry
+    private unowned let hub: GatewayHub
+
+    init(_ hub: GatewayHub, _ settings: RocketMQSettings) {
+        self.hub = hub
+        producers = ProducerRegistry(hub, lifetime: settings.consumers.memberLifetime)
+        hub.halfMessages.settings = settings.halfMessages
+        hub.halfMessages.observeChecks { [unowned self] in deliver($0) }
+    }
+
+    /// Stores a half message. `completion` gets its position, and its transaction id.
+    func prepare(
+        _ record: NewRecord, _ header: SendRequest, to key: PartitionKey, of session: RocketMQSession,
+        deadline: Instant, completion: @escaping (Result<WaitingPosition, OperationError>, String) -> Void
+    ) throws(RocketMQError) {
+        guard let id = header.properties["UNIQ_KEY"]?.text, !id.isEmpty else {
+            throw .illegal("a half message needs the property UNIQ_KEY")
+        }
+        var record = record
+        // Clients find the producer for a check by this property.
+        let named = header.properties["PGROUP"]
+        if named == nil { record.headers.append(RecordHeader(name: "PGROUP", value: header.producerGroup)) }
+        let group = (named ?? header.producerGroup).text
+        let firstCheck = header.properties["CHECK_IMMUNITY_TIME_IN_SECONDS"]?.decimal.flatMap {
+            $0 < 0 ? nil : min(Duration.seconds($0), hub.halfMessages.settings.maximumAge)
+        }
+        producers.add(session, to: group)
+        hub.halfMessages.append(
+            record, to: key, producerGroup: group, transactionID: id, firstCheckAfter: firstCheck, deadline: deadline
+        ) { completion($0, id) }
+    }
+
+    /// Handles the request that commits or rolls back a half message (37).
+    func end(_ request: Request) throws(RocketMQError) {
+        let header = try EndTransactionRequest(request.command.fields)
+        // The producer does not know the outcome yet. The next check follows by itself.
+        guard header.outcome == .commit || header.outcome == .rollback else { return request.respond() }
+        let responder = request.responder
+        hub.halfMessages.end(
+            offset: header.offset, producerGroup: header.producerGroup, transactionID: header.messageID,
+            header.outcome == .commit ? .commit : .rollback, rights: request.rights,
+            deadline: hub.now + Self.endTimeout
+        ) { result in
+            switch result {
+            case .success(.ended): responder.respond()
+            // It is normal that the producer's own end and its response to a check both arrive.
+            case .success(.notFound) where responder.isOneway: responder.finish()
+            case .success(.notFound):
+                responder.fail(RocketMQError(.systemError, "the half message has ended already, or is parked"))
+            case .success(.mismatch):
+                responder.fail(RocketMQError(.systemError, "the half message has another producer group or id"))
+            case .success(.denied):
+                responder.fail(RocketMQError(.noPermission, "the client may not write to the half message's topic"))
+            case .success(.targetDeleted): responder.fail(RocketMQError(.unknownTopic))
+            case .failure(let error): responder.fail(RocketMQError(error))
+            }
+        }
+    }
+
+    /// Sends a check to one producer that may write to the message's topic. The sender gets the first check. Later
+    /// checks go round the group, because the sender may hang.
+    private func deliver(_ check: HalfMessageCheck) {
+        guard let topic = hub.broker.name(ofTopic: check.target.topic).flatMap(RocketMQTopic.init(storedName:)) else {
+            return
+        }
+        let sessions = producers.sessions(of: check.producerGroup)
+        let sender = MessageEnvelope(of: check.record, in: topic).sender
+        let first = (sessions.firstIndex { $0.number == sender } ?? 0) + max(Int(check.count) - 1, 0)
+        for step in sessions.indices {
+            let session = sessions[(first + step) % sessions.count]
+            if session.link.rights.allow(.write, .topic, topic.storedName), send(check, of: topic, to: session) {
+                return
+            }
+        }
+    }
+
+    private func send(_ check: HalfMessageCheck, of topic: RocketMQTopic, to session: RocketMQSession) -> Bool {
+        var record = check.record
+        record.headers.append(RecordHeader(name: "TRANSACTION_CHECK_TIMES", value: ByteSlice(utf8: "\(check.count)")))
+        var message = MessageEncoder(topic, check.position.key, session.storeHost).message(record)
+        message.partition = Int32(check.target.partition)
+        var body = ByteWriter(capacity: message.encodedSize)
+        message.encode(into: &body)
+        let header = CheckTransactionRequest.with {
+            ($0.topic, $0.offset, $0.locator) = (topic.name, check.position.offset, message.locator)
+            ($0.messageID, $0.transactionID) = (check.transactionID, check.transactionID)
+            $0.offsetMessageID = OffsetMessageID(host: session.storeHost, locator: message.locator).description
+        }
+        return session.send(oneway: .checkTransactionState, fields: header.fields, body: body.finish())
+    }
+}

@@ -1,0 +1,121 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastRocketMQWire
+import HoldfastSimulator
+import Testing
+
+@testable import HoldfastRocketMQGateway
+
+/// Delayed and half messages.
+struct WaitingSendTests {
+    private static let heartbeat = RemotingCommand(
+        .heartbeat, body: Heartbeat(clientID: "c", producerGroups: ["p"]).body)
+
+    private static func cluster(count: Int = 3, isEnforced: Bool = false) throws -> RocketMQCluster {
+        try RocketMQCluster(
+            count: count,
+            rocketMQ: {
+                ($0.halfMessages.firstCheck, $0.halfMessages.checkInterval) = (.seconds(1), .seconds(1))
+                ($0.halfMessages.maximumChecks, $0.delayLevels) = (3, [.seconds(1), .seconds(2)])
+            }, clients: { $0.access.isEnforced = isEnforced })
+    }
+
+    /// Sends a half message whose body and id are `id`, and returns its offset.
+    private func prepare(_ id: String, _ client: RocketMQClient, immunity: String = "-1") throws -> Int64 {
+        let send = RemotingCommand.send(
+            id, ["TRAN_MSG": "true", "UNIQ_KEY": id, "CHECK_IMMUNITY_TIME_IN_SECONDS": immunity])
+        return try SendResponse(try client.call(send).fields).offset
+    }
+
+    private func end(_ id: String, _ offset: Int64, _ outcome: TransactionType, by: String = "p") -> RemotingCommand {
+        let header = EndTransactionRequest.with {
+            ($0.messageID, $0.offset, $0.outcome, $0.producerGroup) = (id, offset, outcome, by)
+        }
+        return RemotingCommand(.endTransaction, fields: header.fields)
+    }
+
+    /// The checks that a client has got, each as the message's body, its group, and the number of the check.
+    private func checks(_ client: RocketMQClient) throws -> [String] {
+        try client.take { $0.requestCode == .checkTransactionState }.map { check in
+            let message = try #require(try StoredMessage.list(from: check.body).first)
+            #expect(try CheckTransactionRequest(check.fields).messageID == message.body.text && message.topic == "t")
+            return [message.body, message.properties["PGROUP"], message.properties["TRANSACTION_CHECK_TIMES"]]
+                .compactMap { $0?.text }.joined(separator: " ")
+        }
+    }
+
+    @Test func eachKindOfDelayEndsOnTime() throws {
+        let cluster = try Self.cluster()
+        let client = try cluster.connect()
+        let due = "\(cluster.nodes.clock.wallMilliseconds + 2000)"
+        let sends: [RemotingCommand] = [
+            .send("level", ["DELAY": "1", "TIMER_DELAY_SEC": "9"]), .send("highest", ["DELAY": "99"]),
+            .send("seconds", ["TIMER_DELAY_SEC": "2"]), .send("milliseconds", ["TIMER_DELAY_MS": "1000"]),
+            .send("time", ["TIMER_DELIVER_MS": due]), .send("old time", ["__STARTDELIVERTIME": due]),
+        ]
+        for send in sends { #expect(try client.code(send) == .success) }
+        let refused: [RemotingCommand] = [
+            .send("m", ["TIMER_DELAY_SEC": "\(Int64.max)"]), .send("m", ["TRAN_MSG": "true"]),
+            .send("m", ["TRAN_MSG": "true", "UNIQ_KEY": "u", "DELAY": "1"]),
+        ]
+        for send in refused { #expect(try client.code(send) == .messageIllegal) }
+        for count in [0, 2, 6, 6] {
+            cluster.run(milliseconds: count == 6 ? 1500 : 900)
+            #expect(try cluster.records().count == count)
+        }
+        #expect(try !cluster.records().contains { $0.headers.contains { $0.name == "DELAY" } })
+    }
+
+    @Test func theFirstEndOfAHalfMessageWins() throws {
+        let cluster = try Self.cluster()
+        let (client, other) = (try cluster.connect(), try cluster.connect(to: cluster.followers[1]))
+        let (kept, dropped) = (try prepare("kept", client), try prepare("dropped", client))
+        #expect(try client.code(end("kept", kept, .none)) == .success)
+        #expect(try client.code(end("kept", kept, .commit, by: "q")) == .systemError)
+        #expect(try client.code(end("kept", dropped, .commit)) == .systemError)
+        #expect(try cluster.bodies().isEmpty)
+        #expect(try client.code(end("kept", kept, .commit)) == .success)
+        #expect(try client.code(end("dropped", dropped, .rollback)) == .success)
+        cluster.nodes.crash(cluster.leader, losesPower: true)
+        #expect(try other.code(end("kept", kept, .commit)) == .systemError)
+        #expect(try other.code(end("dropped", dropped, .commit)) == .systemError)
+        cluster.run(milliseconds: 2000)
+        #expect(try cluster.bodies() == ["kept"] && checks(client).isEmpty)
+        #expect(try !cluster.records()[0].headers.contains { $0.name == "TRAN_MSG" })
+    }
+
+    @Test func checksGoToTheSenderFirstAndWaitForAProducer() throws {
+        let cluster = try Self.cluster()
+        let (older, sender) = (try cluster.connect(), try cluster.connect())
+        try older.call(Self.heartbeat)
+        _ = (try prepare("m", sender), try prepare("immune", sender, immunity: "100"))
+        cluster.run(milliseconds: 900)
+        #expect(try checks(sender).isEmpty)
+        cluster.run(milliseconds: 1600)
+        #expect(try checks(sender) == ["m p 1"] && checks(older) == ["m p 2"])
+        sender.disconnect()
+        try older.call(RemotingCommand(.unregisterClient, fields: ["clientID": "c", "producerGroup": "p"]))
+        cluster.run(milliseconds: 4000)
+        let restarted = try cluster.connect(to: cluster.leader)
+        try restarted.call(Self.heartbeat)
+        cluster.run(milliseconds: 4000)
+        #expect(try checks(restarted) == ["m p 3"] && checks(older).isEmpty)
+        #expect(try cluster.bodies("TRANS_CHECK_MAX_TIME_TOPIC") == ["m"] && cluster.bodies().isEmpty)
+    }
+
+    @Test func onlyAWriterOfTheTopicSeesOrEndsAHalfMessage() throws {
+        let cluster = try Self.cluster(count: 1, isEnforced: true)
+        try cluster.allow("owner", .write, .topic, "t")
+        try cluster.allow("other", .write, .topic, "u")
+        let (owner, other) = (try cluster.connect(user: "owner"), try cluster.connect(user: "other"))
+        try other.call(Self.heartbeat)
+        let offset = try prepare("m", owner)
+        cluster.run(milliseconds: 2500)
+        #expect(try checks(owner) == ["m p 1", "m p 2"] && checks(other).isEmpty)
+        #expect(try other.code(end("m", offset, .rollback)) == .noPermission)
+        #expect(try owner.code(end("m", offset, .commit)) == .success && cluster.bodies() == ["m"])
+    }
+}
