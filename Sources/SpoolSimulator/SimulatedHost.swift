@@ -64,7 +64,7 @@ final class SimulatedHost: ForwarderHost, ClientNetwork {
     /// Opens a stream. The last two digits of the port are the id of the simulated node.
     private func stream(to address: BrokerAddress, isAMQP: Bool) throws(ConnectionError) -> SimulatedStream {
         guard process.isRunning else { throw ConnectionError("the spool has ended") }
-        if isLocal { return SimulatedStream(LocalSocket(to: process, isAMQP: false), self) }
+        if isLocal { return SimulatedStream(LocalSocket(to: process), self) }
         return SimulatedStream(run.simulation.connect(to: Int(address.port % 100), isAMQP: isAMQP), self)
     }
 

@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastNode
+import HoldfastRocketMQGateway
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastSpool
@@ -23,7 +24,6 @@ final class SpoolProcess: SpoolLoop {
 
     unowned let simulation: Simulation
     let kafka: KafkaGateway
-    let amqp: AMQPGateway
     private let machine: SimulatedCluster
     private(set) var backlog: Backlog?
     /// Forwarders of the routes; empty until the node leads.
@@ -39,9 +39,7 @@ final class SpoolProcess: SpoolLoop {
         (self.machine, simulation) = (machine, run.simulation)
         var amqpSettings = AMQPSettings()
         amqpSettings.isSpool = true
-        kafka = machine.member(1).serve(amqp: amqpSettings).kafka
-        guard let amqp = machine.member(1).amqp else { fatalError("the spool has no AMQP gateway") }
-        self.amqp = amqp
+        kafka = machine.member(1).serve(amqp: amqpSettings, rocketMQ: RocketMQSettings()).kafka
         let (file, log) = (try SpoolFile(machine.member(1).disk, nil), Log(simulation: simulation))
         backlog = Backlog(kafka, self, log, run.settings, file, at: Address(host: "spool", port: 1))
         backlog?.start { [unowned self, unowned run] route in
@@ -91,13 +89,13 @@ final class LocalSocket: ClientConnection, Socket {
     var received: [ByteSlice] = []
     private(set) var isClosed = false
 
-    init(to process: SpoolProcess, isAMQP: Bool) {
+    init(to process: SpoolProcess, by listener: ClientListener = KafkaListener.plain.listener) {
         self.process = process
         let hub = process.kafka.hub
-        link =
-            isAMQP
-            ? hub.open(self, by: AMQPListener.plain.listener(needsLogin: false), of: process.amqp)
-            : hub.open(self, by: KafkaListener.plain.listener, of: process.kafka)
+        guard let gateway = hub.gateways.first(where: { $0.listeners.contains(listener) }) else {
+            fatalError("the spool has no listener \(listener.name)")
+        }
+        link = hub.open(self, by: listener, of: gateway)
     }
 
     // MARK: The program's end

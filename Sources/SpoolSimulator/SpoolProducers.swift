@@ -1,3 +1,4 @@
+import HoldfastAMQPGateway
 import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes
@@ -5,10 +6,12 @@ import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastRecords
+import HoldfastRocketMQGateway
+import HoldfastRocketMQWire
 import HoldfastSimulatedIO
 import HoldfastSimulator
 
-/// A Kafka producer and an AMQP publisher on the spool's machine. They end with its process, and never retry.
+/// A producer for each protocol on the spool's machine. They end with its process, and never retry.
 final class SpoolProducers {
     typealias Destination = SpoolHistory.Destination
 
@@ -17,11 +20,15 @@ final class SpoolProducers {
     static let narrow = Destination(topic: "narrow")
     static let queue = Destination(topic: "jobs")
     static let partitions = [Destination(topic: "spooled"), Destination(topic: "spooled", partition: 1), narrow]
+    /// Partition of the RocketMQ producer. It is no other producer's, because protocols share no order.
+    static let rocketMQPartition = Destination(topic: "spooled", partition: 2)
     private static let version: Int16 = 9
 
     private unowned let run: SpoolRun
     private let kafka: LocalSocket
     private let amqp: LocalSocket
+    private let rocketMQ: LocalSocket
+    private var sendResponses = FrameAssembler(maximumFrame: 1 << 20, bufferSize: 2048)
     private var responses = FrameAssembler(maximumFrame: 1 << 20, bufferSize: 2048)
     private var input = FrameSplitter(maximumFrame: 128 << 10)
     private var output = FrameWriter()
@@ -34,8 +41,10 @@ final class SpoolProducers {
 
     init(_ process: SpoolProcess, in run: SpoolRun) {
         self.run = run
-        (kafka, amqp) = (LocalSocket(to: process, isAMQP: false), LocalSocket(to: process, isAMQP: true))
-        let creations = [("spooled", UInt32(2)), ("narrow", 1)].map { name, count in
+        kafka = LocalSocket(to: process)
+        amqp = LocalSocket(to: process, by: AMQPListener.plain.listener(needsLogin: false))
+        rocketMQ = LocalSocket(to: process, by: RocketMQListener.plain.listener(needsLogin: false))
+        let creations = [("spooled", UInt32(3)), ("narrow", 1)].map { name, count in
             let id = TopicID(high: 1, low: UInt64(count) + 1)
             return Command.topics(.create(name: name, id: id, partitionCount: count, configs: []))
         }
@@ -55,9 +64,10 @@ final class SpoolProducers {
         produce()
         for _ in 0..<run.random.skewed(below: 6) { publish() }
         for piece in output.finish() { amqp.send(piece) }
+        for _ in 0..<run.random.skewed(below: 4) { sendRocketMQ() }
     }
 
-    func close() { for socket in [kafka, amqp] { socket.close(isSilent: true) } }
+    func close() { for socket in [kafka, amqp, rocketMQ] { socket.close(isSilent: true) } }
 
     private func produce() {
         let destination = run.random.pick(Self.partitions)
@@ -78,6 +88,16 @@ final class SpoolProducers {
         kafka.send(frame.finish().dropFirst(4))
     }
 
+    /// Sends one message, whose id is also the id of the request.
+    private func sendRocketMQ() {
+        let number = run.history.add(for: Self.rocketMQPartition)
+        var header = SendRequest()
+        (header.topic, header.partition) = (Self.rocketMQPartition.topic, Self.rocketMQPartition.partition)
+        let body = ByteSlice(utf8: "\(number)")
+        let command = RemotingCommand(header.code, opaque: Int32(number), fields: header.fields, body: body)
+        rocketMQ.send(command.encoded.dropFirst(4))
+    }
+
     /// Publishes one message. Most reach the queue; the rest are unroutable or name a missing exchange.
     private func publish() {
         let draw = run.random.below(20)
@@ -93,7 +113,13 @@ final class SpoolProducers {
     func receive() throws {
         for chunk in kafka.received { responses.append(chunk) }
         for chunk in amqp.received { input.append(chunk) }
-        (kafka.received, amqp.received) = ([], [])
+        for chunk in rocketMQ.received { sendResponses.append(chunk) }
+        (kafka.received, amqp.received, rocketMQ.received) = ([], [], [])
+        while let frame = try sendResponses.next() {
+            let response = try RemotingCommand(frame: frame)
+            if response.responseCode != .success { run.simulation.fail("spool: a send gets code \(response.code)") }
+            run.history.confirm(Int(response.opaque))
+        }
         while let frame = try responses.next() {
             let (correlation, response) = try ProduceResponse.decode(frame: frame, version: Self.version)
             guard response.partitions.first?.errorCode.isError == false else { continue }

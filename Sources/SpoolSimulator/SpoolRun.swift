@@ -95,7 +95,7 @@ package final class SpoolRun: BlockingClient {
             step()
         }
         checking {
-            let destinations = SpoolProducers.partitions + [SpoolProducers.queue]
+            let destinations = SpoolProducers.partitions + [SpoolProducers.rocketMQPartition, SpoolProducers.queue]
             let stored = try destinations.map { destination in
                 (destination, try retrying { try read(destination, $0.clusterConnection()) })
             }
