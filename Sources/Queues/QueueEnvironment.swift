@@ -20,6 +20,7 @@ package final class QueueEnvironment: QueueServiceFactory {
     /// Number of ranges in all `AttemptTable`s from which failed deliveries are counted only in the leader's memory.
     package var maximumAttemptRanges = 500_000
     var waitingEvents = WaitingEvents()
+    var refusingTopics: [RefusingTopic] = []
 
     package init(clock: any Clock, entropy: any Entropy, format: any ProtocolProperties.Type) {
         (self.clock, self.entropy, self.format) = (clock, entropy, format)

@@ -21,6 +21,15 @@ package protocol GatewayReporting: AnyObject {
     /// Decodes the assignment that a group member has stored. The result is empty if it has another format.
     func partitions(inAssignment bytes: ByteSlice) -> [PartitionKey]
 
+    /// Names of the groups that have members which the log does not store, in any order. Only the leader has any.
+    var groupsWithUnloggedMembers: [String] { get }
+    /// Describes a group of a protocol whose members the log does not store; nil for any other group.
+    func report(ofGroup name: String) -> GroupReport?
+    /// Members of such a group, sorted by id. Only the leader has any.
+    func members(ofGroup name: String) -> [MemberReport]
+    /// Returns at most `limit` dead letters to such a group's consumers. Call it on the leader.
+    func redrive(group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void)
+
     /// Subscriptions of the gateway's clients to a queue, at most `limit`.
     func subscribers(of queue: QueueName, limit: Int) -> [(tag: ByteString, acknowledges: Bool, link: ClientLink)]
 }
@@ -34,6 +43,13 @@ extension GatewayReporting {
     package var replicaPlacement: ReplicaPlacement? { nil }
     package func state(of group: ConsumerGroup) -> String? { nil }
     package func partitions(inAssignment bytes: ByteSlice) -> [PartitionKey] { [] }
+    package var groupsWithUnloggedMembers: [String] { [] }
+    package func report(ofGroup name: String) -> GroupReport? { nil }
+    package func members(ofGroup name: String) -> [MemberReport] { [] }
+
+    package func redrive(
+        group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
+    ) { completion(.failure(.refused(.unknownGroup))) }
 
     package func subscribers(
         of queue: QueueName, limit: Int

@@ -21,8 +21,14 @@ package struct OffsetOperations {
     }
 
     /// Commits offsets for an operator. The group must have no members, because they would overwrite the offsets.
+    /// An offset that never expires stays so.
     package func reset(_ offsets: [CommittedOffset], group: String, completion: @escaping (OperationError?) -> Void) {
         if hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
+        let (stored, permanent) = (hub.broker.offsets(ofGroup: group), CommittedOffset.permanentMetadata)
+        let offsets = offsets.map {
+            stored.offset(of: $0.key)?.metadata == permanent
+                ? CommittedOffset(key: $0.key, offset: $0.offset, metadata: permanent) : $0
+        }
         commit(offsets, group: group) { result in
             switch result {
             case .success(let unknown): completion(unknown.isEmpty ? nil : .refused(.unknownPartition))

@@ -107,12 +107,14 @@ package final class HalfMessages {
         store.list(parked: parked, from: start, limit: limit) { completion($0.mapError(Self.translate)) }
     }
 
-    /// Commits or rolls back a parked message, by the offset that `list` gives. The first end of a message wins.
+    /// Commits or rolls back a parked message, by the offset that `list` gives. The first end of a message wins. A
+    /// nil `transactionID` is not compared.
     package func endParked(
-        offset: Int64, _ decision: HalfMessageDecision, deadline: Instant, completion: @escaping EndCompletion
+        offset: Int64, transactionID: String? = nil, _ decision: HalfMessageDecision, deadline: Instant,
+        completion: @escaping EndCompletion
     ) {
         var end = HalfMessageEnd(offset: offset, decision)
-        end.isParked = true
+        (end.isParked, end.transactionID) = (true, transactionID)
         call(end, nil, deadline: deadline, completion)
     }
 

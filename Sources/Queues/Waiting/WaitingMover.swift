@@ -17,6 +17,8 @@ final class WaitingMover {
 
     /// Longest wait before a refused message is tried again, in milliseconds.
     private static let maximumBackoff: Int64 = 3_600_000
+    /// Maximum number of refusing topics that operators are told.
+    private static let maximumRefusingTopics = 10
 
     private let context: QueueContext
     private let log: QueueLog
@@ -60,7 +62,7 @@ final class WaitingMover {
     /// Moves a message to its target. The caller has checked that disks are not low on space.
     func release(_ message: WaitingMessage, of queue: InternalQueue) -> Release {
         if dropIfOrphaned(message.record.offset, of: queue, target: message.envelope.target) { return .dropped }
-        guard context.broker.refusal(of: message.record, at: message.envelope.target) != nil else {
+        guard let reason = context.broker.refusal(of: message.record, at: message.envelope.target) else {
             // If the topic is deleted before this entry, the message ends with the topic's other messages.
             move(message.record, of: queue, to: message.envelope.target, timestamp: plausibleTime)
             return .stored
@@ -71,7 +73,18 @@ final class WaitingMover {
         let event = WaitingEnvelope.Event.age(milliseconds: backoff, refusals: refusals + 1)
         guard requeue(message, of: queue, to: InternalQueueName.delay(within: backoff), event) else { return .waiting }
         context.environment.waitingEvents.refusals += 1
+        noteRefusal(by: message.envelope.target.topic, reason, backoff: .milliseconds(backoff))
         return .postponed
+    }
+
+    /// Lists the topic as refusing until the message's next try. That try may be a little late.
+    private func noteRefusal(by topic: UInt32, _ reason: BrokerError, backoff: Duration) {
+        var topics = context.environment.refusingTopics.filter { $0.until > context.now }
+        let position = topics.firstIndex { $0.number == topic }
+        let until = max(context.now + backoff + .seconds(3), position.map { topics[$0].until } ?? .zero)
+        let entry = RefusingTopic(number: topic, reason: reason, until: until)
+        if let position { topics[position] = entry } else { topics.append(entry) }
+        context.environment.refusingTopics = topics.suffix(Self.maximumRefusingTopics)
     }
 
     /// Moves a message to another internal queue. Returns false, and changes nothing, if that queue is missing.

@@ -110,6 +110,15 @@ package struct WaitingEvents: Equatable, Sendable {
     package internal(set) var unreadable: UInt64 = 0
 }
 
+/// A topic that has refused a delayed or committed message, which still waits.
+package struct RefusingTopic: Equatable, Sendable {
+    package let number: UInt32
+    /// Reason for the latest refusal.
+    package let reason: BrokerError
+    /// Time by which each refused message has been tried again.
+    package let until: Instant
+}
+
 /// Numbers of the messages in the internal queues, by the entries that this node has applied.
 package struct WaitingCounts: Equatable, Sendable {
     package private(set) var delayed: Int64 = 0
@@ -120,11 +129,13 @@ package struct WaitingCounts: Equatable, Sendable {
     /// it may be the time of a later message.
     package private(set) var oldestOpen: Int64?
     package let events: WaitingEvents
+    /// Topics that have refused a message while this node was the leader. An entry stays after its time `until`.
+    package let refusingTopics: [RefusingTopic]
 
     package init(_ broker: Broker, _ environment: QueueEnvironment) {
         func count(_ key: PartitionKey?) -> Int64 { key.map { broker.size(ofTopic: $0.topic).records } ?? 0 }
         let openKey = broker.internalQueue(named: InternalQueueName.open)
-        events = environment.waitingEvents
+        (events, refusingTopics) = (environment.waitingEvents, environment.refusingTopics)
         (open, parked) = (count(openKey), count(broker.internalQueue(named: InternalQueueName.parked)))
         delayed = broker.internalQueues.reduce(-open - parked) { $0 + count(PartitionKey(queue: $1)) }
         if open > 0 { oldestOpen = openKey.flatMap(broker.firstTimestamp)?.time }

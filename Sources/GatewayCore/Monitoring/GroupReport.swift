@@ -1,0 +1,33 @@
+/// A consumer group whose members are only in the leader's memory, and which has topics for its failed messages.
+package struct GroupReport: Sendable {
+    package let memberCount: Int
+    /// Number of retries that are due, and that the group has not committed.
+    package let retries: Int64
+    /// Number of dead letters that were not redriven.
+    package let deadLetters: Int64
+    /// Name of the topic with the dead letters; nil if it does not exist yet.
+    package let deadLetterTopic: String?
+
+    package init(memberCount: Int, retries: Int64, deadLetters: Int64, deadLetterTopic: String?) {
+        (self.memberCount, self.retries) = (memberCount, retries)
+        (self.deadLetters, self.deadLetterTopic) = (deadLetters, deadLetterTopic)
+    }
+}
+
+/// A member of a group that has a `GroupReport`.
+package struct MemberReport: Sendable {
+    package typealias Subscription = (topic: String, filter: String)
+
+    package let id: String
+    package let host: String
+    /// How the member consumes, in the protocol's words.
+    package let mode: String
+    package let subscriptions: [Subscription]
+
+    package init(id: String, host: String, mode: String, subscriptions: [Subscription]) {
+        (self.id, self.host, self.mode, self.subscriptions) = (id, host, mode, subscriptions)
+    }
+}
+
+/// Numbers of the dead letters that a redrive has moved, and of those that are left.
+package typealias RedriveCounts = (moved: Int64, left: Int64)
