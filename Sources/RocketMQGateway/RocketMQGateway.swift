@@ -29,6 +29,7 @@ package final class RocketMQGateway: Gateway {
     private(set) lazy var consumers = Consumers(self)
     /// Rules of a spool; nil on the nodes of a cluster.
     package private(set) var spool: SpoolRequests?
+    private(set) lazy var admin = Admin(self)
     private(set) lazy var authenticator = Authenticator(self)
 
     package init(_ hub: GatewayHub, settings: RocketMQSettings) {
@@ -39,6 +40,7 @@ package final class RocketMQGateway: Gateway {
         hub.add(self)
         // The leader serves the consumers of other nodes, even if it has no client itself.
         _ = consumers
+        _ = admin
         if hub.node.settings.isSpool { spool = SpoolRequests(self) }
     }
 
@@ -74,6 +76,7 @@ package final class RocketMQGateway: Gateway {
     package func tick() {
         consumers.tick(now: hub.now)
         transactions.producers.tick(now: hub.now)
+        admin.cluster.tick(now: hub.now)
     }
 
     package func endTurn() {

@@ -30,6 +30,8 @@ package struct RocketMQSettings: Sendable {
     package var maximumLag = Duration.seconds(5)
     /// Memory for requests that wait outside `LeaderProxy`, in bytes. See `Responder.holding`.
     package var maximumHeldBytes = 64 << 20
+    /// Number of bytes that a search by key reads at most.
+    package var maximumSearchBytes = 256 << 20
     package var consumers = ConsumerSettings()
     /// Delay of each level, from level 1 on; never empty. The default is RocketMQ's `messageDelayLevel`.
     package var delayLevels =

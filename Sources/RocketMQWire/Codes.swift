@@ -7,7 +7,6 @@ package enum RequestCode: Int32, CaseIterable, Sendable {
     case updateConsumerOffset = 15
     case updateAndCreateTopic = 17
     case getAllTopicConfig = 21
-    case getBrokerConfig = 26
     case getBrokerRuntimeInfo = 28
     case searchOffsetByTimestamp = 29
     case getMaxOffset = 30
@@ -44,6 +43,7 @@ package enum RequestCode: Int32, CaseIterable, Sendable {
     case queryTopicConsumeByWho = 300
     case sendMessageV2 = 310
     case sendBatchMessage = 320
+    case getTopicConfig = 351
     case litePullMessage = 361
 }
 

@@ -124,11 +124,19 @@ package struct Subscription: RemotingBody {
 
     package var filtersByTag: Bool { expressionType == "TAG" }
 
-    package var json: JSONValue {
-        .object([
+    package var json: JSONValue { .object(members) }
+
+    /// The subscription with a list of its tags, by which tools tell whether a group filters a message out.
+    package var jsonWithTags: JSONValue {
+        let tags = filtersByTag ? TagExpression(expression).tags.sorted() : []
+        return .object(members + [("tagsSet", .array(tags.map { .string($0) }))])
+    }
+
+    private var members: [(String, JSONValue)] {
+        [
             ("expressionType", .string(expressionType)), ("subString", .string(expression)),
             ("subVersion", .integer(version)), ("topic", .string(topic)),
-        ])
+        ]
     }
 }
 
@@ -148,7 +156,7 @@ package struct CheckClientRequest: RemotingBody {
 /// A filter such as "a || b", which passes the messages with one of these tags. "*" passes all messages.
 package struct TagExpression: Equatable, Sendable {
     /// The tags that pass; empty if all messages pass.
-    private var tags: Set<String> = []
+    fileprivate var tags: Set<String> = []
 
     /// Reads an expression. One without any tag passes all messages, as the clients' own filters do.
     package init(_ expression: String) {

@@ -9,7 +9,7 @@ package protocol RemotingBody: Equatable, Sendable {
 extension RemotingBody {
     package init(body: ByteSlice) throws(RocketMQError) { try self.init(json: try JSONValue(body: body)) }
 
-    package var body: ByteSlice { ByteSlice(utf8: json.encoded) }
+    package var body: ByteSlice { json.body }
 }
 
 extension JSONValue {
@@ -22,6 +22,8 @@ extension JSONValue {
         }
         do { try self.init(parsing: body.text) } catch { throw .malformed("the body is \(error)") }
     }
+
+    package var body: ByteSlice { ByteSlice(utf8: encoded) }
 
     /// The text of a member that must exist.
     package func requiredText(_ name: String) throws(RocketMQError) -> String {
@@ -176,11 +178,39 @@ package struct TopicRoute: RemotingBody {
         ])
     }
 
-    /// The entry of a broker in a route, and in the description of the cluster. A master has the id 0.
-    package func addresses(of broker: Broker) -> JSONValue {
+    /// The entry of a broker in a route. A master has the id 0.
+    private func addresses(of broker: Broker) -> JSONValue {
         .object([
             ("brokerAddrs", .object([("0", .string(broker.address))])), ("brokerName", .string(broker.name)),
             ("cluster", .string(cluster)),
         ])
+    }
+}
+
+/// The body of several admin requests and responses: a value for each partition. Its keys are objects, as Java's
+/// library writes them, so it is not JSON.
+package struct OffsetTable {
+    private var rows: [(queue: MessageQueue, value: JSONValue)] = []
+
+    package init() {}
+
+    package var count: Int { rows.count }
+
+    package mutating func add(_ queue: MessageQueue, _ value: JSONValue) { rows.append((queue, value)) }
+
+    package var body: ByteSlice {
+        let members = rows.map { "\($0.queue.json.encoded):\($0.value.encoded)" }
+        return ByteSlice(utf8: "{\"offsetTable\":{\(members.joined(separator: ","))}}")
+    }
+
+    /// The list of offsets that C++ consumers read instead, when their offsets are reset (220).
+    package var bodyForCPP: ByteSlice {
+        let elements = rows.map { queue, offset -> JSONValue in
+            .object([
+                ("brokerName", .string(queue.brokerName)), ("offset", offset),
+                ("queueId", .integer(Int64(queue.partition))), ("topic", .string(queue.topic)),
+            ])
+        }
+        return JSONValue.object([("offsetTable", .array(elements))]).body
     }
 }

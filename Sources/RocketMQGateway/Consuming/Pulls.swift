@@ -9,6 +9,8 @@ struct PullState {
     fileprivate let watches = WatchSet()
     /// Sum of their `Pull.weight`.
     fileprivate var weight = 0
+    /// Whether the connection has sent a pull.
+    fileprivate(set) var hasPulled = false
 }
 
 /// Handles pulls (11, 361) from this node's own log.
@@ -45,6 +47,7 @@ final class Pulls {
         }
         weight += pull.weight
         session.pulling.weight += pull.weight
+        session.pulling.hasPulled = true
         let wait = header.flags.contains(.suspends) ? min(header.suspendMilliseconds, Self.maximumWaitMilliseconds) : 0
         pull.start(deadline: gateway.hub.now + .milliseconds(wait))
     }

@@ -19,6 +19,18 @@ struct Request {
 
     func fail(_ error: RocketMQError) { responder.fail(error) }
 
+    func require(_ operation: AclOperation, _ topic: RocketMQTopic) throws(RocketMQError) {
+        try responder.require(operation, topic)
+    }
+
+    func require(_ operation: AclOperation, group: String) throws(RocketMQError) {
+        try responder.require(operation, group: group)
+    }
+}
+
+extension Responder {
+    private var rights: Rights { session.link.rights }
+
     /// Throws unless the client has this right. The topics of a group follow the group's rules.
     func require(_ operation: AclOperation, _ topic: RocketMQTopic) throws(RocketMQError) {
         if rights.mustRefuse(operation, .topic, topic.storedName) { throw refusal(operation, "topic \(topic.name)") }

@@ -26,6 +26,10 @@ final class Routes {
         let responder = request.responder
         // Idle producers find their broker by this route, so it exists even if sends create no topics.
         if topic == .template { return respond(to: responder, partitions: Self.templatePartitions) }
+        // Java's admin library finds the brokers of a cluster by the route of the cluster's name.
+        if topic.name == Self.clusterName, gateway.topics.find(topic) == nil {
+            return respond(to: responder, partitions: 1)
+        }
         try request.require(.describe, topic)
         if let found = gateway.topics.find(topic) { return respond(to: responder, partitions: found.partitionCount) }
         // Another node may have just created the topic. After code 17, a consumer would wait for half a minute.
@@ -86,7 +90,7 @@ final class Routes {
         return MessageHost(ipv4: own.ipv4, port: port) ?? MessageHost(port: port)
     }
 
-    private func ownAddress(of listener: ClientListener) -> RocketMQSettings.OwnAddress? {
+    func ownAddress(of listener: ClientListener) -> RocketMQSettings.OwnAddress? {
         gateway.settings.ownAddresses[listener.name]
             ?? hub.replica.membership.advertisement(of: hub.replica.node).endpoint(of: listener.name)
             .map { RocketMQSettings.OwnAddress($0, ipv4: $0.host) }

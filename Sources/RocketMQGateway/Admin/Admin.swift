@@ -1,0 +1,142 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+/// Owns the parts that serve `mqadmin` and the admin libraries.
+final class Admin {
+    let cluster: ClusterAdmin
+    let topics: TopicAdmin
+    let groups: GroupAdmin
+    let resets: OffsetResets
+    let messages: MessageFinder
+
+    init(_ gateway: RocketMQGateway) {
+        let queue = AdminQueue(gateway, concurrency: 4, timeout: .seconds(4))
+        cluster = ClusterAdmin(gateway)
+        topics = TopicAdmin(gateway, queue)
+        groups = GroupAdmin(gateway, queue)
+        resets = OffsetResets(gateway, queue)
+        messages = MessageFinder(gateway, queue)
+    }
+}
+
+/// Runs few admin requests at a time, and lets clients take turns. A request begins when this node has caught up with
+/// the leader, so every node gives the leader's response.
+final class AdminQueue {
+    /// Memory that a waiting request counts beside its frame's size, in bytes.
+    private static let overhead = 1024
+
+    private unowned let gateway: RocketMQGateway
+    private let jobs: FairQueue
+    /// Time from a request's arrival to its deadline.
+    private let timeout: Duration
+
+    init(_ gateway: RocketMQGateway, concurrency: Int, timeout: Duration) {
+        (self.gateway, jobs, self.timeout) = (gateway, FairQueue(concurrency: concurrency), timeout)
+    }
+
+    /// Runs `body` when it is the client's turn. `body` either throws, or ends the job exactly once.
+    func run(_ request: Request, _ body: @escaping (AdminJob) throws(RocketMQError) -> Void) throws(RocketMQError) {
+        let responder = try request.responder.holding(Self.overhead + request.frame.count)
+        let (link, deadline) = (request.session.link, gateway.hub.now + timeout)
+        jobs.add(link, outlivesLink: true) { [unowned gateway] done in
+            let job = AdminJob(responder: responder, deadline: deadline, done: done)
+            guard link.isOpen, gateway.hub.now < deadline else {
+                return job.fail(.unavailable("the request has waited too long for other admin requests"))
+            }
+            gateway.topics.catchUp(deadline: deadline) { error in
+                if let error { return job.fail(error) }
+                // A client that does not read could otherwise fill the memory with responses.
+                guard responder.session.responseRoom > 0 else {
+                    return job.fail(.unavailable("the client has too many unread responses"))
+                }
+                do throws(RocketMQError) { try body(job) } catch { job.fail(error) }
+            }
+        }
+    }
+}
+
+/// An admin request whose turn has come.
+struct AdminJob {
+    /// Maximum number of partitions, topics or groups that a response describes.
+    static let maximumRows = 20_000
+
+    let responder: Responder
+    let deadline: Instant
+    fileprivate let done: () -> Void
+
+    var rights: Rights { responder.session.link.rights }
+
+    func respond(fields: HeaderFields = [:], body: ByteSlice = .empty) {
+        guard body.count < RemotingCommand.maximumFrameBytes - 1024 else {
+            return fail(RocketMQError(.systemError, "a response of \(body.count) bytes does not fit into a frame"))
+        }
+        responder.respond(fields: fields, body: body)
+        done()
+    }
+
+    func respond(_ json: JSONValue) { respond(body: json.body) }
+
+    func fail(_ error: RocketMQError) {
+        responder.fail(error)
+        done()
+    }
+
+    /// Responds without content if `error` is nil.
+    func end(_ error: RocketMQError?) { if let error { fail(error) } else { respond() } }
+
+    /// Lets the leader make a change, and responds when this node has applied it.
+    func change(_ call: AdminChangeCall) {
+        let gateway = responder.session.gateway
+        gateway.hub.proxy.call(call, deadline: deadline) { result in
+            if let error = result.error { return fail(RocketMQError(error)) }
+            gateway.topics.catchUp(deadline: deadline, completion: end)
+        }
+    }
+
+    static func checkRows(_ count: Int) throws(RocketMQError) {
+        if count <= maximumRows { return }
+        throw RocketMQError(.systemError, "the response would have more than \(maximumRows) rows; use the admin API")
+    }
+}
+
+extension RocketMQError {
+    /// Error for a setting that would have no effect.
+    static func unsupported(_ setting: String, _ reason: String) -> RocketMQError {
+        RocketMQError(.systemError, "\(setting) is not supported: \(reason)")
+    }
+}
+
+extension Request {
+    func requireDescribingCluster() throws(RocketMQError) {
+        guard rights.mustRefuse(.describe, .cluster, AclResource.clusterName) else { return }
+        throw RocketMQError(.noPermission, "\(rights.client.principal) lacks the right 'describe' on the cluster")
+    }
+}
+
+extension MessageQueue {
+    /// Names a partition by the broker name that consumers use. Tools merge the responses of both brokers by this key,
+    /// so each partition counts once.
+    init(_ topic: RocketMQTopic, partition: Int) {
+        self.init(topic: topic.name, brokerName: Routes.brokerName, partition: Int32(partition))
+    }
+}
+
+/// Runs an asynchronous `step` for one item after the other. A step that ends at once does not deepen the stack. A step
+/// that never calls its second argument ends the loop.
+func forEachInTurn<Item>(
+    _ items: ArraySlice<Item>, _ step: @escaping (Item, _ next: @escaping () -> Void) -> Void,
+    then finish: @escaping () -> Void
+) {
+    var rest = items
+    while let item = rest.popFirst() {
+        var (isInStep, hasEnded) = (true, false)
+        step(item) { [rest] in
+            if isInStep { hasEnded = true } else { forEachInTurn(rest, step, then: finish) }
+        }
+        isInStep = false
+        guard hasEnded else { return }
+    }
+    finish()
+}

@@ -1,0 +1,100 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+
+/// Call that changes a topic or a group. It succeeds if the change is already made, and so is safe to repeat.
+struct AdminChangeCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 140
+
+    enum Kind: UInt8, BinaryCodable {
+        case addPartitions
+        case deleteTopic
+        /// Fails if the group has members, and changes nothing.
+        case checkGroupIsEmpty
+        case deleteGroup
+    }
+
+    let kind: Kind
+    /// Name of the group, or stored name of the topic.
+    let name: String
+    /// Number of the topic, so that a repeated call does not change a younger topic of the same name.
+    var topic: UInt32 = 0
+    var partitionCount: UInt32 = 0
+}
+
+extension AdminChangeCall {
+    func encode(into writer: inout ByteWriter) { writer.write(kind, name, topic, partitionCount) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(
+            kind: try reader.read(), name: try reader.read(), topic: try reader.read(),
+            partitionCount: try reader.read())
+    }
+
+    /// Makes the change on the leader. `completion` gets nil on success.
+    func run(_ gateway: RocketMQGateway, completion: @escaping (OperationError?) -> Void) {
+        let hub = gateway.hub
+        gateway.consumers.members.whenComplete { [unowned hub] isLeader in
+            guard isLeader else { return completion(.notLeader) }
+            switch kind {
+            case .addPartitions:
+                guard let count = hub.broker.partitionCount(ofTopic: topic) else { return completion(.unknownTopic) }
+                if count >= partitionCount { return completion(nil) }
+                hub.propose([.topics(.addPartitions(topic: topic, total: partitionCount))]) {
+                    let isDone = hub.broker.partitionCount(ofTopic: topic) ?? 0 >= partitionCount
+                    completion(isDone ? nil : OperationError($0[0]))
+                }
+            case .deleteTopic:
+                guard hub.broker.hasTopic(topic) else { return completion(nil) }
+                hub.propose([.topics(.delete(topic))]) {
+                    completion(hub.broker.hasTopic(topic) ? OperationError($0[0]) : nil)
+                }
+            case .checkGroupIsEmpty: completion(hub.offsets.hasMembers(name) ? .refused(.groupNotEmpty) : nil)
+            case .deleteGroup: hub.offsets.deleteGroup(name) { completion($0 == .refused(.unknownGroup) ? nil : $0) }
+            }
+        }
+    }
+}
+
+/// Call for the clients of a consumer group or a producer group.
+struct ListConnectionsCall: LeaderCall {
+    /// The body of the response to the tool; nil if the group has no clients.
+    typealias Response = ByteSlice?
+    static let id: CallID = 141
+
+    let group: String
+    let isProducerGroup: Bool
+}
+
+extension ListConnectionsCall {
+    func encode(into writer: inout ByteWriter) { writer.write(group, isProducerGroup) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(group: try reader.read(), isProducerGroup: try reader.read())
+    }
+}
+
+/// New offsets of a group in one topic. As a call, it commits them. As a notice, it tells them to a node's consumers.
+struct OffsetReset: LeaderCall, LeaderNotice {
+    typealias Response = EmptyResponse
+    static let id: CallID = 142
+
+    let group: String
+    /// The time that the operator has given, in milliseconds since 1970.
+    let timestamp: Int64
+    /// Stored name of the topic.
+    let topic: String
+    var offsets: [CommittedOffset] = []
+}
+
+extension OffsetReset {
+    func encode(into writer: inout ByteWriter) { writer.write(group, timestamp, topic, offsets) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(
+            group: try reader.read(), timestamp: try reader.read(), topic: try reader.read(),
+            offsets: try reader.read())
+    }
+}

@@ -1,0 +1,176 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+/// Creates, deletes and describes groups. A group has no settings: it exists as soon as a consumer names it.
+final class GroupAdmin {
+    /// The settings of RocketMQ's groups, each with the value that holds for every group.
+    private static let fixedSettings: [(String, JSONValue)] = [
+        ("attributes", .object([])), ("brokerId", .integer(0)), ("consumeEnable", .bool(true)),
+        ("consumeMessageOrderly", .bool(false)), ("groupRetryPolicy", .object([("type", .string("CUSTOMIZED"))])),
+        ("groupSysFlag", .integer(0)), ("notifyConsumerIdsChangedEnable", .bool(true)),
+        ("retryMaxTimes", .integer(16)), ("retryQueueNums", .integer(1)),
+        ("whichBrokerWhenConsumeSlowly", .integer(1)),
+    ]
+
+    private unowned let gateway: RocketMQGateway
+    private var hub: GatewayHub { gateway.hub }
+    private let queue: AdminQueue
+
+    init(_ gateway: RocketMQGateway, _ queue: AdminQueue) {
+        (self.gateway, self.queue) = (gateway, queue)
+        gateway.hub.proxy.serve(ListConnectionsCall.self) { [unowned self] call, _, respond in
+            self.gateway.consumers.members.whenComplete { [unowned self] isLeader in
+                guard isLeader else { return respond(.failure(.notLeader)) }
+                respond(.success((call.isProducerGroup ? producers(of: call.group) : consumers(of: call.group))?.body))
+            }
+        }
+    }
+
+    // MARK: Changes
+
+    /// Handles the request that creates a group (200). It makes the retry topic, by which tools find groups.
+    func update(_ request: Request) throws(RocketMQError) {
+        let json = try JSONValue(body: request.command.body)
+        let group = try GroupName.parse(try json.requiredText("groupName"))
+        try request.require(.read, group: group)
+        for (name, fixed) in Self.fixedSettings where json[name] ?? fixed != fixed {
+            throw .unsupported("changing \(name)", "every group has \(fixed.encoded)")
+        }
+        try queue.run(request) { [unowned gateway] job in
+            gateway.topics.create(RocketMQTopic(retriesOf: group), deadline: job.deadline) { job.end($0.error) }
+        }
+    }
+
+    /// Handles the request that deletes a group (207). As in RocketMQ, the offsets go only if the request says so. A
+    /// group with members is refused, because the tool deletes the group's retries next.
+    func delete(_ request: Request) throws(RocketMQError) {
+        let fields = request.command.fields
+        let group = try GroupName.parse(try fields.required("groupName"))
+        try request.require(.delete, group: group)
+        // RocketMQ 5 has renamed the field.
+        let name: StaticString = fields["cleanOffset"] == nil ? "removeOffset" : "cleanOffset"
+        let deletesOffsets: Bool = try fields.optional(name) ?? false
+        let call = AdminChangeCall(kind: deletesOffsets ? .deleteGroup : .checkGroupIsEmpty, name: group)
+        try queue.run(request) { $0.change(call) }
+    }
+
+    // MARK: Descriptions
+
+    /// Handles the request for the settings of all groups (201). It lists the groups that have a retry topic.
+    func listConfigs(_ request: Request) throws(RocketMQError) {
+        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            let groups = hub.broker.topicNumbers.compactMap { number -> String? in
+                guard let topic = hub.broker.name(ofTopic: number).flatMap(RocketMQTopic.init(storedName:)),
+                    topic.holdsRetries, let group = topic.group, job.rights.allow(.describe, .group, group)
+                else { return nil }
+                return group
+            }
+            try AdminJob.checkRows(groups.count)
+            let table = groups.map { ($0, JSONValue.object([("groupName", .string($0))] + Self.fixedSettings)) }
+            job.respond(.object([("subscriptionGroupTable", .object(table))]))
+        }
+    }
+
+    /// Handles the request for a group's offsets and lag (208), in the named topics or in all that it has offsets in.
+    func progress(_ request: Request) throws(RocketMQError) {
+        let fields = request.command.fields
+        let group = try GroupName.parse(try GroupRequest(fields).group)
+        try request.require(.describe, group: group)
+        let list: String = try fields.optional("topicList") ?? ""
+        let names = try (list.isEmpty ? fields.optional("topic") ?? "" : list).split(separator: ";")
+        try AdminJob.checkRows(names.count)
+        let wanted = try names.map { name throws(RocketMQError) in try RocketMQTopic(String(name)) }
+        for topic in wanted { try request.require(.describe, topic) }
+        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            let offsets = hub.broker.offsets(ofGroup: group)
+            let numbers =
+                wanted.isEmpty ? offsets.map(\.key.topic) : wanted.compactMap { gateway.topics.find($0)?.number }
+            var table = OffsetTable()
+            for number in Set(numbers).sorted() {
+                guard let stored = hub.broker.topic(number: number), let topic = RocketMQTopic(storedName: stored.name),
+                    job.rights.allow(.describe, .topic, stored.name)
+                else { continue }
+                try AdminJob.checkRows(table.count + stored.partitions.count)
+                for (position, partition) in stored.partitions.enumerated() {
+                    let committed = offsets.offset(of: PartitionKey(topic: number, partition: UInt32(position)))
+                    table.add(MessageQueue(topic, partition: position), Self.progress(in: partition, committed?.offset))
+                }
+            }
+            job.respond(body: table.body)
+        }
+    }
+
+    private static func progress(in partition: PartitionState, _ committed: Int64?) -> JSONValue {
+        let (start, end) = (partition.logStartOffset, partition.lastStableOffset)
+        // Deleted records are no lag.
+        let offset = max(committed ?? start, start)
+        // The time of the last consumed batch is known only while its part of the index is in memory.
+        var time: Int64 = 0
+        if offset > start, offset <= end, case .found(let range) = partition.search(reaching: 0, from: offset - 1) {
+            time = range.maxTimestamp
+        }
+        return .object([
+            ("brokerOffset", .integer(end)), ("consumerOffset", .integer(offset)), ("lastTimestamp", .integer(time)),
+            ("pullOffset", .integer(offset)),
+        ])
+    }
+
+    // MARK: Connections
+
+    /// Handles the request for the consumers of a group, on all nodes (203).
+    func listConsumers(_ request: Request) throws(RocketMQError) {
+        let group = try GroupName.parse(try GroupRequest(request.command.fields).group)
+        try request.require(.describe, group: group)
+        try list(ListConnectionsCall(group: group, isProducerGroup: false), request)
+    }
+
+    /// Handles the request for the producers of a group, on all nodes (204). No access rule names a producer group.
+    func listProducers(_ request: Request) throws(RocketMQError) {
+        try request.requireDescribingCluster()
+        let group: String = try request.command.fields.required("producerGroup")
+        try list(ListConnectionsCall(group: group, isProducerGroup: true), request)
+    }
+
+    private func list(_ call: ListConnectionsCall, _ request: Request) throws(RocketMQError) {
+        try queue.run(request) { [unowned self] job in
+            hub.proxy.call(call, deadline: job.deadline) { result in
+                switch result {
+                case .success(let body?): job.respond(body: body)
+                case .success(nil): job.fail(RocketMQError(.consumerNotOnline, "group \(call.group) has no clients"))
+                case .failure(let error): job.fail(RocketMQError(error))
+                }
+            }
+        }
+    }
+
+    private func consumers(of group: String) -> JSONValue? {
+        let members = gateway.consumers.members.members(of: group)
+        guard let consumer = members.first?.consumer else { return nil }
+        return .object([
+            ("connectionSet", Self.connections(members.map(\.client))),
+            ("consumeFromWhere", .string(consumer.start.rawValue)), ("consumeType", .string(consumer.kind.rawValue)),
+            ("messageModel", .string(consumer.model.rawValue)),
+            ("subscriptionTable", .object(consumer.subscriptions.map { ($0.topic, $0.jsonWithTags) })),
+        ])
+    }
+
+    private func producers(of group: String) -> JSONValue? {
+        // A client has a connection for each broker name.
+        var seen: Set<String> = []
+        let clients = gateway.consumers.members.clients { $0.heartbeat.producerGroups.contains(group) }
+            .filter { seen.insert($0.heartbeat.clientID).inserted }
+        return clients.isEmpty ? nil : .object([("connectionSet", Self.connections(clients))])
+    }
+
+    private static func connections(_ clients: [ClientDescription]) -> JSONValue {
+        .array(
+            clients.map { client in
+                .object([
+                    ("clientAddr", .string(client.host)), ("clientId", .string(client.heartbeat.clientID)),
+                    ("language", .string(client.language.name)), ("version", .integer(Int64(max(client.version, 0)))),
+                ])
+            })
+    }
+}

@@ -1,0 +1,241 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// Finds messages by their id or by a key, in this node's log.
+final class MessageFinder {
+    private unowned let gateway: RocketMQGateway
+    private var hub: GatewayHub { gateway.hub }
+    private let queue: AdminQueue
+    /// Searches by key have a queue of their own, because each may take seconds.
+    private let searches: AdminQueue
+
+    init(_ gateway: RocketMQGateway, _ queue: AdminQueue) {
+        (self.gateway, self.queue) = (gateway, queue)
+        searches = AdminQueue(gateway, concurrency: 2, timeout: .seconds(8))
+    }
+
+    /// Handles the request for the message with a locator (33).
+    func view(_ request: Request) throws(RocketMQError) {
+        let locator = Locator(rawValue: try request.command.fields.required("offset"))
+        let missing = RocketMQError(.systemError, "no message has this id; a delayed or half message gets a new one")
+        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            guard let locator, let partition = hub.broker.partition(locator.key),
+                let topic = hub.broker.name(ofTopic: locator.key.topic).flatMap(RocketMQTopic.init(storedName:))
+            else { throw missing }
+            try job.responder.require(.read, topic)
+            let key = try gateway.topics.readableKey(Int32(locator.key.partition), of: topic)
+            let (offset, session) = (locator.offset(near: partition.endOffset), job.responder.session)
+            guard offset >= partition.logStartOffset else { throw missing }
+            // Tools compare a message's host with the master's before they tell whether a group has consumed it.
+            let leader = gateway.admin.cluster.otherLeader(for: session.link.client.listener)
+            let host = leader.flatMap { MessageHost(ipv4: $0.host, port: UInt32($0.port)) } ?? session.storeHost
+            let reader = gateway.consumers.reader
+            reader.schedule(for: session.link, outlivesLink: true) { done in
+                reader.read(key, from: offset, .init(), connection: session.number) { result in
+                    done()
+                    guard case .success(let (records, _)) = result, let record = records.first, record.offset == offset
+                    else { return job.fail(result.error.map { RocketMQError($0) } ?? missing) }
+                    var writer = ByteWriter()
+                    MessageEncoder(topic, key, host).append(record, to: &writer)
+                    job.respond(body: writer.finish())
+                }
+            }
+        }
+    }
+
+    /// Handles the request for the messages with a key, or with a `UNIQ_KEY` (12).
+    ///
+    /// Tools send it to both broker names, and join the results. The leader is always one of the two, so only the
+    /// leader searches. Otherwise each message would appear twice.
+    func search(_ request: Request) throws(RocketMQError) {
+        let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
+        try request.require(.read, topic)
+        let query = try KeyQuery(request.command.fields)
+        if let leader = gateway.admin.cluster.otherLeader(for: request.session.link.client.listener) {
+            throw RocketMQError(.queryNotFound, "only the leader searches by key; it is at \(leader)")
+        }
+        try searches.run(request) { [unowned gateway] job throws(RocketMQError) in
+            KeySearch(gateway, query, topic, job).start(in: try gateway.topics.readable(topic))
+        }
+    }
+}
+
+private struct KeyQuery: Sendable {
+    /// Maximum number of messages in a response, as in RocketMQ.
+    private static let maximumCount = 64
+
+    let key: [UInt8]
+    let isUniqueKey: Bool
+    let count: Int
+    /// Earliest time of a message, in milliseconds since 1970.
+    let begin: Int64
+    /// Latest time of a message, in milliseconds since 1970.
+    let end: Int64
+
+    init(_ fields: HeaderFields) throws(RocketMQError) {
+        key = try fields.required("key", as: ByteSlice.self).array
+        isUniqueKey = try fields.optional("_UNIQUE_KEY_QUERY") ?? false
+        count = min(max(try fields.required("maxNum"), 1), Self.maximumCount)
+        (begin, end) = (max(try fields.required("beginTimestamp"), 0), try fields.required("endTimestamp"))
+    }
+
+    /// A record's key has the message's keys, with spaces between them.
+    func matches(_ record: Record) -> Bool {
+        let value = isUniqueKey ? record.headers.last { $0.name == "UNIQ_KEY" }?.value : record.key
+        guard let value, max(record.timestamp, 0) >= begin, record.timestamp <= end else { return false }
+        return value.withUnsafeBytes { bytes in
+            bytes.elementsEqual(key)
+                || bytes.lazy.split(separator: UInt8(ascii: " ")).contains { $0.elementsEqual(key) }
+        }
+    }
+}
+
+/// One search by key. There is no index, so it reads the partitions backwards, a part of each in turn. It ends when it
+/// has enough messages, has used its budget, or has reached its deadline.
+private final class KeySearch {
+    /// Maximum size of the messages in a response, in bytes. The first message may be larger.
+    private static let maximumResponseBytes = 8 << 20
+
+    private unowned let hub: GatewayHub
+    private let query: KeyQuery
+    private let topic: RocketMQTopic
+    private let job: AdminJob
+    /// The partitions with the offsets that were not searched yet.
+    private var remainders = Deque<(key: PartitionKey, offsets: Range<Int64>)>()
+    /// Bytes that may still be decoded.
+    private var budget: Int
+    private var output = ByteWriter()
+    private var count = 0
+    private var hasUnreadableParts = false
+
+    init(_ gateway: RocketMQGateway, _ query: KeyQuery, _ topic: RocketMQTopic, _ job: AdminJob) {
+        (hub, self.query, self.topic, self.job) = (gateway.hub, query, topic, job)
+        budget = gateway.settings.maximumSearchBytes
+    }
+
+    /// Narrows each partition to the query's times. Only the leader's times ascend, so only they give an upper bound.
+    func start(in stored: Topic) {
+        let hasUpperBound = query.end < .max && hub.broker.settings(ofTopic: stored.number).usesLogAppendTime
+        forEachInTurn(Array(stored.partitions.enumerated())[...]) { [self] partition, next in
+            let key = PartitionKey(topic: stored.number, partition: UInt32(partition.offset))
+            var (lower, upper) = (partition.element.logStartOffset, partition.element.lastStableOffset)
+            let add = { [self] in
+                if lower < upper { remainders.append((key, lower..<upper)) }
+                next()
+            }
+            if query.begin == 0 && !hasUpperBound || hub.now >= job.deadline { return add() }
+            hub.replica.reader.search(key, reaching: query.begin, from: lower) { [self] outcome in
+                if case .none = outcome { return next() }
+                if case .found(let range) = outcome { lower = max(lower, range.baseOffset) }
+                guard hasUpperBound else { return add() }
+                hub.replica.reader.search(key, reaching: query.end + 1, from: lower) { outcome in
+                    if case .found(let range) = outcome { upper = min(upper, range.nextOffset) }
+                    add()
+                }
+            }
+        } then: { [self] in proceed() }
+    }
+
+    private func proceed() {
+        while count < query.count, budget > 0, hub.now < job.deadline, job.responder.session.link.isOpen,
+            let (key, wanted) = remainders.popFirst()
+        {
+            let offsets = wanted.clamped(to: (hub.broker.partition(key)?.logStartOffset ?? .max)..<Int64.max)
+            if offsets.isEmpty { continue }
+            return hub.replica.reader.browse(key, offsets, fromEnd: true, count: .max) { [self] batches in
+                let transactions = hub.broker.partition(key)?.transactions
+                let scan = KeyScan(
+                    query: query, encoder: MessageEncoder(topic, key, job.responder.session.storeHost), rest: offsets,
+                    wanted: query.count - count, budget: budget)
+                // A failed read passes the worker, too, so that a row of failures does not deepen the stack.
+                hub.replica.compute({ scan.advanced(over: batches, transactions) }, merge)
+            }
+        }
+        if count > 0 {
+            let now = hub.node.clock.wallMilliseconds
+            let fields: HeaderFields = ["indexLastUpdateTimestamp": now, "indexLastUpdatePhyoffset": 0]
+            return job.respond(fields: fields, body: output.finish())
+        }
+        let part = !remainders.isEmpty ? "newest messages" : hasUnreadableParts ? "readable messages" : "messages"
+        job.fail(RocketMQError(.queryNotFound, "none of the \(part) in that time has the key"))
+    }
+
+    private func merge(_ scan: KeyScan) {
+        budget = scan.budget
+        hasUnreadableParts = hasUnreadableParts || scan.hasUnreadableParts
+        if !scan.rest.isEmpty { remainders.append((scan.encoder.key, scan.rest)) }
+        for message in scan.found where count == 0 || output.count + message.encodedSize <= Self.maximumResponseBytes {
+            message.encode(into: &output)
+            count += 1
+        }
+        proceed()
+    }
+}
+
+/// One step of a `KeySearch`, for a worker thread.
+private struct KeyScan: Sendable {
+    /// Decoded bytes after which a step ends, so that other work gets the thread.
+    private static let stepBytes = 8 << 20
+    /// Minimum cost of a step, in bytes, so that the budget also bounds the number of reads.
+    private static let readCost = 4 << 10
+    /// Maximum size of the headers that are decoded, in bytes. The largest list of properties fits.
+    private static let maximumHeaderBytes = 128 << 10
+
+    let query: KeyQuery
+    let encoder: MessageEncoder
+    /// Offsets that were not searched yet.
+    var rest: Range<Int64>
+    let wanted: Int
+    var budget: Int
+    /// The matching messages, newest first.
+    var found: [StoredMessage] = []
+    var hasUnreadableParts = false
+
+    func advanced(over batches: BrowsedBatches?, _ transactions: PartitionTransactions?) -> KeyScan {
+        var scan = self
+        scan.budget -= Self.readCost
+        guard let batches, let transactions, let all = batches.split() else {
+            scan.hasUnreadableParts = true
+            scan.pass(from: batches?.offsets.lowerBound ?? rest.lowerBound)
+            return scan
+        }
+        let aborted = transactions.aborted(from: batches.offsets.lowerBound, before: batches.offsets.upperBound)
+        for (bytes, header) in all.reversed() where header.baseOffset < rest.upperBound {
+            if scan.found.count == wanted || scan.budget <= max(budget - Self.stepBytes, 0) { return scan }
+            scan.budget -= bytes.count
+            do { if header.isVisible(aborted: aborted) { try scan.take(bytes, header) } } catch {
+                // Decoding may have failed only after megabytes.
+                scan.budget -= Self.stepBytes
+                scan.hasUnreadableParts = true
+            }
+            scan.pass(from: header.baseOffset)
+        }
+        scan.pass(from: batches.offsets.lowerBound)
+        return scan
+    }
+
+    /// Removes the offsets from `offset` on.
+    private mutating func pass(from offset: Int64) {
+        rest = rest.lowerBound..<max(min(rest.upperBound, offset), rest.lowerBound)
+    }
+
+    private mutating func take(_ batch: ByteSlice, _ header: RecordBatchHeader) throws {
+        let body = try Compression.records(of: batch, header)
+        if header.codec != CompressionCodec.none { budget -= body.count }
+        var records = RecordIterator(header: header, body: body)
+        records.maximumHeaderBytes = Self.maximumHeaderBytes
+        var matches = Deque<Record>()
+        while let record = try records.next() {
+            guard rest.contains(record.offset), query.matches(record) else { continue }
+            matches.append(record)
+            if matches.count > wanted - found.count { matches.removeFirst() }
+        }
+        found += matches.reversed().map(encoder.message)
+    }
+}

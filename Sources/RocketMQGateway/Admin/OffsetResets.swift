@@ -1,0 +1,150 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRocketMQWire
+
+/// Moves a group's offsets in a topic. The leader commits them, and the nodes then tell the running consumers, which
+/// would otherwise overwrite them.
+final class OffsetResets {
+    /// Time within which the same reset from another node counts as the tool's request to the second broker name.
+    private static let repeatTime = Duration.seconds(5)
+
+    private unowned let gateway: RocketMQGateway
+    private var hub: GatewayHub { gateway.hub }
+    private let queue: AdminQueue
+    /// The reset of which this leader has told the consumers last.
+    private var announced: (reset: OffsetReset, node: NodeID, time: Instant)?
+
+    init(_ gateway: RocketMQGateway, _ queue: AdminQueue) {
+        (self.gateway, self.queue) = (gateway, queue)
+        gateway.hub.proxy.observe(OffsetReset.self) { [unowned self] in tellConsumers($0) }
+        gateway.hub.proxy.serve(OffsetReset.self) { [unowned self] reset, session, respond in
+            commit(reset, from: session.node) { respond($0.map { .failure($0) } ?? .success(EmptyResponse())) }
+        }
+    }
+
+    /// Handles the request that resets offsets (222). The time -1 stands for the end. Without `isForce`, offsets only
+    /// go back. RocketMQ 5 can name one partition and its new offset instead.
+    func reset(_ request: Request) throws(RocketMQError) {
+        let fields = request.command.fields
+        let topic = try RocketMQTopic(try fields.required("topic"))
+        let group = try GroupName.parse(try fields.required("group"))
+        try request.require(.read, group: group)
+        try request.require(.read, topic)
+        let timestamp: Int64 = try fields.required("timestamp")
+        let partition: Int32 = try fields.optional("queueId") ?? -1
+        let given: Int64 = try fields.optional("offset") ?? -1
+        let mayAdvance: Bool = try fields.optional("isForce") ?? false
+        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            let stored = try gateway.topics.readable(topic)
+            var reset = OffsetReset(group: group, timestamp: timestamp, topic: stored.name)
+            var keys = stored.partitions.indices.map { PartitionKey(topic: stored.number, partition: UInt32($0)) }
+            if partition >= 0 { keys = [try gateway.topics.readableKey(partition, of: topic)] }
+            let add = { (key: PartitionKey, offset: Int64) in
+                reset.offsets.append(.init(key: key, offset: offset, metadata: CommittedOffset.permanentMetadata))
+            }
+            if partition >= 0, given >= 0 {
+                let state = stored.partitions[Int(partition)]
+                guard given >= state.logStartOffset, given <= state.lastStableOffset else {
+                    let range = "\(state.logStartOffset) and \(state.lastStableOffset)"
+                    throw RocketMQError(.systemError, "offset \(given) is not between \(range)")
+                }
+                add(keys[0], given)
+                return send(reset, job)
+            }
+            let committed = mayAdvance ? [] : hub.broker.offsets(ofGroup: group)
+            forEachInTurn(keys[...]) { [unowned self] key, next in
+                let end = stored.partitions[Int(key.partition)].lastStableOffset
+                findOffset(in: key, at: timestamp, job) { found in
+                    add(key, min(found, end, committed.offset(of: key)?.offset ?? .max))
+                    next()
+                }
+            } then: { [unowned self] in send(reset, job) }
+        }
+    }
+
+    /// Finds the first offset at or after `timestamp`; `Int64.max` if there is none. After an error, it fails `job`.
+    private func findOffset(
+        in key: PartitionKey, at timestamp: Int64, _ job: AdminJob, _ found: @escaping (Int64) -> Void
+    ) {
+        if timestamp == -1 { return found(.max) }
+        guard hub.now < job.deadline else { return job.fail(.unavailable("the search for the time took too long")) }
+        TimestampLookup(hub.replica, key, reaching: max(timestamp, 0)) { outcome in
+            switch outcome {
+            case .found(let record): found(record.offset)
+            case .none: found(.max)
+            case .unreadable: job.fail(RocketMQError(.unreadable))
+            }
+        }.run()
+    }
+
+    private func send(_ reset: OffsetReset, _ job: AdminJob) {
+        hub.proxy.call(reset, deadline: job.deadline) { result in
+            switch result {
+            case .success: job.respond(body: Self.table(of: reset).body)
+            case .failure(.refused(.groupNotEmpty)):
+                let reason = "group \(reset.group) has pull consumers or Kafka consumers, which would undo the reset"
+                job.fail(RocketMQError(.systemError, reason + "; stop them first"))
+            case .failure(let error): job.fail(RocketMQError(error))
+            }
+        }
+    }
+
+    /// Commits the offsets on the leader.
+    private func commit(_ reset: OffsetReset, from node: NodeID, _ completion: @escaping (OperationError?) -> Void) {
+        gateway.consumers.members.whenComplete { [unowned self] isLeader in
+            guard isLeader else { return completion(.notLeader) }
+            let members = gateway.consumers.members.members(of: reset.group)
+            guard members.allSatisfy({ $0.consumer.kind == .push }),
+                !hub.gateways.contains(where: { $0 !== gateway && $0.hasMembers(inGroup: reset.group) })
+            else { return completion(.refused(.groupNotEmpty)) }
+            hub.offsets.commit(reset.offsets, group: reset.group) { [unowned self] result in
+                guard case .success(let unknown) = result else { return completion(result.error) }
+                guard unknown.isEmpty else { return completion(.unknownTopic) }
+                announce(reset, from: node)
+                completion(nil)
+            }
+        }
+    }
+
+    /// Tells all nodes of a reset. A second notice would make the consumers go back twice.
+    private func announce(_ reset: OffsetReset, from node: NodeID) {
+        if let last = announced.take(), last.node != node, hub.now - last.time < Self.repeatTime,
+            last.reset.group == reset.group, last.reset.timestamp == reset.timestamp,
+            last.reset.offsets.map(\.key) == reset.offsets.map(\.key)
+        {
+            return
+        }
+        announced = (reset, node, hub.now)
+        for session in hub.proxy.sessions { session.notify(reset) }
+    }
+
+    /// Sends the offsets to this node's consumers (220). Of a client's two connections, only one pulls.
+    private func tellConsumers(_ reset: OffsetReset) {
+        let sessions = gateway.consumers.clients.sessions(ofConsumerGroup: reset.group).filter(\.pulling.hasPulled)
+        guard !sessions.isEmpty, let topic = RocketMQTopic(storedName: reset.topic) else { return }
+        let table = Self.table(of: reset)
+        let bodies = (common: table.body, cpp: table.bodyForCPP)
+        let fields: HeaderFields = [
+            "topic": topic.name, "group": reset.group, "timestamp": reset.timestamp, "isForce": true,
+        ]
+        for session in sessions {
+            let body = session.registration?.client.language == .cpp ? bodies.cpp : bodies.common
+            if session.send(oneway: .resetConsumerClientOffset, fields: fields, body: body) { continue }
+            gateway.onWarning?(
+                "a RocketMQ consumer does not read, and was not told of the reset of its offsets",
+                [("host", session.link.client.host), ("group", reset.group)])
+        }
+    }
+
+    private static func table(of reset: OffsetReset) -> OffsetTable {
+        var table = OffsetTable()
+        guard let topic = RocketMQTopic(storedName: reset.topic) else { return table }
+        for each in reset.offsets {
+            table.add(MessageQueue(topic, partition: Int(each.key.partition)), .integer(each.offset))
+        }
+        return table
+    }
+}

@@ -1,0 +1,178 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+/// Creates, deletes, lists and describes topics. The topics of queues are left to AMQP and the admin API.
+final class TopicAdmin {
+    /// Attributes that every topic fulfils. A topic takes messages of all types.
+    private static let fulfilledAttributes: Set<Substring> = Set(
+        ["NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED", "UNSPECIFIED"].map { "+message.type=\($0)"[...] }
+            + ["+queue.type=SimpleCQ"])
+
+    private unowned let gateway: RocketMQGateway
+    private var hub: GatewayHub { gateway.hub }
+    private let queue: AdminQueue
+
+    init(_ gateway: RocketMQGateway, _ queue: AdminQueue) {
+        (self.gateway, self.queue) = (gateway, queue)
+        gateway.hub.proxy.serve(AdminChangeCall.self) { [unowned gateway] call, _, respond in
+            call.run(gateway) { respond($0.map { .failure($0) } ?? .success(EmptyResponse())) }
+        }
+    }
+
+    // MARK: Changes
+
+    /// Handles the request that creates a topic, or gives it more partitions (17).
+    func update(_ request: Request) throws(RocketMQError) {
+        let topic = try RocketMQTopic(try request.command.fields.required("topic"))
+        let count = try Self.partitionCount(in: request.command.fields, of: topic)
+        let mayCreate = request.rights.allowCreating(topic: topic.storedName)
+        if !mayCreate { try request.require(.alter, topic) }
+        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            if hub.broker.topicNumber(named: topic.storedName) == nil {
+                if !mayCreate { try job.responder.require(.create, topic) }
+                return gateway.topics.create(topic, partitions: count, deadline: job.deadline) { job.end($0.error) }
+            }
+            let found = try gateway.topics.readable(topic)
+            if found.partitions.count == count { return job.respond() }
+            try job.responder.require(.alter, topic)
+            guard found.partitions.count < count else {
+                throw .unsupported("removing queues", "topic \(topic.name) has \(found.partitions.count)")
+            }
+            job.change(
+                .init(kind: .addPartitions, name: found.name, topic: found.number, partitionCount: UInt32(count)))
+        }
+    }
+
+    /// Reads the wanted number of partitions. Throws for each setting that would have no effect.
+    private static func partitionCount(in fields: HeaderFields, of topic: RocketMQTopic) throws(RocketMQError) -> Int {
+        let count: Int32 = try fields.required("writeQueueNums")
+        guard count > 0, try fields.required("readQueueNums") == count else {
+            throw RocketMQError(.systemError, "the numbers of read and write queues must be equal, and at least 1")
+        }
+        if topic == .template { throw .unsupported("changing \(topic.name)", "see the setting auto-create-topics") }
+        if topic.group != nil, count > 1 { throw .unsupported("a second queue", "\(topic.name) belongs to a group") }
+        if try fields.optional("perm") ?? 6 != 6 { throw .unsupported("a perm other than 6", "use access rules") }
+        if try fields.optional("topicSysFlag") ?? 0 != 0 { throw .unsupported("a unit flag", "there are no units") }
+        if try fields.optional("order") ?? false {
+            throw .unsupported("the flag 'order'", "each queue keeps its order without it")
+        }
+        let attributes: String = try fields.optional("attributes") ?? ""
+        if let other = attributes.split(separator: ",").first(where: { !fulfilledAttributes.contains($0) }) {
+            throw .unsupported("the attribute \(other)", "change the topic's settings with `holdfast topic`")
+        }
+        return Int(count)
+    }
+
+    /// Handles the request that deletes a topic (215). Tools repeat it at each node, so a missing topic is no error.
+    func delete(_ request: Request) throws(RocketMQError) {
+        try run(request, needing: .delete) { [unowned self] topic, job throws(RocketMQError) in
+            if hub.broker.topicNumber(named: topic.storedName) == nil { return job.respond() }
+            let found = try gateway.topics.readable(topic)
+            job.change(.init(kind: .deleteTopic, name: found.name, topic: found.number))
+        }
+    }
+
+    /// Handles the request that removes a topic's route (216). In RocketMQ it loses no message, so it deletes nothing.
+    func deleteRoute(_ request: Request) throws(RocketMQError) {
+        try run(request, needing: .delete) { [unowned self] topic, job throws(RocketMQError) in
+            if gateway.topics.find(topic) == nil { return job.respond() }
+            throw RocketMQError(.systemError, "topic \(topic.name) still exists, or a client has created it again")
+        }
+    }
+
+    // MARK: Descriptions
+
+    /// Handles the request for the names of all topics (206).
+    func list(_ request: Request) throws(RocketMQError) {
+        try queue.run(request) { [unowned self] job in
+            job.respond(.object([("topicList", .array(visibleTopics(job).map { .string($0.topic.name) }))]))
+        }
+    }
+
+    /// Handles the request for the settings of all topics (21).
+    func listConfigs(_ request: Request) throws(RocketMQError) {
+        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            let topics = visibleTopics(job)
+            try AdminJob.checkRows(topics.count)
+            let table = topics.map { ($0.name, Self.config(of: $0, partitions: $1)) }
+            job.respond(.object([("topicConfigTable", .object(table))]))
+        }
+    }
+
+    /// Handles the request for the settings of one topic (351).
+    func config(_ request: Request) throws(RocketMQError) {
+        try run(request, needing: .describe) { [unowned self] topic, job throws(RocketMQError) in
+            guard let found = gateway.topics.find(topic) else { throw .unknown(topic) }
+            job.respond(Self.config(of: topic, partitions: found.partitionCount))
+        }
+    }
+
+    /// Handles the request for the offsets of a topic's partitions (202).
+    func status(_ request: Request) throws(RocketMQError) {
+        try run(request, needing: .describe) { [unowned self] topic, job throws(RocketMQError) in
+            var table = OffsetTable()
+            for (number, partition) in try gateway.topics.readable(topic).partitions.enumerated() {
+                table.add(
+                    MessageQueue(topic, partition: number),
+                    .object([
+                        ("lastUpdateTimestamp", .integer(max(partition.maxTimestamp() ?? 0, 0))),
+                        ("maxOffset", .integer(partition.lastStableOffset)),
+                        ("minOffset", .integer(partition.logStartOffset)),
+                    ]))
+            }
+            job.respond(body: table.body)
+        }
+    }
+
+    /// Handles the request for the RocketMQ groups that have offsets in a topic (300).
+    func listGroups(_ request: Request) throws(RocketMQError) {
+        try run(request, needing: .describe) { [unowned self] topic, job throws(RocketMQError) in
+            let number = try gateway.topics.readable(topic).number
+            let groups = Set(hub.broker.groupNames).filter { group in
+                let offsets = hub.broker.offsets(ofGroup: group)
+                guard let first = offsets[offsets.lowerBound { $0.key.topic < number }...].first else { return false }
+                return first.key.topic == number && first.metadata == CommittedOffset.permanentMetadata
+                    && job.rights.allow(.describe, .group, group)
+            }
+            job.respond(.object([("groupList", .array(groups.sorted().map { .string($0) }))]))
+        }
+    }
+
+    private func run(
+        _ request: Request, needing right: AclOperation,
+        _ body: @escaping (RocketMQTopic, AdminJob) throws(RocketMQError) -> Void
+    ) throws(RocketMQError) {
+        let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
+        try request.require(right, topic)
+        try queue.run(request) { job throws(RocketMQError) in try body(topic, job) }
+    }
+
+    private func visibleTopics(_ job: AdminJob) -> [(topic: RocketMQTopic, partitions: Int)] {
+        let broker = hub.broker
+        return broker.topicNumbers.compactMap { number in
+            guard broker.isQueue(topic: number) == false, let count = broker.partitionCount(ofTopic: number),
+                let topic = broker.name(ofTopic: number).flatMap(RocketMQTopic.init(storedName:)),
+                job.rights.allow(.describe, .topic, topic.storedName)
+            else { return nil }
+            return (topic, count)
+        }
+    }
+
+    private static func config(of topic: RocketMQTopic, partitions: Int) -> JSONValue {
+        let count = JSONValue.integer(Int64(partitions))
+        return .object([
+            ("perm", .integer(6)), ("readQueueNums", count), ("topicName", .string(topic.name)),
+            ("writeQueueNums", count),
+        ])
+    }
+}
+
+extension Topics {
+    /// The state of a topic in this node. Throws if it is unknown, or belongs to a queue.
+    func readable(_ topic: RocketMQTopic) throws(RocketMQError) -> Topic {
+        guard let found = hub.broker.topic(number: try readableKey(0, of: topic).topic) else { throw .unknown(topic) }
+        return found
+    }
+}
