@@ -15,7 +15,7 @@ from amqp_client import Client
 from clusters import follower, kafka_ports
 from nodes import REPOSITORY, Cluster, default_root, ephemeral_cluster, require_binary
 from port_blocks import SHARED_OFFSET, next_offset
-from rocketmq_clients import Clients
+from rocketmq_clients import QUICK_TIMERS, Clients
 from wire import create_topic
 
 # Members of the consumer protocol get these times from the broker. Classic members have the same in these tests.
@@ -65,7 +65,7 @@ def pytest_runtest_makereport(item, call):
 
 @pytest.fixture(scope="session")
 def shared_cluster():
-    options = (*QUICK_MEMBERS, "--amqp-vhosts", "/;odd host")
+    options = (*QUICK_MEMBERS, *QUICK_TIMERS, "--amqp-vhosts", "/;odd host")
     cluster = ephemeral_cluster("test", SHARED_OFFSET, require_binary(), serve_options=options)
     yield cluster
     codes = cluster.stop_all()

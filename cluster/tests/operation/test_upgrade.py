@@ -8,6 +8,8 @@ from pika.exceptions import AMQPConnectionError
 from amqp_client import Client, bodies
 from clusters import kafka_ports
 from nodes import ClusterError, wait_until
+from remoting import SUCCESS, Connection
+from rocketmq_clients import PACKAGES, QUICK_TIMERS
 from test_membership import PARTITIONS, finish_and_judge, start_writer, wait_more
 from wire import create_topic
 
@@ -69,4 +71,28 @@ def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(new_cluster):
     finish_and_judge(cluster, writer)
     with Client(late.amqp_port) as client:
         assert bodies(client.drain("jobs")) == [b"1", b"2", b"3"]
+    wait_until(lambda: len({str(node.digest()) for node in cluster.nodes}) == 1, 30, "equal states")
+
+
+@pytest.mark.slow
+def test_a_cluster_of_level_4_takes_rocketmq_clients_after_its_upgrade(new_cluster, rocketmq):
+    cluster = new_cluster(serve_options=("--max-cluster-level", "4"))
+    create_topic(kafka_ports(cluster), "t", PARTITIONS)
+    create_topic(kafka_ports(cluster), "orders", 1)
+    writer = start_writer(cluster, rate=2000)
+    for node in cluster.nodes:
+        restart(node, QUICK_TIMERS)
+        cluster.wait_ready(60)
+        wait_more(writer, 200)
+    for node in cluster.nodes:
+        with Connection(node.rocketmq_port) as raw:
+            for response in (raw.route("orders"), raw.send("orders", b"too early")):
+                assert response.code != SUCCESS and "level 5" in response.remark
+    cluster.change("upgrade")
+    wait_until(lambda: all(node.status()["level"] == 5 for node in cluster.nodes), 20, "level 5")
+    consumer = rocketmq.consumer(PACKAGES[0], cluster.nodes[0], "readers", "orders")
+    rocketmq.producer(PACKAGES[1], cluster.nodes[1]).send("orders", "delayed", level=1)
+    assert bodies(consumer.wait(1)) == ["delayed"]
+    consumer.kill()
+    finish_and_judge(cluster, writer)
     wait_until(lambda: len({str(node.digest()) for node in cluster.nodes}) == 1, 30, "equal states")

@@ -14,6 +14,11 @@ def follower(cluster):
     return next(node for node in cluster.running() if node is not leader)
 
 
+def leader_and_followers(cluster):
+    leader = cluster.wait_ready(60, cluster.running())
+    return [leader, *(node for node in cluster.running() if node is not leader)]
+
+
 def addresses(cluster, offset):
     return ",".join(f"{node.host}:{node.kafka_port + offset}" for node in cluster.nodes)
 

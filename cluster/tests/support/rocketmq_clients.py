@@ -11,18 +11,24 @@ import queue
 import subprocess
 import sys
 import threading
+import uuid
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from nodes import REPOSITORY, wait_until
+from remoting import SUCCESS, Connection
 
 # NEW has transactions, and can fail a message. OLD has async and batch sends, queue selectors and a pull consumer.
 NEW, OLD = "rocketmq-client-python", "rocketmq"
 PACKAGES = (NEW, OLD)
 SECONDS = 60
 DRIVER = Path(__file__).with_name("rocketmq_driver.py")
+# Options of `holdfast serve`. Delay level 2 waits 2 s, and all others 1 s. A half message gets five checks.
+FIRST_CHECK_MS, CHECKS = 1500, 5
+QUICK_TIMERS = ("--rocketmq-delay-levels", "1s 2s" + " 1s" * 16, "--rocketmq-first-check-ms", str(FIRST_CHECK_MS),
+                "--rocketmq-check-interval-ms", "1000", "--rocketmq-max-checks", str(CHECKS))
 
 
 class ClientError(Exception):
@@ -40,6 +46,49 @@ def package_folder(package):
 
 def bodies(messages):
     return [message.body for message in messages]
+
+
+def numbered(count, prefix="message"):
+    """Texts whose alphabetical order is that of their numbers."""
+    return [f"{prefix} {number:06}" for number in range(count)]
+
+
+def stored(node, topic, partition=0):
+    """All messages of a partition."""
+    with Connection(node.rocketmq_port) as raw:
+        return raw.read(topic, raw.end_offset(topic, partition), partition)
+
+
+def committed(node, group, topic, partitions):
+    """Sum of a group's offsets."""
+    with Connection(node.rocketmq_port) as raw:
+        return sum(raw.offset(group, topic, partition).ok().number("offset") for partition in range(partitions))
+
+
+def wait_route(node, topic):
+    with Connection(node.rocketmq_port) as raw:
+        wait_until(lambda: raw.route(topic).code == SUCCESS, SECONDS, f"the route of {topic}")
+
+
+def wait_division(node, topic, partitions, *consumers):
+    """Sends probes until each consumer gets an equal part of a round of them. Returns the partitions of each."""
+    def probe():
+        body = f"probe {uuid.uuid4()}"
+        for partition in range(partitions):
+            raw.send(topic, body.encode(), partition).ok()
+
+        def parts():
+            return [sorted(one.partition for one in consumer.events if one.body == body) for consumer in consumers]
+
+        wait_until(lambda: len(set(sum(parts(), []))) == partitions, SECONDS, "the probes")
+        return parts() if all(len(part) == partitions // len(consumers) for part in parts()) else None
+
+    with Connection(node.rocketmq_port) as raw:
+        return wait_until(probe, SECONDS, "the consumers to divide the partitions")
+
+
+def without_probes(messages):
+    return [message for message in messages if not message.body.startswith("probe ")]
 
 
 class Client:
@@ -109,6 +158,12 @@ class Client:
                    f"message {count} at {self}")
         assert len(self.events) >= count, f"{self} has ended with {self.process.poll()}"
         return list(self.events)
+
+    def wait_for(self, *texts):
+        """Waits until messages with all these bodies have arrived. Returns all events but the probes."""
+        self.finish()
+        wait_until(lambda: set(texts) <= set(bodies(self.events)), SECONDS, f"'{texts[-1][:40]}' and others at {self}")
+        return without_probes(self.events)
 
     def kill(self):
         self.process.kill()

@@ -21,6 +21,7 @@ os.dup2(2, 1)
 _printing = threading.Lock()
 # The library uses these objects in its threads after a call has returned, so Python must not free them.
 _kept = []
+_released = threading.Event()
 client = None
 
 
@@ -58,13 +59,16 @@ def start_producer(group, address, credentials, checks=None, **options):
 
 
 def start_consumer(group, address, credentials, topic, tags="*", orderly=False, broadcasting=False, properties=(),
-                   failures=None):
-    """Starts a push consumer. `failures` says how often it fails a message, by the message's body."""
+                   failures=None, holds=None):
+    """Starts a push consumer. `failures` says how often it fails a message, by the message's body. It works on
+    the message with the body `holds` until `release` is called."""
     failures = Counter(failures)
 
     def on_message(message):
         seen = describe(message, properties)
         report("event", seen)
+        if seen["body"] == holds:
+            _released.wait()
         failures[seen["body"]] -= 1
         # These are RECONSUME_LATER and CONSUME_SUCCESS. The package `rocketmq` ignores the result.
         return 1 if failures[seen["body"]] >= 0 else 0
@@ -73,6 +77,10 @@ def start_consumer(group, address, credentials, topic, tags="*", orderly=False, 
     made = package.PushConsumer(group, orderly=orderly, message_model=model)
     made.subscribe(topic, on_message, tags)
     _start(made, address, credentials)
+
+
+def release():
+    _released.set()
 
 
 def start_pull_consumer(group, address, credentials):
