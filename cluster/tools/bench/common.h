@@ -29,6 +29,17 @@ static inline uint64_t now_nanoseconds(void) {
     return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
 }
 
+static inline uint8_t *put_big_endian(uint8_t *at, uint64_t value, int bytes) {
+    for (int shift = 8 * (bytes - 1); shift >= 0; shift -= 8) *at++ = (uint8_t)(value >> shift);
+    return at;
+}
+
+static inline uint64_t get_big_endian(const uint8_t *at, int bytes) {
+    uint64_t value = 0;
+    while (bytes--) value = value << 8 | *at++;
+    return value;
+}
+
 /// Parses a positive whole number. If it is none, ends the program with an error that names the argument.
 static inline uint64_t number_argument(const char *name, const char *text) {
     char *end = NULL;

@@ -1,6 +1,6 @@
-// Latency with one record in flight: sends a Produce request with one record, waits for its acknowledgement, repeats.
+// Latency with one record in flight: sends a request with one record, waits for its acknowledgement, repeats.
 // Usage: latency HOST PORT TOPIC BYTES ROUNDS
-#include "produce_request.h"
+#include "protocol.h"
 
 static void send_all(int connection, const uint8_t *bytes, size_t count) {
     while (count) {
@@ -11,13 +11,12 @@ static void send_all(int connection, const uint8_t *bytes, size_t count) {
     }
 }
 
-static void receive_all(int connection, uint8_t *bytes, size_t count) {
-    while (count) {
-        ssize_t received = recv(connection, bytes, count, 0);
+static void receive_response(int connection, const struct produce_request *request, uint8_t *bytes) {
+    for (size_t count = 0; !whole_response(request, bytes, count);) {
+        ssize_t received = recv(connection, bytes + count, request->response_count - count, 0);
         if (received < 0) fail("receive: %s", strerror(errno));
         if (received == 0) fail("the broker closed the connection");
-        bytes += received;
-        count -= (size_t)received;
+        count += (size_t)received;
     }
 }
 
@@ -33,7 +32,7 @@ int main(int count, char **arguments) {
         set_correlation(request.bytes, (uint32_t)round);
         uint64_t began = now_nanoseconds();
         send_all(connection, request.bytes, request.count);
-        receive_all(connection, response, request.response_count);
+        receive_response(connection, &request, response);
         uint64_t ended = now_nanoseconds();
         check_response(&request, response, (uint32_t)round);
         if (round >= warm_up) samples[round - warm_up] = ended - began;

@@ -23,12 +23,15 @@ from bench.long_log import LongLog
 from bench.neighbours import Neighbours
 from bench.open_pages import OpenPages
 from bench.outage import Outage
+from bench.rocketmq import RocketMQ
 from bench.sections import AGAINST, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
 from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as, wait_until
 from wire import WireError, create_topic, leader_port
 
+# Options of each program. A program for RocketMQ is compiled from the source without that prefix.
 PROGRAMS = {"floor.c": ["-pthread"], "latency.c": [], "pipeline.c": [], "transaction.c": [], "crowd.c": [],
-            "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"]}
+            "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
+            "rocketmq-latency.c": ["-DROCKETMQ"], "rocketmq-pipeline.c": ["-DROCKETMQ"]}
 TOPIC = "bench"
 
 
@@ -51,15 +54,15 @@ def note(words):
 def compile_programs(directory):
     directory.mkdir(parents=True, exist_ok=True)
     sources = Path(__file__).parent
-    for name, libraries in PROGRAMS.items():
+    for name, options in PROGRAMS.items():
         command = ["gcc", "-std=gnu11", "-O2", "-Wall", "-Wextra", "-o", str(directory / Path(name).stem),
-                   str(sources / name), *libraries]
+                   str(sources / name.removeprefix("rocketmq-")), *options]
         done = subprocess.run(command, capture_output=True, text=True)
         if done.returncode != 0:
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, Limits, LongLog, Neighbours, OpenPages, Outage):
+class Bench(Costs, Limits, LongLog, Neighbours, OpenPages, Outage, RocketMQ):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -85,10 +88,10 @@ class Bench(Costs, Limits, LongLog, Neighbours, OpenPages, Outage):
     def scaled(self, full, quick):
         return quick if self.quick else full
 
-    def run(self, program, *arguments):
+    def run(self, program, *arguments, variables=None):
         """Runs one of the C programs and returns the JSON that it prints."""
         command = [str(self.directory / program), *map(str, arguments)]
-        done = subprocess.run(command, stdout=subprocess.PIPE, text=True)
+        done = subprocess.run(command, stdout=subprocess.PIPE, text=True, env=os.environ | (variables or {}))
         if done.returncode != 0:
             raise ClusterError(f"{' '.join(command)} failed (exit {done.returncode})")
         return json.loads(done.stdout)
@@ -348,7 +351,7 @@ def program(text):
 
 
 def listed(names):
-    return "".join(f"\n  {name:14}{SECTIONS[name].summary}" for name in names)
+    return "".join(f"\n  {name:18}{SECTIONS[name].summary}" for name in names)
 
 
 def chosen_sections(parser, parsed):
@@ -378,7 +381,7 @@ def parse(arguments):
     other.add_argument("--against", choices=("rabbitmq", "nothing"),
                        help="measure queues over AMQP, beside three nodes of Debian's RabbitMQ or alone")
     parser.add_argument("--messages", type=at_least_one,
-                        help="messages of the section backlog (default 1000000, quick 50000)")
+                        help="messages of the sections backlog and rocketmq-waiting (default 1000000, quick 50000)")
     parser.add_argument("--queues", type=at_least_one, help="queues of the section queues (default 100000, quick 1000)")
     parser.add_argument("--limit", type=at_least_one, default=30, metavar="SECONDS",
                         help="time in which a broker may create the queues of the section queues; a restart may take "

@@ -1,6 +1,6 @@
-// Throughput with many small requests in flight on one connection: one record per Produce request.
+// Throughput with many small requests in flight on one connection: one record per request.
 // Usage: pipeline HOST PORT TOPIC BYTES RECORDS WINDOW
-#include "produce_request.h"
+#include "protocol.h"
 
 #include <poll.h>
 
@@ -43,9 +43,8 @@ static void pull(struct pipeline *p) {
     }
     p->in_count += (size_t)received;
     size_t at = 0;
-    while (p->in_count - at >= p->request.response_count) {
+    for (size_t size; (size = whole_response(&p->request, p->in + at, p->in_count - at)); at += size) {
         check_response(&p->request, p->in + at, (uint32_t)p->acknowledged++);
-        at += p->request.response_count;
     }
     memmove(p->in, p->in + at, p->in_count - at);
     p->in_count -= at;
@@ -75,12 +74,14 @@ int main(int count, char **arguments) {
     size_t records = number_argument("RECORDS", arguments[5]);
     p.records = records / 10 + 1;
     run(&p);
-    size_t warm_up = p.records;
     p.records += records;
+    clock_t busy_before = clock();
     uint64_t began = now_nanoseconds();
     run(&p);
     double seconds = (double)(now_nanoseconds() - began) / 1e9;
-    printf("{\"records\": %zu, \"seconds\": %.3f, \"records_per_s\": %.0f, \"sent_bytes\": %zu}\n",
-           p.records - warm_up, seconds, (double)records / seconds, p.sent * p.request.count);
+    double busy_percent = 100.0 * (double)(clock() - busy_before) / CLOCKS_PER_SEC / seconds;
+    printf("{\"records\": %zu, \"seconds\": %.3f, \"records_per_s\": %.0f, \"sent_bytes\": %zu, \"sent\": %zu, "
+           "\"busy_percent\": %.2f}\n",
+           records, seconds, (double)records / seconds, p.sent * p.request.count, p.sent, busy_percent);
     return 0;
 }

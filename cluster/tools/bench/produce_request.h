@@ -15,17 +15,6 @@ struct produce_request {
     size_t response_count;
 };
 
-static inline uint8_t *put_big_endian(uint8_t *at, uint64_t value, int bytes) {
-    for (int shift = 8 * (bytes - 1); shift >= 0; shift -= 8) *at++ = (uint8_t)(value >> shift);
-    return at;
-}
-
-static inline uint64_t get_big_endian(const uint8_t *at, int bytes) {
-    uint64_t value = 0;
-    while (bytes--) value = value << 8 | *at++;
-    return value;
-}
-
 static inline uint8_t *put_varint(uint8_t *at, int64_t value) {
     uint64_t zigzag = ((uint64_t)value << 1) ^ (uint64_t)(value >> 63);
     while (zigzag >= 0x80) {

@@ -98,6 +98,14 @@ SECTIONS = {
     "limits": Section(
         "one node with each limit of the queues at its maximum: longest turn of the loop, memory and restart",
         lambda _: stored(0.4, nodes=1)),
+    "rocketmq": Section(
+        "RocketMQ's protocol beside the Kafka port: one message per request, with 1 and 1,000 in flight",
+        lambda arguments: stored(all_runs(arguments, 0.75))),
+    "rocketmq-kill": Section(
+        "RocketMQ clients at the followers after kill -9 of the leader: pause, errors, duplicates", lambda _: stored()),
+    "rocketmq-waiting": Section(
+        "a million delayed and 100,000 half messages: memory, and the time when the million is due",
+        lambda arguments: stored(arguments.messages * 1500 / 1e9)),
     "queue-speed": Section(
         "messages of 100 bytes: confirmed publishes, consume and ack, latency with one in flight",
         lambda arguments: stored(all_runs(arguments, 0.5)) + stored(), against=True),
