@@ -1,4 +1,4 @@
-"""cluster/demo: writes records while leaders are killed, then checks that all of them are there."""
+"""cluster/demo: writes over three protocols while leaders are killed, then checks that everything is there."""
 
 import argparse
 import os
@@ -9,6 +9,7 @@ import time
 from arguments import positive, whole
 from nodes import (ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as,
                    wait_until)
+from wire import WireError, create_topic
 
 TOPIC = "orders"
 PARTITIONS = 3
@@ -19,6 +20,8 @@ class Story:
         self.arguments = arguments
         self.began = time.monotonic()
         self.outages = []
+        # Numbers of acknowledged, missing and doubled messages, by protocol
+        self.others = {}
 
     def say(self, words):
         print(f"{time.monotonic() - self.began:7.2f} s  {words}", flush=True)
@@ -30,7 +33,10 @@ class Story:
         try:
             self.say(f"Node {cluster.leader().number} leads. Kafka clients connect to {cluster.bootstrap}.")
             self.create_topic(cluster)
+            senders = self.start_others(cluster)
             verdict = self.write_and_kill(cluster)
+            self.say("Reading the queue with pika, and RocketMQ's topic with both a RocketMQ and a Kafka consumer.")
+            self.others = {sender.protocol: sender.finish() for sender in senders}
             self.say("Stopping the nodes with SIGTERM.")
             codes = cluster.stop_all()
             if any(code != 0 for code in codes.values()):
@@ -53,6 +59,16 @@ class Story:
             except (KafkaException, TimeoutError) as error:
                 raise ClusterError(f"creating topic '{TOPIC}' failed: {error or 'no answer within 20 s'}") from error
         self.say(f"Created topic '{TOPIC}' with {PARTITIONS} partitions, through confluent-kafka.")
+
+    def start_others(self, cluster):
+        from demo.others import Producer, Publisher
+        create_topic([node.kafka_port for node in cluster.nodes], Producer.topic, 1)
+        senders = [Publisher(cluster), Producer(cluster)]
+        for sender in senders:
+            sender.start()
+        self.say(f"An AMQP client publishes to queue '{Publisher.queue}' with confirms, through pika.")
+        self.say(f"A RocketMQ producer sends to topic '{Producer.topic}', and retries at another node.")
+        return senders
 
     def write_and_kill(self, cluster):
         from history import Writer, judge, read_all
@@ -100,7 +116,7 @@ class Story:
         rows = [("acknowledged", verdict.acknowledged), ("stored", verdict.stored), ("missing", verdict.missing),
                 ("duplicates", verdict.duplicates), ("order violations", verdict.order_violations),
                 ("not written by us", verdict.foreign), ("never acknowledged", missing_writes)]
-        print()
+        print("\nKafka")
         for name, count in rows:
             print(f"  {name:<20}{count:>10,}")
         if self.outages:
@@ -109,8 +125,13 @@ class Story:
                   + f"; median {statistics.median(self.outages) * 1000:.0f} ms (aim: 1,000 ms)")
         for words in verdict.examples:
             print(f"  {words}")
-        good = verdict.good and missing_writes == 0
-        print("\nVerdict: " + ("every acknowledged record is there, once, in order." if good else
+        for protocol, counts in self.others.items():
+            print(protocol)
+            for name, count in zip(("acknowledged", "missing", "duplicates"), counts):
+                print(f"  {name:<20}{count:>10,}")
+        good = verdict.good and missing_writes == 0 and all(
+            acknowledged and not missing and not doubled for acknowledged, missing, doubled in self.others.values())
+        print("\nVerdict: " + ("everything acknowledged is there, once; Kafka's records are in order." if good else
                                "FAILED: see the counts above."))
         return 0 if good else 1
 
@@ -118,9 +139,9 @@ class Story:
 def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/demo", allow_abbrev=False,
-        description="Writes records through confluent-kafka into a three-node cluster of its own while the leader is "
-                    "killed with kill -9, again and again; reads everything back and counts. Exit code 0 when nothing "
-                    "acknowledged is missing, doubled or out of order.")
+        description="Writes with a Kafka, an AMQP and a RocketMQ client into a three-node cluster of its own while the "
+                    "leader is killed with kill -9, again and again; reads everything back and counts. Exit code 0 "
+                    "when nothing acknowledged is missing, doubled or out of order.")
     parser.add_argument("--records", type=positive, default=200_000, help="how many records to write (default 200000)")
     parser.add_argument("--kills", type=whole, default=3, help="how often the leader is killed (default 3)")
     parser.add_argument("--rate", type=positive, default=25_000, help="records a second (default 25000)")
@@ -142,5 +163,5 @@ def main():
 
 
 if __name__ == "__main__":
-    with running_as("cluster/demo"):
+    with running_as("cluster/demo", WireError):
         sys.exit(main())
