@@ -30,15 +30,19 @@ package struct GatewayDescriptor: Sendable {
     package let framing: Framing
     package let placement: Placement
     package let shutdown: Shutdown
+    /// Maximum size of a length-prefixed frame from a client that has not logged in yet, in bytes. A protocol that
+    /// signs each request needs room for a whole one.
+    package let maximumLoginFrame: Int
 
     package init(
         name: String, displayName: String? = nil, framing: Framing = .stream, placement: Placement = .local,
-        shutdown: Shutdown = .closeSessions
+        shutdown: Shutdown = .closeSessions, maximumLoginFrame: Int = 64 << 10
     ) {
         self.name = name
         self.displayName = displayName ?? name
         self.framing = framing
         self.placement = placement
         self.shutdown = shutdown
+        self.maximumLoginFrame = maximumLoginFrame
     }
 }

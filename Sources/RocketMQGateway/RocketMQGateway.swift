@@ -47,7 +47,8 @@ package final class RocketMQGateway: Gateway {
     package var descriptor: GatewayDescriptor {
         GatewayDescriptor(
             name: "rocketmq", displayName: "RocketMQ",
-            framing: .lengthPrefixed(maximum: RemotingCommand.maximumFrameBytes))
+            framing: .lengthPrefixed(maximum: RemotingCommand.maximumFrameBytes),
+            maximumLoginFrame: SendDecoder.maximumBodyBytes + RemotingCommand.maximumHeaderBytes)
     }
 
     package var protocolID: ProtocolID { .rocketMQ }
@@ -73,10 +74,15 @@ package final class RocketMQGateway: Gateway {
     package var hasWaitingReaders: Bool { consumers.pulls.weight > 0 }
     package func hasMembers(inGroup name: String) -> Bool { consumers.members.hasMembers(inGroup: name) }
 
+    package func onApplied(_ changes: BrokerChanges) {
+        if changes.parts.contains(.access) { authenticator.onAccessChanged() }
+    }
+
     package func tick() {
         consumers.tick(now: hub.now)
         transactions.producers.tick(now: hub.now)
         admin.cluster.tick(now: hub.now)
+        authenticator.tick(now: hub.now)
     }
 
     package func endTurn() {

@@ -5,7 +5,8 @@ extension Command {
         topicList, topicDescribe, topicConfigure, topicDelete, groupList, groupDescribe, groupResetOffsets, groupDelete,
         queueList, queueDescribe, queueDeclare, queuePurge, queueRedrive, queueResumeExpiry, queueDelete,
         exchangeList, exchangeDescribe, exchangeDeclare, exchangeBind, exchangeUnbind, exchangeDelete,
-        quotaList, quotaSet, userList, userSet, userDelete, aclList, aclAdd, aclRemove, produce, consume, outcome,
+        quotaList, quotaSet, userList, userSet, userDelete, userListKeys, userSetKey, userDeleteKey,
+        aclList, aclAdd, aclRemove, produce, consume, outcome,
         bench, contextList, contextUse, contextShow, contextAdd, contextRemove,
     ]
 

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastClient
 
 extension Command {
@@ -32,12 +33,49 @@ extension Command {
 
     static let userDelete = Command(
         "user delete", "delete a user", flags: [userFlag] + Flag.kafkaCluster,
-        details: "The user cannot log in any more. Connections that are already open stay open."
+        details: "The user cannot log in any more, and loses the access key. The user's open connections are closed."
     ) { arguments throws(CommandError) in
         let name = try arguments.text("name")
         let admin = try KafkaCluster(arguments).admin()
         try withProgress { () throws(HoldfastError) in try admin.deleteUser(name) }
         try Output.printAll("deleted \(name)\n")
+        return 0
+    }
+
+    static let userListKeys = Command(
+        "user list-keys", "list the users who have an access key", flags: [.json] + Flag.adminCluster
+    ) { arguments throws(CommandError) in
+        var nodes = try AdminNodes(arguments)
+        let users = try nodes.request("/user/keys")["users"]?.elements.compactMap(\.text) ?? []
+        try list(users, arguments, titles: [], row: { [$0] }, json: { [("name", .text($0))] })
+        return 0
+    }
+
+    static let userSetKey = Command(
+        "user set-key", "give a user an access key for RocketMQ clients", flags: [userFlag] + Flag.adminCluster,
+        details: """
+            The command asks for the secret, or reads it from the first line of standard input. Clients use the user's
+            name as their access key, and the secret as their secret key. 'holdfast user set' creates the user.
+
+            The nodes' logs and all backups then contain the secret as plain text. Do not use the user's password.
+            """
+    ) { arguments throws(CommandError) in
+        let name = try arguments.text("name")
+        var nodes = try AdminNodes(arguments)
+        let secret = try Password.readInput("new secret of \(name): ")
+        _ = try nodes.request("/user/set-key", posting: .object([("name", .string(name)), ("secret", .string(secret))]))
+        try Output.printAll("\(name) can sign requests\n")
+        return 0
+    }
+
+    static let userDeleteKey = Command(
+        "user delete-key", "delete a user's access key", flags: [userFlag] + Flag.adminCluster,
+        details: "Connections that have used the key are closed."
+    ) { arguments throws(CommandError) in
+        let name = try arguments.text("name")
+        var nodes = try AdminNodes(arguments)
+        _ = try nodes.request("/user/delete-key", posting: .object([("name", .string(name))]))
+        try Output.printAll("deleted the access key of \(name)\n")
         return 0
     }
 }

@@ -112,6 +112,16 @@ extension ClientLink {
         return true
     }
 
+    /// Logs in as `user`, whose proof the session has checked itself. The client may have been another user before.
+    package func acceptLogin(of user: String) { setUser(user, by: nil) }
+
+    /// Ends the connection after a short delay, because the session has found a proof to be wrong.
+    package func refuseLogin() {
+        hub.awaitLogin(of: self, Login(step: .isRefused, deadline: hub.now + Login.refusalDelay))
+    }
+
+    package var isLoginRefused: Bool { if case .isRefused? = login?.step { true } else { false } }
+
     /// Logs in with a name and password, which a worker thread checks against the user's SCRAM credential. The login is
     /// refused if `credentials` is nil.
     package func logIn(

@@ -1,24 +1,134 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
 import HoldfastGatewayCore
 import HoldfastRocketMQWire
 
-/// Decides whether a request's sender may use the node at all. The handlers check the sender's rights.
+/// Decides whether a request's sender may use the node at all, and as which user. The handlers check the user's rights.
 final class Authenticator {
+    /// A host that tries a user's name.
+    private struct Attempt: Hashable {
+        let host: String
+        let user: String
+    }
+
+    /// Time after a wrong signature in which the same attempt is not checked again, on any connection.
+    private static let pause = Duration.milliseconds(100)
+    /// Maximum size of a frame that waits for the end of a pause, in bytes.
+    private static let maximumWaitingBytes = 64 << 10
+    /// Secret for an unknown user, so that the check takes as long as for a known user.
+    private static let decoy = ByteSlice(utf8: "no such user")
+
     private unowned let gateway: RocketMQGateway
+    /// Sessions that have shown a valid signature, by their numbers, with the secret of each user that they have been.
+    private var signers: [UInt64: (link: ClientLink, secrets: [String: ByteSlice])] = [:]
+    /// Attempts in a pause, with the links that wait for its end.
+    private var paused: [Attempt: Deque<ClientLink>] = [:]
+    /// The keys of `paused` with the ends of their pauses, earliest first.
+    private var pauseEnds = Deque<(attempt: Attempt, end: Instant)>()
 
     init(_ gateway: RocketMQGateway) { self.gateway = gateway }
 
-    /// Returns whether the request may be handled. Otherwise ends the request and the connection.
+    /// Returns whether the request may be handled now. Otherwise this method has ended it.
     func admit(_ request: Request) -> Bool {
         let link = request.session.link
-        guard let reason = refusalReason(of: link.client) else { return true }
+        if link.client.listener.needsLogin { return admitSigned(request) }
+        if gateway.settings.allowsRemoteGuests || link.client.isOnLoopback || !link.client.isAnonymous { return true }
+        let reason = "guests may connect only on loopback, not from \(link.client.host); see rocketmq-remote-guests"
         request.fail(RocketMQError(.noPermission, reason))
         link.close(reason: reason)
         return false
     }
 
-    private func refusalReason(of client: ClientIdentity) -> String? {
-        if client.listener.needsLogin { return "this port needs a login; see the setting rocketmq-login" }
-        if gateway.settings.allowsRemoteGuests || client.isOnLoopback || !client.isAnonymous { return nil }
-        return "guests may connect only on loopback, not from \(client.host); see the setting rocketmq-remote-guests"
+    private func admitSigned(_ request: Request) -> Bool {
+        let (session, fields) = (request.session, request.command.fields)
+        let link = session.link
+        guard !link.isLoginRefused, let name = fields["AccessKey"], (1...255).contains(name.count),
+            let signature = fields["Signature"]
+        else { return refuse(request, "this port needs requests that are signed with a valid access key") }
+        let attempt = Attempt(host: link.client.host, user: name.text)
+        let isProven = signers[session.number]?.secrets[attempt.user] != nil
+        if !isProven, paused[attempt] != nil { return wait(request, attempt) }
+        let secret = gateway.hub.broker.accessKey(of: attempt.user)
+        guard Self.isSignature(signature, of: request.command, secret: secret ?? Self.decoy), let secret else {
+            if paused[attempt] == nil {
+                paused[attempt] = []
+                pauseEnds.append((attempt, gateway.hub.now + Self.pause))
+            }
+            // An unknown name is not logged: it may be a secret in the wrong place.
+            let user = secret == nil ? "unknown" : attempt.user
+            gateway.onWarning?("a RocketMQ request has a wrong signature", [("host", attempt.host), ("user", user)])
+            return refuse(request, "the access key or the signature is wrong")
+        }
+        if !isProven { signers[session.number, default: (link, [:])].secrets[attempt.user] = secret }
+        // The producers and consumers of one process share their connections, and each may have its own key.
+        if link.mustLogIn || link.client.user != attempt.user { link.acceptLogin(of: attempt.user) }
+        return true
     }
+
+    /// Checks an HMAC-SHA1 in base64. The comparison takes constant time.
+    private static func isSignature(_ signature: ByteSlice, of command: RemotingCommand, secret: ByteSlice) -> Bool {
+        let matches = { (omitted: [ByteString]) in
+            let expected = Digest.sha1.authenticate(command.signedContent(omitting: omitted), key: secret)
+            return ByteSlice(utf8: Base64.encode(expected)).isEqualInConstantTime(to: signature)
+        }
+        if matches([]) { return true }
+        let unsigned = unsignedFields(of: command)
+        return !unsigned.isEmpty && matches(unsigned)
+    }
+
+    /// Fields that some clients add after they have signed. No right depends on them.
+    private static func unsignedFields(of command: RemotingCommand) -> [ByteString] {
+        switch (command.language, command.requestCode) {
+        case (.go, _) where command.fields["SecurityToken"] != nil: ["SecurityToken"]
+        case (.cpp, .consumerSendMessageBack): ["originMsgId", "originTopic"]
+        case (_, .queryMessage): ["_UNIQUE_KEY_QUERY"]
+        default: []
+        }
+    }
+
+    private func refuse(_ request: Request, _ remark: String) -> Bool {
+        let link = request.session.link
+        if !link.isLoginRefused {
+            gateway.metrics.refusedSignatures += 1
+            link.refuseLogin()
+        }
+        request.fail(RocketMQError(.noPermission, remark))
+        return false
+    }
+
+    /// Lets the link hold a request until the pause of its attempt has ended.
+    private func wait(_ request: Request, _ attempt: Attempt) -> Bool {
+        guard request.frame.count <= Self.maximumWaitingBytes else {
+            request.fail(.unavailable("this host has just sent a wrong signature; try again"))
+            return false
+        }
+        request.responder.finish()
+        request.session.link.hold(request.frame)
+        paused[attempt]?.append(request.session.link)
+        return false
+    }
+
+    // MARK: Events
+
+    /// Ends the pauses that are over. Their links go on in order, until one of them begins the next pause.
+    func tick(now: Instant) {
+        while let (attempt, end) = pauseEnds.first, end <= now {
+            pauseEnds.removeFirst()
+            var waiting = paused.removeValue(forKey: attempt) ?? []
+            while paused[attempt] == nil, let link = waiting.popFirst() { link.release() }
+            paused[attempt]?.append(contentsOf: waiting.filter(\.isOpen))
+        }
+    }
+
+    /// Closes the connections that have signed with a key that is changed or deleted. Their pulls may still wait.
+    func onAccessChanged() {
+        let broker = gateway.hub.broker
+        let outdated = signers.filter { $0.value.secrets.contains { broker.accessKey(of: $0.key) != $0.value } }
+        for (_, signer) in outdated.sorted(by: { $0.key < $1.key }) {
+            signer.link.close(reason: "an access key of this connection was changed or deleted")
+        }
+    }
+
+    func onEnd(_ session: RocketMQSession) { signers[session.number] = nil }
 }

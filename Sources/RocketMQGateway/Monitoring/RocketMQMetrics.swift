@@ -11,6 +11,8 @@ package struct RocketMQMetrics: Sendable {
     package internal(set) var failedOnewayRequests: UInt64 = 0
     /// Connections that were closed because of a malformed frame.
     package internal(set) var malformedFrames: UInt64 = 0
+    /// Connections that were closed because a request had a wrong signature, or none.
+    package internal(set) var refusedSignatures: UInt64 = 0
     /// Consumers whose tag filter differed from that of another member of their group. Only the leader counts them.
     package internal(set) var filterConflicts: UInt64 = 0
     /// Consumers that joined a group with Kafka members. Only the leader counts them.
@@ -32,6 +34,7 @@ extension RocketMQGateway {
             ("failed_requests", "requests that ended with an error", metrics.failedRequests),
             ("failed_oneway_requests", "oneway requests that ended with an error", metrics.failedOnewayRequests),
             ("malformed_frames", "connections closed because of a malformed frame", metrics.malformedFrames),
+            ("refused_signatures", "connections closed for a wrong or missing signature", metrics.refusedSignatures),
             ("sent", "messages stored for producers", metrics.traffic.recordsIn),
             ("sent_bytes", "bytes of messages stored for producers", metrics.traffic.bytesIn),
             ("pulled", "messages sent to consumers", metrics.traffic.recordsOut),

@@ -52,7 +52,8 @@ final class RocketMQSession: ClientSession {
         if command.isResponse { return }
         gateway.metrics.requests += 1
         let request = Request(command: command, frame: frame, responder: Responder(self, command))
-        guard gateway.authenticator.admit(request) else { return }
+        // Below the level, there are no access keys, and `handle` refuses every request.
+        guard !gateway.hasLevel || gateway.authenticator.admit(request) else { return }
         link.beginQuotas(clientID: nil)
         do { try handle(request) } catch { request.fail(error) }
         link.endQuotas()
@@ -150,6 +151,7 @@ final class RocketMQSession: ClientSession {
     }
 
     func onEnd() {
+        gateway.authenticator.onEnd(self)
         gateway.transactions.producers.onEnd(self)
         gateway.consumers.onEnd(self)
         (pieces, pieceBytes, output) = ([], 0, ByteWriter(capacity: 0))

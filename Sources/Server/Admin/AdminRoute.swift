@@ -81,6 +81,10 @@ struct AdminRoute: Sendable {
         "/exchange/bind": AdminRoute(.post, .leaderThenApply) { $0.exchanges.bind },
         "/exchange/unbind": AdminRoute(.post, .leaderThenApply) { $0.exchanges.unbind },
 
+        "/user/keys": AdminRoute(.get, .leader) { $0.accessKeys.list },
+        "/user/set-key": AdminRoute(.post, .leaderThenApply) { $0.accessKeys.set },
+        "/user/delete-key": AdminRoute(.post, .leaderThenApply) { $0.accessKeys.delete },
+
         "/cluster/add": AdminRoute(.post, .leader) { $0.cluster.change },
         "/cluster/promote": AdminRoute(.post, .leader) { $0.cluster.change },
         "/cluster/remove": AdminRoute(.post, .leader) { $0.cluster.change },
@@ -108,6 +112,7 @@ struct AdminResources {
     let outcomes: OutcomeResource
     let queues: QueueResource
     let exchanges: ExchangeResource
+    let accessKeys: AccessKeyResource
     let cluster: ClusterResource
     let backups: BackupResource
 
@@ -120,6 +125,7 @@ struct AdminResources {
         outcomes = OutcomeResource(context)
         queues = QueueResource(context)
         exchanges = ExchangeResource(context)
+        accessKeys = AccessKeyResource(context)
         cluster = ClusterResource(context)
         backups = BackupResource(context)
     }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastSystemIO
@@ -16,6 +17,8 @@ final class ClientListeners {
     private var isClosed = false
     /// Memory for large length-prefixed requests, shared by all ports.
     let memory: ReceiveMemory
+    /// Memory for the large requests of clients that have not logged in yet. Strangers cannot take it from users.
+    private let loginMemory: ReceiveMemory
     let hosts: HostLimit
     private let loop: EventLoop
     private let files: SystemDiskQueue
@@ -30,6 +33,7 @@ final class ClientListeners {
     ) throws(ServerError) {
         (self.loop, self.files, self.hub, self.logger) = (loop, files, hub, logger)
         memory = ReceiveMemory(loop: loop, limit: configuration.arrivingRequestBytes)
+        loginMemory = ReceiveMemory(loop: loop, limit: 32 << 20, frameTimeout: .seconds(2))
         memory.isOverloaded = { [limit = configuration.arrivingRequestBytes] in
             hub.replica.isCongested || hub.offloadedBytes > limit
         }
@@ -106,9 +110,10 @@ final class ClientListeners {
     private func serve(
         _ listener: ClientListener, _ gateway: any Gateway, subject: String?
     ) -> (Connection) -> GatewayConnection {
-        { [memory, hub, logger] connection in
-            connection.receiveMemory = memory
-            return GatewayConnection(connection, listener, gateway, hub, subject: subject, logger: logger)
+        { [memory, loginMemory, hub, logger] connection in
+            connection.receiveMemory = listener.needsLogin ? loginMemory : memory
+            return GatewayConnection(
+                connection, listener, gateway, hub, subject: subject, memory: memory, logger: logger)
         }
     }
 

@@ -14,19 +14,20 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
     private var isClosingInOrder = false
     private var input: (any ClientInput)?
 
-    /// Largest frame of a client that has not logged in yet, in bytes.
-    private static let maximumFrameBeforeLogin = 64 * 1024
+    /// Memory for the large frames of clients that have logged in.
+    private let memory: ReceiveMemory
 
     /// `subject` is the subject of the client's TLS certificate; nil if the client has no certificate.
     init(
         _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, _ hub: GatewayHub,
-        subject: String?, logger: LineLogger
+        subject: String?, memory: ReceiveMemory, logger: LineLogger
     ) {
         self.connection = connection
         self.logger = logger
+        self.memory = memory
         descriptor = gateway.descriptor
         if listener.needsLogin, case .lengthPrefixed(let maximum) = descriptor.framing {
-            connection.maximumFrame = min(maximum, Self.maximumFrameBeforeLogin)
+            connection.maximumFrame = min(maximum, descriptor.maximumLoginFrame)
         }
         switch descriptor.placement {
         case .leader: input = hub.openOnLeader(self, by: listener, of: gateway, user: subject)
@@ -36,6 +37,7 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
     }
 
     func loginSucceeded() {
+        connection.replaceReceiveMemory(memory)
         if case .lengthPrefixed(let maximum) = descriptor.framing { connection.maximumFrame = maximum }
     }
 

@@ -104,6 +104,15 @@ extension Connection {
         return largeFrame == .arriving
     }
 
+    /// Takes the memory for large frames from `memory` from now on, also for a frame that is under way.
+    package func replaceReceiveMemory(_ memory: ReceiveMemory) {
+        guard receiveMemory !== memory else { return }
+        let wasWaiting = largeFrame == .waiting
+        endLargeFrame()
+        receiveMemory = memory
+        if wasWaiting { updateInterest() }
+    }
+
     func memoryArrived() {
         largeFrame = .arriving
         updateInterest()

@@ -89,6 +89,20 @@ def test_exchanges_are_declared_bound_and_deleted(api):
     assert api("/queue/resume-expiry") == {"wasHeld": False}
 
 
+def test_an_access_key_needs_a_user_and_its_secret_is_never_shown(api, cluster):
+    name, secret = f"user-{uuid.uuid4().hex}", uuid.uuid4().hex
+    api("/user/set-key", 404, name=name, secret=secret)
+    holdfast(cluster, "user", "set", name, "--bootstrap", cluster.leader().bootstrap, given="password\n")
+    api("/user/set-key", 400, name=name, secret="")
+    assert api("/user/set-key", name=name, secret=secret) == {}
+    assert name in api("/user/keys")["users"]
+    api("/user/delete-key", name=name)
+    api("/user/delete-key", 404, name=name)
+    assert name not in api("/user/keys")["users"]
+    assert name in cluster.leader().log_tail(100) and secret not in cluster.leader().log_tail(100)
+    holdfast(cluster, "user", "delete", name, "--bootstrap", cluster.leader().bootstrap)
+
+
 def test_a_follower_forwards_changes_of_the_cluster(api, cluster):
     leader = cluster.leader().number
     assert api("/cluster/add", 409, node=leader, peer="elsewhere:1")["code"] == "already-member"

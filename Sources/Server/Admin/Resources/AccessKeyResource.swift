@@ -1,0 +1,44 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastSystemIO
+
+/// Requests about the access keys with which clients sign their requests. No response and no log line has a secret.
+final class AccessKeyResource: AdminHandler {
+    let context: AdminContext
+
+    init(_ context: AdminContext) { self.context = context }
+
+    func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        try parameters.finish()
+        let document: Document = ["users": JSONValue.array(broker.usersWithAccessKeys.map { .string($0) })]
+        respond(document.response)
+    }
+
+    func set(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        guard let name = try parameters.text("name")?.description, let secret = try parameters.text("secret"),
+            !secret.isEmpty
+        else { throw .badRequest("'name' or 'secret' is missing") }
+        try beginChange(of: name, parameters)
+        // A key belongs to a user, so that `user list` shows the name and `user delete` removes the key.
+        guard ScramMechanism.allCases.contains(where: { broker.users.credential(of: name, $0) != nil }) else {
+            throw AdminError(404, "not-found", "there is no user '\(name)'; create it with 'holdfast user set'")
+        }
+        propose(ByteSlice(secret.bytes), for: name, respond)
+    }
+
+    func delete(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let name = try parameters.required("name")
+        try beginChange(of: name, parameters)
+        guard broker.accessKey(of: name) != nil else {
+            throw AdminError(404, "not-found", "user '\(name)' has no access key")
+        }
+        propose(nil, for: name, respond)
+    }
+
+    private func propose(_ secret: ByteSlice?, for user: String, _ respond: @escaping Responder) {
+        let finish = acknowledge(respond)
+        hub.propose([.access(.setAccessKey(user: user, secret: secret))]) { finish(OperationError($0[0])) }
+    }
+}

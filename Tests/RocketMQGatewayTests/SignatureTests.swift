@@ -1,0 +1,103 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+import HoldfastSimulator
+import Testing
+
+@testable import HoldfastRocketMQGateway
+
+extension RemotingCommand {
+    /// This request with a signature. `unsigned` has fields that the client adds afterwards.
+    fileprivate func signed(
+        _ user: String = "ann", secret: String = "secret", in language: Language = .java, unsigned: HeaderFields = [:]
+    ) -> RemotingCommand {
+        var command = self
+        (command.language, command.fields) = (language, fields.appending(["AccessKey": user]))
+        let signature = Digest.sha1.authenticate(command.signedContent(), key: ByteSlice(utf8: secret))
+        command.fields = command.fields.appending(["Signature": Base64.encode(signature)]).appending(unsigned)
+        return command
+    }
+}
+
+struct SignatureTests {
+    private let cluster: RocketMQCluster
+
+    /// The users "ann" and "bob" have keys. Only "ann" may write the topic "t".
+    init() throws {
+        cluster = try RocketMQCluster(count: 1, clients: { $0.access.isEnforced = true })
+        for user in ["ann", "bob"] {
+            try cluster.apply(.access(.setAccessKey(user: user, secret: ByteSlice(utf8: "secret"))))
+        }
+        try cluster.allow("ann", .write, .topic, "t")
+    }
+
+    private func connect(from host: String = "10.0.0.1") throws -> RocketMQClient {
+        try cluster.connect(from: host, needsLogin: true)
+    }
+
+    @Test func eachRequestRunsAsTheUserWhoHasSignedIt() throws {
+        let client = try connect()
+        #expect(try client.code(.send("a").signed()) == .success)
+        #expect(try client.code(.send("b").signed("bob")) == .noPermission)
+        #expect(try client.code(.send("c").signed(in: .go, unsigned: ["SecurityToken": "x"])) == .success)
+        let sendBack = RemotingCommand(.consumerSendMessageBack).signed(in: .cpp, unsigned: ["originTopic": "t"])
+        let search = RemotingCommand(.queryMessage).signed(unsigned: ["_UNIQUE_KEY_QUERY": true])
+        for request in [sendBack, search] { try client.call(request) }
+        cluster.run(milliseconds: 11_000)
+        #expect(try cluster.bodies() == ["a", "c"] && client.closeReason == nil)
+    }
+
+    @Test func aWrongSignatureEndsEvenAProvenConnection() throws {
+        var altered = RemotingCommand.send("m").signed()
+        altered.body = ByteSlice(utf8: "other")
+        let requests: [RemotingCommand] = [
+            .send("m"), .send("m").signed(secret: "guess"), .send("m").signed("nobody", secret: "no such user"),
+            altered, .send("m").signed(unsigned: ["originTopic": "t"]),
+        ]
+        for request in requests {
+            let client = try connect()
+            try client.call(.route("t").signed())
+            #expect(try client.code(request) == .noPermission && client.code(.send("m").signed()) == .noPermission)
+            cluster.run(milliseconds: 200)
+            #expect(client.closeReason != nil)
+        }
+        #expect(try cluster.bodies().isEmpty && cluster.leader.rocketMQ?.metrics.refusedSignatures == 5)
+    }
+
+    @Test func guessesAreSlowAndDelayNoOtherUserOrHost() throws {
+        let guessers = try (0..<20).map { _ in try connect() }
+        for client in guessers { client.post(.route("t").signed(secret: "guess")) }
+        let (late, bob, remote) = (try connect(), try connect(), try connect(from: "10.0.0.2"))
+        let opaque = late.post(.route("t").signed())
+        for (client, user) in [(bob, "bob"), (remote, "ann")] {
+            let response = try client.response(to: client.post(.route("TBW102").signed(user)), withinMilliseconds: 0)
+            #expect(response.responseCode == .success)
+        }
+        cluster.run(milliseconds: 950)
+        #expect(try guessers.flatMap { try $0.take() }.count == 10)
+        #expect(try late.response(to: opaque).responseCode == .success)
+    }
+
+    @Test(arguments: ["new", nil]) func aChangedKeyEndsItsConnections(secret: String?) throws {
+        let (both, bob) = (try connect(), try connect())
+        for (client, user) in [(both, "ann"), (both, "bob"), (bob, "bob")] { try client.call(.route("t").signed(user)) }
+        try cluster.apply(.access(.setAccessKey(user: "ann", secret: secret.map { ByteSlice(utf8: $0) })))
+        #expect(both.closeReason != nil && bob.closeReason == nil)
+        #expect(try connect().code(.route("t").signed()) == .noPermission)
+        #expect(try connect().code(.route("t").signed(secret: "new")) == (secret == nil ? .noPermission : .success))
+    }
+
+    @Test func theQuotaOfTheUserPausesItsConnection() throws {
+        let entity = QuotaEntity(user: .named("ann"), client: nil)
+        let change = QuotaChange(kind: .producerByteRate, bits: 100.0.bitPattern)
+        try cluster.apply(.quotas(.set(entity, changes: [change])))
+        let client = try connect()
+        #expect(try client.code(.send(String(repeating: "x", count: 1100)).signed()) == .success)
+        cluster.run(milliseconds: 900)
+        #expect(!client.isReading)
+        cluster.run(milliseconds: 200)
+        #expect(client.isReading)
+    }
+}
