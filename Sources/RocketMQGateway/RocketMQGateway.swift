@@ -68,7 +68,7 @@ package final class RocketMQGateway: Gateway {
 
     package func onStopping() { isStopping = true }
 
-    package func onRoleChange() { consumers.members.onRoleChange() }
+    package func onRoleChange() { consumers.onRoleChange() }
     package func onProxyConnected() { consumers.clients.onProxyConnected() }
     package func onProxyClosed(_ session: ProxySession) { consumers.members.onProxyClosed(session) }
     package var hasWaitingReaders: Bool { consumers.pulls.weight > 0 }

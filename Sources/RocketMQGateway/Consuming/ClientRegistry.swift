@@ -69,14 +69,18 @@ final class ClientRegistry {
         numbers?.sorted().compactMap { sessions[$0] } ?? []
     }
 
+    static func check(clientID: String) throws(RocketMQError) {
+        guard (1...maximumClientIDBytes).contains(clientID.utf8.count) else {
+            throw .malformed("the client id must have 1 to \(maximumClientIDBytes) bytes")
+        }
+    }
+
     // MARK: Requests
 
     /// Handles a heartbeat (34). A group that is refused does not keep the client out of its other groups.
     func heartbeat(_ request: Request) throws(RocketMQError) {
         var heartbeat = try Heartbeat(body: request.command.body)
-        guard (1...Self.maximumClientIDBytes).contains(heartbeat.clientID.utf8.count) else {
-            throw .malformed("the client id must have 1 to \(Self.maximumClientIDBytes) bytes")
-        }
+        try Self.check(clientID: heartbeat.clientID)
         var refusal: RocketMQError?
         heartbeat.consumers.removeAll { consumer in
             do throws(RocketMQError) {

@@ -25,5 +25,14 @@ package struct ConsumerSettings: Sendable {
     /// Maximum size of the batches that a node keeps between pulls, in bytes.
     package var cursorCacheBytes = 128 << 20
 
+    /// Time after its last renewal at which a lock ends. Clients trust it for 30 s.
+    package var lockLifetime = Duration.seconds(60)
+    /// Time that a lock request waits for the leader. Clients give up after 1 s.
+    package var lockTimeout = Duration.milliseconds(800)
+    /// Time after which a C++ client learns that its lock request was refused.
+    package var lockRefusalHold = Duration.milliseconds(500)
+    /// Maximum number of locks in the cluster.
+    package var maximumLocks = 100_000
+
     package init() {}
 }

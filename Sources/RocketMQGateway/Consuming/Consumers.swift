@@ -4,7 +4,7 @@ import HoldfastRocketMQWire
 
 /// Owns the parts that serve consumers, and passes the gateway's events on to them.
 final class Consumers {
-    /// Minimum time between two warnings of conflicts in groups.
+    /// Minimum time between two warnings.
     private static let warningInterval = Duration.seconds(1)
 
     let clients: ClientRegistry
@@ -14,7 +14,13 @@ final class Consumers {
     let committer: OffsetCommitter
     /// The members of all groups. It is empty unless this node leads.
     let members: MemberDirectory
+    let locks: LockRequests
+    let sendBacks: SendBacks
+    let redrives: Redrives
     private let keeper: OffsetKeeper
+    private let lockKeeper: LockKeeper
+    private unowned let gateway: RocketMQGateway
+    private var nextWarning = Instant.zero
 
     init(_ gateway: RocketMQGateway) {
         let (hub, settings) = (gateway.hub, gateway.settings.consumers)
@@ -24,16 +30,25 @@ final class Consumers {
         pulls = Pulls(gateway, reader, committer)
         offsets = OffsetRequests(gateway, reader, committer)
         keeper = OffsetKeeper(hub, settings)
-        var nextWarning = Instant.zero
         members = MemberDirectory(hub, settings) { [unowned gateway] conflict, text in
             switch conflict {
             case .filters: gateway.metrics.filterConflicts += 1
             case .protocols: gateway.metrics.protocolConflicts += 1
             }
-            guard gateway.hub.now >= nextWarning else { return }
-            nextWarning = gateway.hub.now + Self.warningInterval
-            gateway.onWarning?(text, [])
+            gateway.consumers.warn(text)
         }
+        locks = LockRequests(gateway, committer)
+        lockKeeper = LockKeeper(hub, settings, members)
+        sendBacks = SendBacks(gateway, reader, committer)
+        redrives = Redrives(gateway, reader)
+        self.gateway = gateway
+    }
+
+    /// Writes a log line, unless one was written just before. Clients could otherwise fill the log.
+    func warn(_ text: String) {
+        guard gateway.hub.now >= nextWarning else { return }
+        nextWarning = gateway.hub.now + Self.warningInterval
+        gateway.onWarning?(text, [])
     }
 
     /// Handles the request with which Java checks a filter at its start (46).
@@ -49,7 +64,15 @@ final class Consumers {
         pulls.onEnd(session)
     }
 
+    func onRoleChange() {
+        members.onRoleChange()
+        lockKeeper.onRoleChange()
+    }
+
     func tick(now: Instant) {
+        locks.tick(now: now)
+        lockKeeper.tick(now: now)
+        sendBacks.tick()
         clients.tick(now: now)
         members.tick(now: now)
         reader.tick(now: now)
@@ -66,5 +89,7 @@ final class Consumers {
     func abandon() {
         committer.abandon()
         members.abandon()
+        locks.abandon()
+        sendBacks.abandon()
     }
 }

@@ -76,6 +76,9 @@ final class MemberDirectory {
         waiting.append { [unowned self] in hub.replica.readBarrier(completion) }
     }
 
+    /// Tells the group's consumers to divide the partitions again.
+    func requestRebalance(of group: String) { changed.insert(group) }
+
     // MARK: Reports
 
     private func record(_ call: ReportClientsCall, of node: NodeID) {

@@ -14,9 +14,11 @@ final class OffsetCommitter {
     }
 
     /// Offsets that go to the leader in one call, and the callers that wait for them.
-    private struct Batch {
+    private final class Batch {
         var offsets: [PartitionKey: Offset] = [:]
         var waiters: [Completion] = []
+        /// Number of send-backs that must end before this batch and all later ones are sent.
+        var holds = 0
 
         var count: Int { offsets.count + waiters.count }
     }
@@ -24,7 +26,7 @@ final class OffsetCommitter {
     private final class Group {
         let name: String
         var open = Batch()
-        /// The batch whose call is under way.
+        /// The batch whose call is under way, or that waits for its holds.
         var sealed: Batch?
         /// Whether `open` is sent as soon as possible. Otherwise it waits for the next interval.
         var isUrgent = false
@@ -82,6 +84,22 @@ final class OffsetCommitter {
         }
     }
 
+    /// Holds back the group's offsets from now on, from all connections, until the result is called. Later holds do
+    /// not delay a sealed batch, so offsets get through although send-backs never cease.
+    func hold(group name: String) -> () -> Void {
+        let group = group(named: name)
+        let batch = group.open
+        batch.holds += 1
+        return { [unowned self] in
+            batch.holds -= 1
+            if batch === group.sealed { sendSealed(of: group) } else { removeIfIdle(group) }
+        }
+    }
+
+    private func removeIfIdle(_ group: Group) {
+        if group.sealed == nil, group.open.count == 0, group.open.holds == 0 { groups[group.name] = nil }
+    }
+
     /// Sends the group's offsets now, unless a call is under way. A later call of this node then finds them.
     func flush(group name: String) { if let group = groups[name] { send(group) } }
 
@@ -98,13 +116,15 @@ final class OffsetCommitter {
     }
 
     private func send(_ group: Group) {
-        guard group.sealed == nil, group.open.count > 0 else { return }
-        (group.sealed, group.open, group.isUrgent) = (group.open, Batch(), false)
+        guard group.sealed == nil else { return }
+        group.isUrgent = false
+        guard group.open.count > 0 else { return }
+        (group.sealed, group.open) = (group.open, Batch())
         sendSealed(of: group)
     }
 
     private func sendSealed(of group: Group) {
-        guard let batch = group.sealed else { return }
+        guard let batch = group.sealed, batch.holds == 0 else { return }
         let now = hub.now
         let fresh = batch.offsets.values.filter { $0.deadline > now }.sorted { $0.value.key < $1.value.key }
         guard let deadline = fresh.map(\.deadline).min() else { return finish(group, stored: 0, .timedOut) }
@@ -123,7 +143,7 @@ final class OffsetCommitter {
         guard let batch = group.sealed.take() else { return }
         count -= batch.count
         gateway.metrics.droppedOffsets += UInt64(batch.offsets.count - stored)
-        if group.open.count == 0 { groups[group.name] = nil }
+        removeIfIdle(group)
         for waiter in batch.waiters { waiter(error) }
         if group.isUrgent { send(group) }
     }

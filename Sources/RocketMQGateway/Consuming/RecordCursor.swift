@@ -70,7 +70,10 @@ struct RecordCursor: Sendable {
     /// Takes the next records that pass the filter.
     mutating func step(_ limits: Limits, isOnEventLoop: Bool) -> Step {
         var (step, bytes) = (Step(), 0)
-        while !isAtEnd, step.records.count < limits.count, step.work < Self.maximumWork, !step.needsOtherThread {
+        let start = offset
+        while !isAtEnd, step.records.count < limits.count, !step.needsOtherThread {
+            // A step passes at least one record, so a reader gets on even if its cursor is never cached.
+            if step.work >= Self.maximumWork, offset > start { break }
             guard let (record, size) = next else {
                 if batch == nil { openBatch(&step, isOnEventLoop: isOnEventLoop) } else { decodeRecord(&step) }
                 continue
@@ -111,7 +114,7 @@ struct RecordCursor: Sendable {
             let memory = isCompressed ? body.storage.capacity : 0
             batch = Batch(bytes: bytes, header: header, records: records, decompressedBytes: memory)
         } catch {
-            step.work = Self.maximumWork - 1
+            step.work = Self.maximumWork
             setPlaceholder(for: bytes, header)
         }
     }

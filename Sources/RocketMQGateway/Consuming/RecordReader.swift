@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
+import HoldfastRocketMQWire
 
 /// Reads single records of partitions from this node's log. It leaves out open and aborted transactions. Few reads run
 /// at a time, clients take turns, and one turn of the event loop does a limited amount of decoding.
@@ -48,8 +49,9 @@ final class RecordReader {
     ) {
         let cacheKey = CursorCache.Key(connection: connection, partition: key)
         if let cursor = cursors.take(cacheKey, at: offset) { return decode(cursor, limits, cacheKey, completion) }
+        let bytes = limits.count == 1 && limits.filter.matchesAll ? 0 : Self.readBytes
         hub.partitions.read(
-            key, from: offset, maximumBytes: Self.readBytes, isolation: .readCommitted, waitingUntil: .zero, in: watches
+            key, from: offset, maximumBytes: bytes, isolation: .readCommitted, waitingUntil: .zero, in: watches
         ) { [self] result in
             switch result {
             case .success(let fetched):

@@ -19,6 +19,12 @@ package struct RocketMQMetrics: Sendable {
     package internal(set) var protocolConflicts: UInt64 = 0
     /// Offsets of consumers that were not stored in time.
     package internal(set) var droppedOffsets: UInt64 = 0
+    /// Send-backs whose copy was stored for a retry.
+    package internal(set) var retries: UInt64 = 0
+    /// Send-backs whose copy was stored as a dead letter.
+    package internal(set) var deadLetters: UInt64 = 0
+    /// Send-backs that have ended without a copy.
+    package internal(set) var failedSendBacks: UInt64 = 0
 
     package init() {}
 }
@@ -29,6 +35,7 @@ extension RocketMQGateway {
     package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
         page.gauge("holdfast_rocketmq_connections", "open RocketMQ connections to this node", listeners.connections)
         page.gauge("holdfast_rocketmq_pulls", "pulls that wait for their response", consumers.pulls.weight)
+        page.gauge("holdfast_rocketmq_send_backs", "send-backs that are not stored yet", consumers.sendBacks.count)
         for (name, help, count) in [
             ("requests", "requests received", metrics.requests),
             ("failed_requests", "requests that ended with an error", metrics.failedRequests),
@@ -42,6 +49,9 @@ extension RocketMQGateway {
             ("filter_conflicts", "consumers whose tag filter differed from their group's", metrics.filterConflicts),
             ("protocol_conflicts", "consumers that joined a group with Kafka members", metrics.protocolConflicts),
             ("dropped_offsets", "offsets of consumers that were not stored in time", metrics.droppedOffsets),
+            ("retries", "send-backs that were stored for a retry", metrics.retries),
+            ("dead_letters", "send-backs that were stored as dead letters", metrics.deadLetters),
+            ("failed_send_backs", "send-backs that ended without a copy", metrics.failedSendBacks),
         ] {
             page.counter("holdfast_rocketmq_\(name)_total", help, count)
         }

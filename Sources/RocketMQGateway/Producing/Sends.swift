@@ -42,15 +42,17 @@ final class Sends {
 
     func send(_ request: Request) throws(RocketMQError) {
         let header = try SendRequest(request.command)
-        let topic = try RocketMQTopic(header.topic)
-        try request.require(.write, topic)
+        let named = try RocketMQTopic(header.topic)
+        try request.require(.write, named)
+        let topic = gateway.consumers.sendBacks.destination(of: header, to: named)
         if topic == .template || topic == .parked {
             throw RocketMQError(.noPermission, "topic \(topic.name) takes no messages from clients")
         }
         // After a refusal, the client's retry at another node makes no duplicate. A oneway send has no retry.
         if gateway.isStopping, !request.responder.isOneway { throw .unavailable("the node stops") }
         guard let key = partition(header.partition, of: topic) else { return try lookUp(topic, header, request) }
-        guard let send = try decode(request, header, topic, key) else { return }
+        guard var send = try decode(request, header, topic, key) else { return }
+        if named.holdsRetries, topic.holdsDeadLetters { send.delay = nil }
         try gateway.spool?.check(send, to: topic)
         let link = request.session.link
         if link.hasProduceQuota { _ = link.chargeProduce(send.bytes, hasResponse: !request.responder.isOneway) }

@@ -1,0 +1,149 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+
+/// Call that takes, renews or releases locks of one client.
+struct LockCall: LeaderCall {
+    /// The requested partitions that the client holds now.
+    typealias Response = [PartitionKey]
+    static let id: CallID = 125
+
+    let group: String
+    let client: String
+    let keys: [PartitionKey]
+    let releases: Bool
+}
+
+extension LockCall {
+    func encode(into writer: inout ByteWriter) { writer.write(group, client, keys, releases) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(
+            group: try reader.read(), client: try reader.read(), keys: try reader.read(), releases: try reader.read())
+    }
+}
+
+/// Decides on the leader who holds a partition. The log has the holders, and only this leader's memory has the times.
+final class LockKeeper {
+    private typealias Respond = (Result<[PartitionKey], OperationError>) -> Void
+
+    private struct Key: Hashable {
+        let group: String
+        let partition: PartitionKey
+    }
+
+    private struct Lease {
+        /// The holder; nil after it has released the lock.
+        let client: String?
+        let end: Instant
+        /// The node that has passed on the last renewal; nil if there was none in this term.
+        var node: NodeID?
+    }
+
+    /// Number of locks from which a tick looks at no further group.
+    private static let sweptPerTick = 2000
+
+    private unowned let hub: GatewayHub
+    private let settings: ConsumerSettings
+    private let members: MemberDirectory
+    /// Decisions of this term, also those that are not applied yet. They count before the replicated state.
+    private var leases: [Key: Lease] = [:]
+    /// End of the locks that were not renewed in this term.
+    private var inheritedEnd = Instant.zero
+    private var nextSweep = Instant.zero
+    /// Number of groups that the search for expired locks has still to look at.
+    private var unswept = 0
+
+    init(_ hub: GatewayHub, _ settings: ConsumerSettings, _ members: MemberDirectory) {
+        (self.hub, self.settings, self.members) = (hub, settings, members)
+        onRoleChange()
+        hub.proxy.serve(LockCall.self) { [unowned self] call, session, respond in
+            if call.releases { return release(call, from: session.node, respond) }
+            lock(call, at: session.node, respond)
+        }
+    }
+
+    /// The lease that holds now; nil if the partition is free.
+    private func lease(_ key: Key, _ logged: GroupLocks?) -> Lease? {
+        let lease = leases[key] ?? Lease(client: logged?.holder(of: key.partition), end: inheritedEnd)
+        return lease.client != nil && lease.end > hub.now ? lease : nil
+    }
+
+    private func lock(_ call: LockCall, at node: NodeID, _ respond: @escaping Respond) {
+        let logged = hub.broker.locks(ofGroup: call.group)
+        var (granted, taken): ([PartitionKey], [PartitionKey]) = ([], [])
+        for partition in call.keys {
+            let key = Key(group: call.group, partition: partition)
+            let holder = lease(key, logged)?.client
+            let hasRoom = hub.broker.lockCount + taken.count < settings.maximumLocks
+                && leases.count < 2 * settings.maximumLocks
+            guard holder == call.client || holder == nil && hasRoom else { continue }
+            leases[key] = Lease(client: call.client, end: hub.now + settings.lockLifetime, node: node)
+            granted.append(partition)
+            if holder == nil || logged?.holder(of: partition) != call.client { taken.append(partition) }
+        }
+        let confirm = { [unowned hub] in
+            let applied = hub.broker.locks(ofGroup: call.group)
+            respond(.success(granted.filter { applied?.holder(of: $0) == call.client }))
+        }
+        // A deposed leader must not renew: its successor lets the lock end.
+        if taken.isEmpty { return hub.replica.readBarrier { $0 ? confirm() : respond(.failure(.notLeader)) } }
+        hub.propose([.groups(.lock(group: call.group, client: call.client, taken: taken, released: []))]) {
+            if let error = OperationError($0[0]) { respond(.failure(error)) } else { confirm() }
+        }
+    }
+
+    /// An unlock counts only if it comes by the node of the last renewal. Otherwise it may have waited at a node that
+    /// was cut off, while the client has taken the lock again.
+    private func release(_ call: LockCall, from node: NodeID, _ respond: @escaping Respond) {
+        let logged = hub.broker.locks(ofGroup: call.group)
+        let released = call.keys.filter {
+            let lease = lease(Key(group: call.group, partition: $0), logged)
+            return lease?.client == call.client && lease?.node ?? node == node
+        }
+        if released.isEmpty { return respond(.success([])) }
+        for partition in released {
+            leases[Key(group: call.group, partition: partition)] = Lease(
+                client: nil, end: hub.now + settings.lockLifetime)
+        }
+        free(released, group: call.group, client: call.client) { respond($0.map { .failure($0) } ?? .success([])) }
+    }
+
+    private func free(
+        _ keys: [PartitionKey], group: String, client: String, _ completion: @escaping (OperationError?) -> Void
+    ) {
+        hub.propose([.groups(.lock(group: group, client: client, taken: [], released: keys))]) { [members] in
+            // A Java consumer that was refused would try again only after 20 s.
+            members.requestRebalance(of: group)
+            completion(OperationError($0[0]))
+        }
+    }
+
+    // MARK: Events
+
+    /// A new leader counts all locks as just renewed.
+    func onRoleChange() { (leases, inheritedEnd, unswept) = ([:], hub.now + settings.lockLifetime, 0) }
+
+    /// Removes expired locks from the log, so that clients which have died do not use up `maximumLocks`.
+    func tick(now: Instant) {
+        guard hub.replica.leader != nil else { return }
+        if unswept == 0, now >= nextSweep {
+            (nextSweep, unswept) = (now + settings.lockLifetime / 6, hub.broker.allLocks.count)
+            leases = leases.filter { $0.value.end > now }
+        }
+        var count = 0
+        while unswept > 0, count < Self.sweptPerTick {
+            unswept -= 1
+            guard let group = hub.broker.allLocks.dropFirst(unswept).first else { continue }
+            let expired = group.locks.filter { lease(Key(group: group.name, partition: $0.key), group) == nil }
+            let byClient = Dictionary(grouping: expired, by: \.client)
+            count += group.locks.count + 100 * byClient.count
+            for (client, locks) in byClient.sorted(by: { $0.key < $1.key }) {
+                // After a failure, the next search finds these locks again.
+                free(locks.map(\.key), group: group.name, client: client) { _ in }
+            }
+        }
+    }
+}

@@ -1,0 +1,218 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// Handles send-backs (36): it copies a message that a consumer has failed on to the group's retry topic, with a
+/// delay, or to its dead letters.
+///
+/// The node never gives up a send-back, even if the connection ends, and holds back the group's later offsets. C++
+/// clients commit past a message whose send-back has failed or timed out.
+final class SendBacks {
+    private final class SendBack {
+        let header: SendBackRequest
+        let locator: Locator
+        let responder: Responder
+        let rights: Rights
+        /// Lets the group's offsets go on.
+        let releaseOffsets: () -> Void
+        /// Whether this node has applied all that was committed when the request came.
+        var hasCaughtUp = false
+        /// Whether the retry topic has refused the copy.
+        var mustDeadLetter = false
+
+        init(_ header: SendBackRequest, _ locator: Locator, _ responder: Responder, release: @escaping () -> Void) {
+            (self.header, self.locator, self.responder) = (header, locator, responder)
+            (rights, releaseOffsets) = (responder.session.link.rights, release)
+        }
+    }
+
+    /// Number of retries of a message, if the consumer names none.
+    private static let defaultRetries: Int32 = 16
+    /// Memory that a send-back counts as, without its copy, in bytes.
+    private static let requestBytes = 1 << 10
+    /// Size of the copies on their way to the leader from which no further original is read, in bytes.
+    private static let maximumCopyBytes = 16 << 20
+    private static let resumedPerTick = 1000
+
+    private unowned let gateway: RocketMQGateway
+    private unowned let hub: GatewayHub
+    private let reader: RecordReader
+    private let committer: OffsetCommitter
+    /// Number of send-backs that have not ended.
+    private(set) var count = 0
+    private var copyBytes = 0
+    /// Send-backs that begin again at a later tick.
+    private var paused = Deque<SendBack>()
+
+    init(_ gateway: RocketMQGateway, _ reader: RecordReader, _ committer: OffsetCommitter) {
+        (self.gateway, hub, self.reader, self.committer) = (gateway, gateway.hub, reader, committer)
+    }
+
+    func sendBack(_ request: Request) throws(RocketMQError) {
+        var header = try SendBackRequest(request.command.fields)
+        (header.originMessageID, header.originTopic) = (nil, nil)
+        try request.require(.read, group: try GroupName.parse(header.group))
+        guard let locator = Locator(rawValue: header.locator) else { throw Self.missing }
+        let responder = try request.responder.holding(Self.requestBytes)
+        count += 1
+        begin(SendBack(header, locator, responder, release: committer.hold(group: header.group)))
+    }
+
+    /// The topic for a send. A consumer that sends its own copy to the retry topic has counted the failure already. An
+    /// orderly consumer does that only after its last attempt.
+    func destination(of header: SendRequest, to topic: RocketMQTopic) -> RocketMQTopic {
+        guard topic.holdsRetries, let group = topic.group, header.reconsumeTimes > 0,
+            header.reconsumeTimes > Self.retries(header.maxReconsumeTimes) || hub.broker.locks(ofGroup: group) != nil
+        else { return topic }
+        return RocketMQTopic(deadLettersOf: group)
+    }
+
+    private static func retries(_ requested: Int32?) -> Int32 {
+        requested.flatMap { $0 < 0 ? nil : $0 } ?? defaultRetries
+    }
+
+    private static let missing = RocketMQError(.systemError, "the message does not exist, or has been deleted")
+
+    // MARK: Reading the original
+
+    private func begin(_ sendBack: SendBack) {
+        reader.schedule(for: sendBack.responder.session.link, outlivesLink: true) { [unowned self] done in
+            guard copyBytes < Self.maximumCopyBytes else {
+                paused.append(sendBack)
+                return done()
+            }
+            guard let (topic, offset) = locate(sendBack) else { return done() }
+            // Its own cursor keeps a send-back from replacing that of the connection's pulls.
+            let connection = ~sendBack.responder.session.number
+            reader.read(sendBack.locator.key, from: offset, .init(), connection: connection) { [unowned self] result in
+                switch result {
+                case .success(let (records, _)) where records.first?.offset == offset:
+                    store(records[0], of: topic, sendBack)
+                case .failure(.unreadable): paused.append(sendBack)
+                default: end(sendBack, Self.missing)
+                }
+                done()
+            }
+        }
+    }
+
+    /// Finds the original. If it returns nil, the send-back has ended or begins again later.
+    private func locate(_ sendBack: SendBack) -> (topic: RocketMQTopic, offset: Int64)? {
+        let key = sendBack.locator.key
+        // A forged locator may name a queue, also an internal one.
+        if let topic = hub.broker.name(ofTopic: key.topic).flatMap(RocketMQTopic.init(storedName:)),
+            hub.broker.isQueue(topic: key.topic) == false, let partition = hub.broker.partition(key)
+        {
+            if sendBack.rights.mustRefuse(.read, .topic, topic.storedName) {
+                end(sendBack, RocketMQError(.noPermission, "the client may not read the topic of the message"))
+                return nil
+            }
+            let committed = hub.broker.offsets(ofGroup: sendBack.header.group).offset(of: key)?.offset
+            let offset = sendBack.locator.offset(near: committed ?? partition.endOffset)
+            if (partition.logStartOffset..<partition.lastStableOffset).contains(offset) { return (topic, offset) }
+        }
+        if sendBack.hasCaughtUp {
+            end(sendBack, Self.missing)
+        } else {
+            // The consumer may have pulled the message from a node that is ahead of this one.
+            gateway.topics.catchUp(deadline: .distantFuture) { [unowned self] error in
+                sendBack.hasCaughtUp = error == nil
+                paused.append(sendBack)
+            }
+        }
+        return nil
+    }
+
+    // MARK: Storing the copy
+
+    private func store(_ original: Record, of topic: RocketMQTopic, _ sendBack: SendBack) {
+        let (header, retries) = (sendBack.header, MessageEnvelope(of: original, in: topic).retryCount)
+        let isDead = sendBack.mustDeadLetter || header.delayLevel < 0
+            || retries >= Self.retries(header.maxReconsumeTimes)
+        let target = isDead ? RocketMQTopic(deadLettersOf: header.group) : RocketMQTopic(retriesOf: header.group)
+        guard let key = gateway.topics.find(target)?.key(0) else {
+            // The original is read again afterwards, so that waiting takes little memory.
+            return gateway.topics.create(target, deadline: .distantFuture) { [unowned self] result in
+                guard case .failure(let error) = result else { return paused.append(sendBack) }
+                onRefused(sendBack, isDead: isDead, error)
+            }
+        }
+        var copy = NewRecord(
+            copying: original, of: topic, retryCount: min(retries, .max - 1) + 1, at: hub.proxy.leaderMilliseconds)
+        let id = OffsetMessageID(host: sendBack.responder.session.storeHost, locator: sendBack.locator.rawValue)
+        // A producer may have forged these properties, so only those in a retry topic stay.
+        for (name, value) in [("RETRY_TOPIC", topic.name), ("ORIGIN_MESSAGE_ID", id.description)]
+        where !topic.holdsRetries || !copy.headers.contains(where: { $0.name == name }) {
+            copy.headers.removeAll { $0.name == name }
+            copy.headers.append(RecordHeader(name: name, value: ByteSlice(utf8: value)))
+        }
+        let bytes = copy.headers.reduce(256 + (copy.key?.count ?? 0) + (copy.value?.count ?? 0)) {
+            $0 + 64 + $1.name.utf8.count + ($1.value?.count ?? 0)
+        }
+        copyBytes += bytes
+        // The copy counts as the client's own write.
+        let link = sendBack.responder.session.link
+        if link.hasProduceQuota, link.isOpen { _ = link.chargeProduce(bytes, hasResponse: true) }
+        let finish = { [unowned self] (error: OperationError?) in
+            copyBytes -= bytes
+            onStored(sendBack, isDead: isDead, error)
+        }
+        if isDead { return hub.proxy.append([copy], to: key, deadline: .distantFuture) { finish($0.error) } }
+        let level = header.delayLevel > 0 ? Int(header.delayLevel) : 3 + Int(retries)
+        let due = DelayOperations.Due.after(gateway.settings.delay(ofLevel: level))
+        hub.delays.append(copy, to: key, due: due, deadline: .distantFuture) { finish($0.error) }
+    }
+
+    private func onStored(_ sendBack: SendBack, isDead: Bool, _ error: OperationError?) {
+        switch error {
+        // The copy is committed also if it has fewer copies than its topic wants.
+        case nil, .notEnoughReplicasAfterAppend:
+            if isDead { gateway.metrics.deadLetters += 1 } else { gateway.metrics.retries += 1 }
+            end(sendBack, nil)
+        // The target was deleted. The next attempt creates it again.
+        case .unknownTopic, .refused(.unknownPartition): paused.append(sendBack)
+        case let error?: onRefused(sendBack, isDead: isDead, RocketMQError(error))
+        }
+    }
+
+    /// A copy that the retry topic can never take becomes a dead letter.
+    private func onRefused(_ sendBack: SendBack, isDead: Bool, _ error: RocketMQError) {
+        if error.code != .serviceNotAvailable {
+            if isDead { return end(sendBack, error) }
+            sendBack.mustDeadLetter = true
+        }
+        paused.append(sendBack)
+    }
+
+    private func end(_ sendBack: SendBack, _ error: RocketMQError?) {
+        count -= 1
+        sendBack.releaseOffsets()
+        guard let error else { return sendBack.responder.respond() }
+        gateway.metrics.failedSendBacks += 1
+        gateway.consumers.warn("a failed message of group \(sendBack.header.group) is not retried: \(error.remark)")
+        sendBack.responder.fail(error)
+    }
+
+    func tick() {
+        guard copyBytes < Self.maximumCopyBytes else { return }
+        for _ in 0..<min(paused.count, Self.resumedPerTick) { begin(paused.removeFirst()) }
+    }
+
+    func abandon() { paused = [] }
+}
+
+extension NewRecord {
+    /// Copies a record for a topic of a group. The copy has its own memory, and does not grow when it is copied again.
+    init(copying record: Record, of topic: RocketMQTopic, retryCount: Int32, at timestamp: Int64) {
+        let old = MessageEnvelope(of: record, in: topic)
+        let envelope = MessageEnvelope(
+            flag: old.flag, bornTimestamp: old.bornTimestamp, bornAddress: old.bornAddress, retryCount: retryCount)
+        let headers = record.headers.filter { !$0.name.utf8.starts(with: MessageEnvelope.reservedPrefix.utf8) }
+        self.init(
+            key: record.key?.detached(), value: record.value?.detached(),
+            headers: headers.map { RecordHeader(name: $0.name, value: $0.value?.detached()) } + [envelope.header],
+            timestamp: timestamp)
+    }
+}
