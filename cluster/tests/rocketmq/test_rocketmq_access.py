@@ -1,0 +1,103 @@
+"""The RocketMQ ports: TLS, signatures, rights and quotas."""
+
+import ssl
+import time
+
+import pytest
+
+from certificates import TLSNode, make_certificates
+from clusters import follower, kafka_ports
+from commands import allow, holdfast, tool
+from nodes import wait_until
+from remoting import NO_PERMISSION, SEND, Connection, send_fields
+from rocketmq_clients import NEW, OLD, PACKAGES, QUICK_TIMERS, SECONDS, ClientError, bodies
+from wire import Closed, WireError, create_topic
+
+pytestmark = pytest.mark.slow
+ALICE, BOB = ("alice", "secret-of-alice"), ("bob", "secret-of-bob")
+
+
+@pytest.fixture
+def secured(new_cluster, scratch):
+    """A cluster with logins, in which alice may write and bob may read the topic `orders`. Bob's groups begin with
+    `bob`."""
+    make_certificates(scratch)
+    cluster = new_cluster(node_type=TLSNode, serve_options=(
+        *QUICK_TIMERS, "--authorization", "true", "--super-users", "User:ANONYMOUS",
+        "--tls-certificate", str(scratch / "server.crt"), "--tls-key", str(scratch / "server.key")))
+    create_topic(kafka_ports(cluster), "orders", 1)
+    for user, secret in (ALICE, BOB):
+        tool(cluster, "user", "set", user, stdin="password\n")
+        holdfast(cluster, "user", "set-key", user, "--admin", cluster.admin, given=secret + "\n")
+    allow(cluster, "--user", "alice", "--operation", "write", "--topic", "orders")
+    allow(cluster, "--user", "bob", "--operation", "read", "--topic", "orders")
+    allow(cluster, "--user", "bob", "--operation", "read", "--prefix", "--group", "bob")
+    wait_applied(cluster)
+    return cluster
+
+
+def wait_applied(cluster):
+    last = cluster.leader().status()["last"]
+    wait_until(lambda: all(node.status()["applied"] >= last for node in cluster.nodes), SECONDS, "the followers")
+
+
+def test_both_packages_sign_their_requests(secured, rocketmq):
+    node = follower(secured)
+    consumers = [rocketmq.consumer(package, node, f"bob-{package}", "orders", credentials=BOB, failures={OLD: 1})
+                 for package in PACKAGES]
+    orderly = rocketmq.consumer(NEW, node, "bob-orderly", "orders", credentials=BOB, orderly=True)
+    producers = [rocketmq.producer(package, node, credentials=ALICE) for package in PACKAGES]
+    transactional = rocketmq.producer(NEW, node, credentials=ALICE, checks={"checked": ["COMMIT"]})
+    strangers = [rocketmq.producer(package, node, credentials=wrong)
+                 for package, wrong in zip(PACKAGES, (("alice", "guess"), BOB))]
+    transactional.call("send_in_transaction", "orders", "checked", "UNKNOWN")
+    for producer in producers:
+        producer.send("orders", producer.package, keys="schlüssel")
+    producers[1].call("send_batch", "orders", ["batch"])
+    for stranger in strangers:
+        with pytest.raises(ClientError):
+            stranger.send("orders", "forbidden")
+    sent = sorted([*PACKAGES, "batch", "checked"])
+    for consumer in (*consumers, orderly):
+        assert sorted(set(bodies(consumer.wait_for(*sent)))) == sent
+    wait_until(lambda: any(one.retries for one in consumers[0].events), SECONDS, "the failed message to return")
+
+
+def test_tls_rights_and_quotas_hold_at_a_follower(secured, scratch):
+    node = follower(secured)
+    context = ssl.create_default_context(cafile=scratch / "ca.crt")
+    for wrong in (None, ("alice", "guess"), ("alice", "password"), ("nobody", ALICE[1])):
+        with Connection(node.rocketmq_port, credentials=wrong) as raw:
+            assert raw.send("orders", b"forbidden").code == NO_PERMISSION
+    with Connection(node.rocketmq_port, credentials=ALICE) as raw:
+        raw.route("orders").ok()
+        opaque, frame = raw.frame(SEND, send_fields("orders"), b"10 euros")
+        raw.socket.sendall(frame.replace(b"10 euros", b"99 euros"))
+        assert raw.response(opaque).code == NO_PERMISSION
+    with Connection(node.rocketmq_tls_port) as plain, pytest.raises(Closed):
+        plain.route("orders")
+
+    with Connection(node.rocketmq_tls_port, credentials=ALICE, tls=context) as alice, \
+            Connection(node.rocketmq_port, credentials=BOB) as bob:
+        tls_addresses = {f"{one.host}:{one.rocketmq_tls_port}" for one in secured.nodes}
+        assert len(set(alice.brokers("orders").values()) & tls_addresses) == 2
+        alice.send("orders", b"allowed").ok()
+        [message] = bob.read("orders", 1, group="bob")
+        assert message.body == b"allowed"
+        refused = [alice.pull("orders", group="bob"), alice.send("other", b"x"), alice.send("%DLQ%bob", b"x"),
+                   alice.send_back(message, "bob"), bob.send("orders", b"x"), bob.pull("orders", group="carol"),
+                   bob.send("orders", b"x", 0, {"DELAY": 1}), bob.commit("carol", "orders", 0, 1),
+                   bob.send_back(message, "carol")]
+        assert [one.code for one in refused] == [NO_PERMISSION] * len(refused)
+
+        holdfast(secured, "quota", "set", "--user", "alice", "producer_byte_rate=20000", "--bootstrap", node.bootstrap)
+        wait_applied(secured)
+        began = time.monotonic()
+        for _ in range(26):
+            alice.send("orders", bytes(10_000)).ok()
+        assert time.monotonic() - began > 1.5, "the bytes of 10 s are free, and the other 60 kB take 3 s"
+
+        holdfast(secured, "user", "delete-key", "bob", "--admin", secured.admin)
+        wait_applied(secured)
+        with pytest.raises(WireError, match="code 16|closed|reset"):
+            bob.pull("orders", group="bob").ok()
