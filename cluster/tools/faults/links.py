@@ -72,8 +72,8 @@ class KernelNetwork:
     def kafka_address(self, node, port):
         return f"{self.host(f'n{node}')}:{port}"
 
-    def amqp_address(self, site, node, port):
-        """Address at which the clients of `site` reach the AMQP port of `node`."""
+    def site_address(self, site, node, port):
+        """Address at which the clients of `site` reach the AMQP or RocketMQ port of `node`."""
         return self.kafka_address(node, port)
 
     # Faults.

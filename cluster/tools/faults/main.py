@@ -19,19 +19,19 @@ def fault_name(text):
 def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/faults", allow_abbrev=False,
-        description="Breaks a three-node cluster of real processes while Kafka and AMQP clients write and read. Each "
-                    "round injects a fault, heals it and checks all records and messages. Exit code 1 if an "
-                    "acknowledged record is lost, duplicated or out of order, if a record appears that was never "
-                    "sent, if a queue loses a message or repeats an acked one, if a node ends without a cause, or if "
-                    "a healed cluster does not serve.")
+        description="Breaks a three-node cluster of real processes while Kafka, AMQP and RocketMQ clients write and "
+                    "read. Each round injects a fault, heals it and checks all records and messages. Exit code 1 if "
+                    "an acknowledged record is lost, duplicated or out of order, if a record appears that was never "
+                    "sent, if a queue loses a message or repeats an acked one, if a delayed or half message is read "
+                    "early, if a node ends without a cause, or if a healed cluster does not serve.")
     parser.add_argument("--list", action="store_true", help="list the fault classes, and why some cannot run here")
     parser.add_argument("--only", action="append", type=fault_name, metavar="CLASS",
                         help="run only this fault class; may be repeated")
     parser.add_argument("--rounds", type=positive, default=1, help="rounds of each class (default 1)")
     parser.add_argument("--seed", type=whole, default=1, help="seed of the first round of each class (default 1)")
     parser.add_argument("--rate", type=positive, default=2000,
-                        help="records per second of each full-speed Kafka client; AMQP clients send a tenth "
-                             "(default 2000)")
+                        help="records per second of each full-speed Kafka client; AMQP clients send a tenth, "
+                             "RocketMQ clients 1.5 %% (default 2000)")
     parser.add_argument("--brief", action="store_true", help="hold each fault for a third of the usual time")
     parser.add_argument("--lying-disks", action="store_true",
                         help="let disks report data as synced that is not: the power-loss classes must then fail")

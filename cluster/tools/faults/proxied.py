@@ -65,8 +65,8 @@ class ProxyNetwork:
     def kafka_address(self, node, _):
         return f"127.0.0.1:{self.kafka_ports[node]}"
 
-    def amqp_address(self, site, node, port):
-        """Starts a listener for one site, because the first bytes of an AMQP client do not say who it is."""
+    def site_address(self, site, node, port):
+        """Starts a listener for one site, because the first bytes of an AMQP or RocketMQ client do not name it."""
         return f"127.0.0.1:{self.listen(site, node, port)}"
 
     # Faults.

@@ -2,7 +2,7 @@
 
 It has a listener for each pair of nodes, and one for the clients of each node. Rules decide which bytes it forwards and
 when. Orders are JSON lines on standard input; each gets a JSON line back. Kafka clients are told apart by the client
-id in their first request. AMQP clients have a listener for each site and node.
+id in their first request. AMQP and RocketMQ clients have a listener for each site and node.
 """
 
 import asyncio

@@ -52,7 +52,7 @@ class QueueTraffic:
             name = f"c{number}"
             self.sites.append(ClientSite(name, stage.network.prefix(name), stage.directory / f"queues-{number}.log",
                                          PROGRAM))
-            addresses = [stage.network.amqp_address(name, node.number, node.amqp_port) for node in stage.cluster.nodes]
+            addresses = [stage.network.site_address(name, node.number, node.amqp_port) for node in stage.cluster.nodes]
             self.sites[-1].ask("begin", site=name, addresses=addresses[number:] + addresses[:number], queues=QUEUES,
                                rate=stage.rate * RATE_SHARE, **habits)
 

@@ -1,5 +1,7 @@
 """Output of cluster/faults: progress lines, the table of results, and the command that repeats a round."""
 
+from collections import Counter
+
 from history import RoundVerdict
 
 
@@ -12,7 +14,9 @@ def progress_line(number, total, outcome):
     return (f"{number:>4}/{total} {outcome.fault:<22} seed {outcome.seed:<6} {outcome.verdict.acknowledged:>8,} acks  "
             f"failover {seconds(outcome.failover):>7}  after heal {seconds(outcome.recovery):>7}  "
             f"{outcome.verdict.confirmed:>6,} confirms  failover {seconds(outcome.queue_failover):>7}  "
-            f"after heal {seconds(outcome.queue_recovery):>7}  {words}  "
+            f"after heal {seconds(outcome.queue_recovery):>7}  "
+            f"RocketMQ failover {seconds(outcome.rocketmq_failover):>7}  "
+            f"after heal {seconds(outcome.rocketmq_recovery):>7}  {words}  "
             f"[{'; '.join(outcome.told)}]")
 
 
@@ -73,6 +77,13 @@ def queue_totals(outcomes):
         f"{sum(getattr(outcome.verdict, kind) for outcome in outcomes):,} {kind}" for kind in kinds)
 
 
+def rocketmq_totals(outcomes):
+    """One line with the counts of the RocketMQ clients. Their other errors are in the table."""
+    totals = sum((outcome.verdict.rocketmq for outcome in outcomes), Counter())
+    counts = [f"{totals[kind]:,} {kind}" for kind in ("plain", "delayed", "half", "committed after a check", "retried")]
+    return f"RocketMQ messages: {', '.join(counts)}, {sum(outcome.verdict.early for outcome in outcomes):,} early"
+
+
 def goals(outcomes):
     """Lines that compare measured times with their targets. The times depend on the machine, too."""
     def p99(name, fault=None):
@@ -84,6 +95,9 @@ def goals(outcomes):
              ("served again after healing, all classes, p99", p99("recovery"), 3.0),
              ("AMQP clients served again after kill -9 of the leader, p99", p99("queue_failover", "kill-leader"), 2.0),
              ("AMQP clients served again after healing, all classes, p99", p99("queue_recovery"), 3.0),
+             ("RocketMQ clients served again after kill -9 of the leader, p99",
+              p99("rocketmq_failover", "kill-leader"), 2.0),
+             ("RocketMQ clients served again after healing, all classes, p99", p99("rocketmq_recovery"), 3.0),
              ("longest wait for an acknowledgement around a planned transfer", max(handed, default=None), 0.2)]
     return [f"{words}: {seconds(value)}, {'within' if value <= aim else 'NOT within'} the target of {aim:g} s"
             for words, value, aim in lines if value is not None]

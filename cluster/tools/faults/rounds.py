@@ -24,6 +24,7 @@ class Outcome:
     told: what was done; problem: error that stopped the round; fired: how often the fault took effect
     failover, recovery: from the fault, and from healing, until clients were served again
     queue_failover, queue_recovery: the same for the AMQP clients
+    rocketmq_failover, rocketmq_recovery: the same for the RocketMQ clients
     unavailable: longest time without an acknowledgement
     """
     fault: str
@@ -35,6 +36,8 @@ class Outcome:
     recovery: float | None = None
     queue_failover: float | None = None
     queue_recovery: float | None = None
+    rocketmq_failover: float | None = None
+    rocketmq_recovery: float | None = None
     unavailable: float = 0.0
     fired: int = 0
 
@@ -73,6 +76,7 @@ class Round:
 
     def __init__(self, stage, fault, seed, pace=1.0):
         self.stage, self.fault, self.seed, self.pace = stage, fault, seed, pace
+        self.is_brief = pace < 1
         self.network, self.cluster = stage.network, stage.cluster
         self.own_seed = f"{fault.name} {seed}"
         self.random = random.Random(self.own_seed)
@@ -103,6 +107,9 @@ class Round:
             self.say(words)
         if self.injected_at is None:
             self.injected_at = time.monotonic()
+            if self.is_brief:
+                # The messages that wait now become due during the fault. Later ones would prolong the round.
+                self.stage.rocketmq.send_only_plain()
 
     def hold(self, low, high):
         time.sleep(self.random.uniform(low, high) * self.pace)
@@ -112,6 +119,10 @@ class Round:
         if self.awaited:
             names, self.awaited = self.awaited, []
             self.outcome.queue_failover = self.stage.queues.wait_served(self.injected_at, LIVENESS_SECONDS, names)
+            # A RocketMQ client stays for 2 s with a node that has no leader. A brief fault is over sooner.
+            if not self.is_brief:
+                self.outcome.rocketmq_failover = self.stage.rocketmq.wait_served(
+                    self.injected_at, LIVENESS_SECONDS, names)
         self.stage.restore()
         self.healed_at = time.monotonic()
 
@@ -129,10 +140,12 @@ class Round:
         try:
             self.stage.begin_round(self.own_seed)
             self.stage.resume_writing()
+            self.stage.rocketmq.resume(self.is_brief)
             self.stage.wait_written(began, LIVENESS_SECONDS)
             self.stage.replace_topic()
             time.sleep(WARM_UP)
             self.stage.queues.wait_served(began, LIVENESS_SECONDS)
+            self.stage.rocketmq.wait_served(began, LIVENESS_SECONDS)
             self.fault.inject(self)
             if self.healed_at is None:
                 self.heal()
@@ -169,6 +182,9 @@ class Round:
         self.cluster.wait_ready(LIVENESS_SECONDS)
         time.sleep(WARM_UP * self.pace)
         self.outcome.queue_recovery = self.stage.queues.wait_served(self.healed_at, LIVENESS_SECONDS)
+        # After a brief round, reading back waits for the RocketMQ consumers, and the next round for the producers.
+        if not self.is_brief:
+            self.outcome.rocketmq_recovery = self.stage.rocketmq.wait_served(self.healed_at, LIVENESS_SECONDS)
 
     def _judge(self, began):
         found = None
@@ -182,9 +198,11 @@ class Round:
             # Histories are taken after every failure, too: they help to find its cause.
             histories = self.stage.take_histories()
             queue_events = self.stage.queues.take_histories()
+            self.stage.rocketmq.take_histories()
             if found is not None:
                 self._compare(histories, found)
                 self.stage.queues.judge(self.outcome.verdict, *queue_events)
+                self.stage.rocketmq.judge(self.outcome.verdict)
                 self.stage.compare_topics(LIVENESS_SECONDS)
         except (ClusterError, OSError) as error:
             self.outcome.fail(error)
@@ -196,10 +214,11 @@ class Round:
         gaps = ask_all(stage.sites, "gap", **{"from": began + WARM_UP, "to": time.monotonic() - WARM_UP})
         self.outcome.unavailable = max(reply["gap"] for reply in gaps)
         with ThreadPoolExecutor() as beside:
-            draining = beside.submit(stage.queues.drain, LIVENESS_SECONDS)
+            draining = [beside.submit(traffic.drain, LIVENESS_SECONDS) for traffic in (stage.queues, stage.rocketmq)]
             found = stage.read_round(READ_SECONDS)
             stage.wait_seen(stage.ends(found), LIVENESS_SECONDS)
-            draining.result()
+            for one in draining:
+                one.result()
         stage.compare_nodes(LIVENESS_SECONDS)
         return found
 

@@ -8,6 +8,7 @@ from array import array
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from faults import rocketmq_traffic
 from faults.placed import PlacedNode
 from faults.queues import QUEUES, QueueTraffic
 from faults.resources import Resources
@@ -22,7 +23,7 @@ NODES = 3
 # Small files, so that nodes begin new segments and take snapshots during the faults.
 LOG_SETTINGS = ("--segment-bytes", str(4 << 20))
 SERVE_SETTINGS = (*LOG_SETTINGS, "--snapshot-bytes", str(8 << 20), "--max-request-bytes", str(4 << 20),
-                  "--cache-bytes", str(4 << 20), "--amqp-remote-guests", "true")
+                  "--cache-bytes", str(4 << 20), "--amqp-remote-guests", "true", *rocketmq_traffic.SERVE_SETTINGS)
 # Writer number, whether it is idempotent, and its share of the rate.
 WRITERS = ((1, True, 1.0), (2, True, 1.0), (3, False, 0.25))
 
@@ -35,6 +36,7 @@ class Stage:
         shutil.rmtree(self.directory, ignore_errors=True)
         self.sites = []
         self.queues = QueueTraffic(self)
+        self.rocketmq = rocketmq_traffic.RocketMQTraffic(self, PARTITIONS)
         self.round = 0
         self.began_at = [0] * PARTITIONS
         self.archive = [array("q") for _ in range(PARTITIONS)]
@@ -49,7 +51,7 @@ class Stage:
         self.storage.prepare(self.cluster)
         self.cluster.format_and_start()
         self.cluster.wait_ready(60)
-        self._change_topics(create=TOPIC)
+        self._change_topics(create=[TOPIC, rocketmq_traffic.TOPIC])
         self.topics = {TOPIC}
         for number, (writer, idempotent, share) in enumerate(WRITERS, 1):
             site = ClientSite(f"c{number}", self.network.prefix(f"c{number}"), self.directory / f"client-{number}.log")
@@ -57,11 +59,13 @@ class Stage:
             site.ask("begin", site=site.name, writer=writer, idempotent=idempotent, rate=self.rate * share, size=SIZE,
                      bootstrap=self.cluster.bootstrap, topic=TOPIC, partitions=PARTITIONS, bases=[0] * PARTITIONS)
         self.queues.open()
+        self.rocketmq.open()
         self.resources = Resources(self.cluster)
 
     def _change_topics(self, create, delete=()):
         admin = AdminClient({"bootstrap.servers": self.cluster.bootstrap, **QUIET})
-        futures = admin.create_topics([NewTopic(create, PARTITIONS, config=self.storage.topic_settings)])
+        settings = self.storage.topic_settings
+        futures = admin.create_topics([NewTopic(name, PARTITIONS, config=settings) for name in create])
         if delete:
             futures |= admin.delete_topics(list(delete))
         for topic, future in futures.items():
@@ -81,7 +85,7 @@ class Stage:
 
     def begin_round(self, seed):
         """Clears the logs and histories of the clients: after a failed round, only its own are kept."""
-        for site in self.sites + self.queues.sites:
+        for site in self.sites + self.queues.sites + self.rocketmq.sites:
             os.truncate(site.log, 0)
         for path in self.directory.glob("*.history"):
             path.unlink()
@@ -91,7 +95,7 @@ class Stage:
         """Creates an empty topic for this round and deletes the one of the round before."""
         self.round += 1
         topic = f"round-{self.round}"
-        self._change_topics(create=topic, delete=self.topics - {TOPIC})
+        self._change_topics(create=[topic], delete=self.topics - {TOPIC})
         self.topics = {TOPIC, topic}
 
     def _history(self, site):
@@ -158,7 +162,7 @@ class Stage:
             found = set(admin.list_topics(timeout=seconds).topics)
         except KafkaException as error:
             raise ClusterError(f"the topics cannot be listed: {error}") from error
-        if found != (expected := self.topics | set(QUEUES)):
+        if found != (expected := self.topics | {*QUEUES, *rocketmq_traffic.TOPICS}):
             raise ClusterError(f"the topics are {sorted(found)}, not {sorted(expected)}")
 
     def compare_nodes(self, seconds):
@@ -186,7 +190,7 @@ class Stage:
 
     def close(self, keep=None):
         """Ends all processes and deletes the data. First copies logs and histories to the folder `keep`, if given."""
-        for site in self.sites + self.queues.sites:
+        for site in self.sites + self.queues.sites + self.rocketmq.sites:
             site.close()
         for node in self.cluster.nodes:
             node.signal(signal.SIGCONT)
