@@ -57,7 +57,9 @@ final class Authenticator {
             }
             // An unknown name is not logged: it may be a secret in the wrong place.
             let user = secret == nil ? "unknown" : attempt.user
-            gateway.onWarning?("a RocketMQ request has a wrong signature", [("host", attempt.host), ("user", user)])
+            let kind = "\(request.command.code) from \(request.command.language.name)"
+            gateway.onWarning?(
+                "a RocketMQ request has a wrong signature", [("host", attempt.host), ("user", user), ("request", kind)])
             return refuse(request, "the access key or the signature is wrong")
         }
         if !isProven { signers[session.number, default: (link, [:])].secrets[attempt.user] = secret }

@@ -5,8 +5,8 @@ import HoldfastRocketMQWire
 /// The parts of a message for which a record has no place. They are stored in the header `hf.rocketmq`. Kafka clients
 /// can write that header, so it grants nothing.
 ///
-/// Layout: flag (i32), birth time (i64), IPv4 address (u32), retry count (i32); in a half message also the sender (u64).
-/// Further bytes are ignored.
+/// Layout: flag (i32), birth time (i64), IPv4 address (u32), retry count (i32); in a half message also the sender
+/// (u64). Further bytes are ignored.
 package struct MessageEnvelope: Equatable, Sendable {
     package static let headerName = "hf.rocketmq"
     /// Prefix of the headers that belong to Holdfast. Clients can neither send nor see such properties.
