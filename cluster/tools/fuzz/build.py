@@ -20,7 +20,8 @@ INSTRUMENTED = Build(REPOSITORY / ".build" / "fuzz", "release", (
 TARGETS = ("Server", "Simulator", "TestSupport")
 SOURCES = ("Fuzz/*.swift", "KafkaWireTests/Samples/**/*.swift", "KafkaWireTests/Messages.swift",
            "KafkaWireTests/TestValues.swift", "KafkaGatewayTests/Support/*.swift", "AMQPGatewayTests/Support/*.swift",
-           "NodeTests/Support/PeerFrame+Samples.swift", "AMQPWireTests/AMQPMethod+Samples.swift")
+           "NodeTests/Support/PeerFrame+Samples.swift", "AMQPWireTests/AMQPMethod+Samples.swift",
+           "RocketMQWireTests/CapturedFrames.swift", "RocketMQGatewayTests/Support/RocketMQCl*.swift")
 # This file replaces CRC-32C.
 CHECKSUM = REPOSITORY / "Tests" / "Fuzz" / "checksum.c"
 
