@@ -25,6 +25,7 @@ package enum RequestCode: Int32, CaseIterable, Sendable {
     case lockBatch = 41
     case unlockBatch = 42
     case checkClientConfig = 46
+    case deleteKeyValueConfig = 102
     case getRouteInfoByTopic = 105
     case getBrokerClusterInfo = 106
     case updateAndCreateSubscriptionGroup = 200

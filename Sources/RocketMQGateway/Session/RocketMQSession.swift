@@ -89,6 +89,8 @@ final class RocketMQSession: ClientSession {
         case .updateAndCreateTopic: try gateway.admin.topics.update(request)
         case .deleteTopicInBroker: try gateway.admin.topics.delete(request)
         case .deleteTopicInNameServer: try gateway.admin.topics.deleteRoute(request)
+        // Tools delete a topic's entry in the name server's table of settings. That table is always empty here.
+        case .deleteKeyValueConfig: request.respond()
         case .getAllTopicList: try gateway.admin.topics.list(request)
         case .getAllTopicConfig: try gateway.admin.topics.listConfigs(request)
         case .getTopicConfig: try gateway.admin.topics.config(request)
