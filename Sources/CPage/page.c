@@ -75,6 +75,9 @@ static const unsigned char topics_js[] = {
 static const unsigned char trace_js[] = {
 #embed "files/trace.js"
 };
+static const unsigned char waiting_js[] = {
+#embed "files/waiting.js"
+};
 
 #define FILE_OF(name, bytes) {name, bytes, sizeof bytes}
 
@@ -103,6 +106,7 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("route.js", route_js),
     FILE_OF("topics.js", topics_js),
     FILE_OF("trace.js", trace_js),
+    FILE_OF("waiting.js", waiting_js),
 };
 
 const size_t holdfast_page_file_count = sizeof holdfast_page_files / sizeof holdfast_page_files[0];

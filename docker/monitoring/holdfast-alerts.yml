@@ -170,6 +170,29 @@ groups:
           summary: "A queue has a message that keeps failing, or dead letters that cannot leave"
           description: "The overview of the page names the queue and the reason."
 
+      - alert: HoldfastHalfMessagesParked
+        expr: max by (job) (holdfast_half_messages_parked) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} half messages wait for an operator"
+          description: "No producer has decided in time. 'holdfast half list --parked' shows them."
+
+      - alert: HoldfastWaitingMessageRefused
+        expr: max by (job) (holdfast_waiting_refusing_topics) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A topic refuses a delayed or committed message"
+          description: "The message is kept. 'holdfast status' names the topic and the reason."
+
+      - alert: HoldfastGroupMakesDeadLetters
+        expr: max by (job, group) (delta(holdfast_group_dead_letters[15m])) > 0
+        labels: {severity: info}
+        annotations:
+          summary: "Group {{ $labels.group }} makes dead letters"
+          description: "Its consumers have failed on all retries. Remove the cause, and run 'holdfast group redrive'."
+
       - alert: HoldfastMessagesDropped
         expr: sum by (job, reason) (increase(holdfast_queues_drops_total{reason!~"purged|deleted"}[15m])) > 0
         labels: {severity: info}

@@ -47,6 +47,7 @@ package struct ClusterStatus {
     private var groups: [JSONValue] { best?["groups"]?.elements ?? [] }
     /// Statistics of the queues; null if the leader has not responded.
     private var queues: JSONValue { best?["queues"] ?? .null }
+    private var waiting: JSONValue { best?["waiting"] ?? .null }
 
     // MARK: For programs
 
@@ -54,7 +55,7 @@ package struct ClusterStatus {
         .object([
             ("nodes", .array(nodes.map(Self.json))), ("leader", leader.map { .integer($0) } ?? .null),
             ("term", .integer(term)), ("topics", .array(topics)),
-            ("groups", .array(groups)), ("queues", queues),
+            ("groups", .array(groups)), ("queues", queues), ("waiting", waiting),
         ])
     }
 
@@ -89,14 +90,15 @@ package struct ClusterStatus {
             }).text + hint("topic", shown: topics.count)
         }
         if !groups.isEmpty {
-            text += "\n" + TextTable(rows: [["GROUP", "MEMBERS", "PARTITIONS", "LAG"]] + groups.map { group in
-                [
-                    Command.shown(group: group["name"]?.text ?? "?"), Self.number(group["members"]),
-                    Self.number(group["partitions"]), Self.number(group["lag"]),
-                ]
+            var columns = [("MEMBERS", "members"), ("PARTITIONS", "partitions"), ("LAG", "lag")]
+            if groups.contains(where: { $0["retries"] != nil }) {
+                columns += [("RETRIES", "retries"), ("DEAD LETTERS", "deadLetters")]
+            }
+            text += "\n" + TextTable(rows: [["GROUP"] + columns.map(\.0)] + groups.map { group in
+                [Command.shown(group: group["name"]?.text ?? "?")] + columns.map { Self.number(group[$0.1]) }
             }).text + hint("group", shown: groups.count)
         }
-        return text + queueTable + "\n" + summary + "\n"
+        return text + queueTable + GroupText.lines(ofWaiting: waiting) + "\n" + summary + "\n"
     }
 
     /// Line that says where to find the topics or groups that the report leaves out; empty if there are none.

@@ -18,13 +18,44 @@ extension Command {
 
     static let groupDescribe = Command(
         "group describe", "show a group's members, committed offsets and lag",
-        flags: [groupFlag, .json] + Flag.kafkaCluster
+        flags: [groupFlag, .json] + Flag.kafkaCluster,
+        details: "This command sees only Kafka's members. 'holdfast group status' shows those of RocketMQ, too."
     ) { arguments throws(CommandError) in
         let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
         let group = try withProgress { () throws(HoldfastError) in try admin.describeGroup(name) }
         try Output.printAll(arguments.has("json") ? group.json.encoded + "\n" : page(group))
         return 0
+    }
+
+    static let groupStatus = Command(
+        "group status", "show a group of any protocol, with its subscriptions, locks, retries and dead letters",
+        flags: [groupFlag, .json] + Flag.adminCluster
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments)
+        let parameters = [("name", try groupName(arguments)), ("limit", "1000")]
+        let group = try admin.getAll("/group", parameters, rows: "progress", total: "total")
+        return try admin.print(group, or: GroupText.page(ofGroup: group))
+    }
+
+    static let groupRedrive = Command(
+        "group redrive", "give a RocketMQ group its dead letters again",
+        flags: [groupFlag, Flag("limit", "N", "move at most this many messages [all that are there now]"), .json]
+            + Flag.adminCluster,
+        details: "Only this group gets the messages, the oldest first. Each has all its retries again."
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments, about: "group")
+        let limit = arguments.has("limit") ? Int64(try arguments.integer("limit", in: 1...Int.max)) : .max
+        var (moved, left, wanted) = (Int64.zero, Int64.zero, limit)
+        while moved < wanted {
+            let response = try admin.post("/group/redrive", [("limit", .integer(min(wanted - moved, 1000)))])
+            let count = response["moved"]?.int ?? 0
+            (moved, left) = (moved + count, response["left"]?.int ?? 0)
+            // A moved message may fail again at once. Such new dead letters must not keep the loop running.
+            wanted = count == 0 ? moved : min(wanted, moved + left)
+        }
+        let text = "dead letters moved: \(moved); left: \(left)\n"
+        return try admin.print(.object([("moved", .integer(moved)), ("left", .integer(left))]), or: text)
     }
 
     static let groupDelete = Command(
@@ -83,6 +114,9 @@ extension Command {
         if !group.progress.isEmpty {
             let titles = ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"]
             text += "\n" + TextTable(rows: [titles] + group.progress.map { row($0, group.members) }).text
+        }
+        if group.progress.contains(where: { $0.partition.topic == ".RETRY." + group.name }) {
+            text += "\nThis group has had RocketMQ members; 'holdfast group status' shows them.\n"
         }
         let idle = group.members.filter(\.partitions.isEmpty)
         if !idle.isEmpty {

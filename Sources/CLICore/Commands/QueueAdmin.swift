@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Sends the requests of `holdfast queue` and `holdfast exchange` to the admin ports, and prints the responses.
+/// Sends the requests of commands such as `holdfast queue` to the admin ports, and prints the responses.
 struct QueueAdmin {
     /// Parameter that requests a linearizable read from the leader, instead of a cached response.
     static let consistent = [("consistent", "true")]

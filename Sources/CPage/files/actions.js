@@ -118,12 +118,14 @@ export const createQueue = () => ask({
   },
 });
 
+const redriveLimit = (waiting) => field("At most this many", "limit", {
+  type: "number", min: 1, max: MOST_REDRIVEN, value: Math.min(waiting || 1, MOST_REDRIVEN), required: true,
+});
+
 export const redrive = ({ name, vhost, ready }) => ask({
   title: `Move the dead letters in ${name} back?`, confirm: "Move them back",
   text: "Each returns to the queue in which it died, the oldest first. Its consumers get it again.",
-  fields: () => field("At most this many", "limit", {
-    type: "number", min: 1, max: MOST_REDRIVEN, value: Math.min(ready || 1, MOST_REDRIVEN), required: true,
-  }),
+  fields: () => redriveLimit(ready),
   async run({ limit }) {
     const { moved, left } = await post("queue/redrive", { name, vhost, limit: Number(limit) });
     return `${plural(moved, "message")} moved back.${left ? ` ${count(left)} could not be moved.` : ""}`;
@@ -188,6 +190,36 @@ function confirmReset(group, request, offsets) {
     run: async () => `${plural((await post("group/reset-offsets", request)).offsets.length, "offset")} reset.`,
   };
 }
+
+export const redriveGroup = ({ name, deadLetters }) => ask({
+  title: `Give ${name} its dead letters again?`, confirm: "Move them back",
+  text: "Only this group gets them, the oldest first. Each has all its retries again.",
+  fields: () => redriveLimit(deadLetters),
+  async run({ limit }) {
+    const { moved, left } = await post("group/redrive", { name, limit: Number(limit) });
+    return `${plural(moved, "message")} moved back.${left ? ` ${count(left)} left.` : ""}`;
+  },
+});
+
+function endParked({ offset, transactionId }, verb, done, question) {
+  ask({
+    ...question,
+    async run() {
+      const { topicDeleted } = await post(`half-message/${verb}`, { offset, transactionId });
+      return `The message is ${topicDeleted ? "dropped, because its topic is deleted" : done}.`;
+    },
+  });
+}
+
+export const commitParked = (message) => endParked(message, "commit", "committed", {
+  title: `Commit transaction ${printable(message.transactionId)}?`, confirm: "Commit message",
+  text: "Consumers then get the message. Do this if the producer's own transaction has succeeded. It cannot be undone.",
+});
+
+export const rollBackParked = (message) => endParked(message, "rollback", "rolled back", {
+  title: `Roll back transaction ${printable(message.transactionId)}?`, confirm: "Discard message", isDangerous: true,
+  text: "Consumers never get the message. Do this if the producer's own transaction has failed. It cannot be undone.",
+});
 
 export const deleteGroup = ({ name }) => askToDestroy(name, {
   title: `Delete group ${name}?`, confirm: "Delete group",

@@ -13,6 +13,7 @@ import { queuesView, queueView } from "./queues.js";
 import { link, route } from "./route.js";
 import { topicsView, topicView } from "./topics.js";
 import { traceView } from "./trace.js";
+import { waitingView } from "./waiting.js";
 
 // Entries of the navigation, each with its views.
 const SECTIONS = [
@@ -20,6 +21,7 @@ const SECTIONS = [
   { id: "topics", label: "Topics", views: { topics: topicsView, topic: topicView } },
   { id: "queues", label: "Queues", views: { queues: queuesView, queue: queueView } },
   { id: "groups", label: "Groups", views: { groups: groupsView, group: groupView } },
+  { id: "waiting", label: "Waiting", views: { waiting: waitingView } },
   { id: "connections", label: "Connections", views: { connections: connectionsView } },
   { id: "trace", label: "Trace", views: { trace: traceView } },
 ];

@@ -1,12 +1,12 @@
 // The list of consumer groups, and one group.
 
-import { deleteGroup, resetOffsets } from "./actions.js";
+import { deleteGroup, redriveGroup, resetOffsets } from "./actions.js";
 import { poll } from "./api.js";
 import { bar, chart, history } from "./chart.js";
 import { h } from "./dom.js";
 import { age, brief, count, plural, printable, rate, roughly } from "./format.js";
 import {
-  amount, badge, button, card, counter, empty, flow, heading, listing, loaded, menu, muted, notice, PAGE_ROWS,
+  amount, badge, button, card, counter, empty, figures, flow, heading, listing, loaded, menu, muted, notice, PAGE_ROWS,
   pageOfRows, pager, parent, state, table, tabs,
 } from "./parts.js";
 import { link, route } from "./route.js";
@@ -62,6 +62,10 @@ function lagColumn(rows, toneOf) {
 
 const topicLink = (name) => h("a", { href: link("topic", { name }) }, name);
 
+const deadLetters = (group) => (group.deadLetters
+  ? h("a", { href: link("topic", { name: group.deadLetterTopic }) }, count(group.deadLetters))
+  : amount(group.deadLetters));
+
 /** Columns for `groups` of `answer`, by name. */
 export function groupColumns(answer, groups, topic) {
   const rates = (group) => ratesOf(answer, group, topic);
@@ -71,6 +75,7 @@ export function groupColumns(answer, groups, topic) {
     members: { title: "Consumers", look: "number", wide: true, cell: (group) => amount(group.members) },
     lag: lagColumn(groups, (group) => outlookOf(answer, group, topic)[1]),
     behind: BEHIND,
+    dead: groups.some((group) => group.deadLetters > 0) && { title: "Dead letters", look: "number", cell: deadLetters },
     reads: { title: "Commits", look: "number flow", wide: true, cell: (group) => flow(rates(group).read, "teal") },
     outlook: { title: "Outlook", look: "wraps apart", cell: (row) => state(...outlookOf(answer, row, topic)) },
   };
@@ -85,7 +90,7 @@ export function groupsView() {
       const { name, topics, members, lag, ...others } = groupColumns(data, data.groups);
       return listing({
         what: "groups", total: data.total, rows: data.groups, key: (group) => group.name, leads: true, sort: "lag",
-        none: empty("No consumer groups yet", "A group appears when a Kafka consumer joins it or commits an offset."),
+        none: empty("No consumer groups yet", "A group appears when a consumer joins it or commits an offset."),
         columns: [{ ...name, sort: "name" }, topics, members, { ...lag, sort: "lag" }, ...Object.values(others)],
       });
     }),
@@ -99,11 +104,13 @@ export function groupView() {
   const badges = data && badge(data.state, { Stable: "ok", Empty: "neutral" }[data.state] ?? "warning");
   return [
     heading({ title: printable(name), above: parent("groups", "Consumer groups"), badges }, data && [
+      data.deadLetters > 0 && button("Move dead letters back", () => redriveGroup(data), { symbol: "again" }),
       data.total > 0 && button("Reset offsets", () => resetOffsets(data), { symbol: "back" }),
       menu(["Delete group", () => deleteGroup(data), "critical"]),
     ]),
     loaded(answer, (group) => [
       summary(group),
+      "retries" in group && figures(["Retries due", amount(group.retries)], ["Dead letters", deadLetters(group)]),
       tabs(
         { id: "partitions", label: "Partitions", tally: group.total, content: () => partitions(group) },
         { id: "consumers", label: "Consumers", tally: group.members.length, content: () => members(group) }),
@@ -140,7 +147,9 @@ function partitions(group) {
     { title: "End", look: "number", wide: true, cell: (row) => count(row.end) },
     lagColumn(group.progress),
     BEHIND,
-    { title: "Consumer", look: "name apart", wide: true, cell: (row) => clients.get(row.member) ?? muted("none") },
+    "retries" in group
+      ? { title: "Locked by", look: "name apart", wide: true, cell: (row) => row.lockedBy ?? muted("none") }
+      : { title: "Consumer", look: "name apart", wide: true, cell: (row) => clients.get(row.member) ?? muted("none") },
   ], group.progress, { key: (row) => `${row.topic} ${row.partition}` }) : empty("The group has no offsets"),
   pager(group.total) && h("footer", pager(group.total)));
 }
@@ -152,11 +161,17 @@ function assignment({ partitions }) {
   return topics.map((topic) => h("p", topicLink(topic), " ", muted(numbers(topic).join(", "))));
 }
 
+const subscriptions = (member) => member.subscriptions?.map(({ topic, filter }) =>
+  h("p", printable(topic), " ", h("code.muted", filter)));
+
 function members(group) {
+  const isSubscribed = group.members.some((member) => member.subscriptions);
   return h("section.card", group.members.length ? table([
     { title: "Client", look: "name", cell: (member) => h("strong", member.client) },
     { title: "Host", cell: (member) => member.host },
-    { title: "Partitions", look: "name", cell: assignment },
-    { title: "Member id", look: "name", wide: true, cell: (member) => h("code.muted", member.instance ?? member.id) },
+    isSubscribed && { title: "Subscriptions", look: "name", cell: subscriptions },
+    { title: isSubscribed ? "Locks" : "Partitions", look: "name", cell: assignment },
+    isSubscribed ? { title: "Mode", wide: true, cell: (member) => muted(member.mode) }
+      : { title: "Member id", look: "name", wide: true, cell: (one) => h("code.muted", one.instance ?? one.id) },
   ], group.members, { key: (member) => member.id }) : empty("No consumer is connected"));
 }

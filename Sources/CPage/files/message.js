@@ -66,9 +66,14 @@ const entries = (object) => Object.entries(object).map(([name, value]) =>
 
 const line = (given) => (given ? h("code", payloadOf(given).line, given.cut && "…") : muted("none"));
 
-function description({ key, timestamp, amqp, compression, transaction, producer }) {
+function description({ key, timestamp, amqp, rocketmq, compression, transaction, producer }) {
   return [
-    (key || !amqp) && ["Key", line(key)],
+    (key || !amqp) && [rocketmq?.keys.length > 1 ? "Keys" : "Key", line(key)],
+    rocketmq?.tags ? ["Tags", h("code", rocketmq.tags)] : null,
+    rocketmq?.id ? ["Message id", h("code", rocketmq.id)] : null,
+    rocketmq && ["Retries", rocketmq.retries],
+    rocketmq?.originalTopic ? ["Original topic", h("code", rocketmq.originalTopic)] : null,
+    rocketmq?.originalId ? ["Original id", h("code", rocketmq.originalId)] : null,
     ["Time", `${moment(timestamp)} ${ZONE}`],
     amqp && ["Exchange", amqp.exchange ? h("code", amqp.exchange) : muted("default")],
     amqp && ["Routing key", h("code", amqp.routingKey)],

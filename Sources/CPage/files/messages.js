@@ -22,6 +22,7 @@ const MOST_PARTITIONS = 64;
 const WAYS = {
   contains: { label: "Text", input: { placeholder: "In key, value or headers" }, ask: (contains) => ({ contains }) },
   key: { label: "Key", input: { placeholder: "The exact key" }, ask: (key) => ({ key }) },
+  id: { label: "Id", input: { placeholder: "RocketMQ's message id" }, ask: (id) => ({ id: id.trim() }) },
   offset: {
     label: "Offset", input: { type: "number", min: 0, placeholder: "From this offset on" },
     ask: (from) => ({ from, order: "oldest" }),

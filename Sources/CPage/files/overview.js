@@ -12,6 +12,7 @@ import { icon } from "./icons.js";
 import { amount, badge, button, card, counter, empty, facts, muted, state, table } from "./parts.js";
 import { queueColumns, queueConcerns, queueKey } from "./queues.js";
 import { link } from "./route.js";
+import { waitingFigures } from "./waiting.js";
 
 export const TONES = { green: "ok", yellow: "warning", red: "critical" };
 const TOP_ROWS = 4;
@@ -37,8 +38,10 @@ export function overviewView(overview, isStale) {
   const lagging = poll("groups", { sort: "lag", limit: TOP_ROWS }).data;
   const fullest = poll("queues", { sort: "messages", limit: TOP_ROWS }).data;
   const concerns = [...(lagging ? groupConcerns(lagging) : []), ...(fullest ? queueConcerns(fullest) : [])];
+  const { delayed, open, parked } = overview.waiting ?? {};
   return [
     !isStale && verdict(overview, concerns), charts(overview), nodes(overview),
+    delayed + open + parked > 0 && waitingFigures(overview),
     h("div.columns", groups(lagging), queues(fullest)),
   ];
 }

@@ -9,7 +9,7 @@ import { card, empty, field, heading, loaded, muted, notice, submitted } from ".
 import { go, link, route } from "./route.js";
 
 export function traceView() {
-  const { topic, partition = 0, offset, producer, epoch, sequence, vhost } = route();
+  const { topic, partition = 0, offset, producer, epoch, sequence, vhost, id } = route();
   const number = (label, name, value) => field(label, name, { type: "number", min: 0, value, required: true });
   const form = (...fields) => h("form.inline", { onsubmit: submitted((values) => go(link("trace", values))) },
     field("Topic", "topic", { value: topic, required: true }), number("Partition", "partition", partition), fields,
@@ -21,11 +21,21 @@ export function traceView() {
       h("details", { open: Boolean(producer) },
         h("summary", "No offset, because an idempotent producer got no answer? Ask by its sequence number."),
         form(number("Producer id", "producer", producer), number("Epoch", "epoch", epoch ?? 0),
-          number("Sequence", "sequence", sequence)))),
-    !topic && empty("Name a message here", "Or open one in a topic or queue, and choose Trace."),
+          number("Sequence", "sequence", sequence))),
+      h("details", { open: Boolean(id) },
+        h("summary", "Only an offset message id of RocketMQ? It names the topic, too."),
+        h("form.inline", { onsubmit: submitted((values) => go(link("trace", values))) },
+          field("Offset message id", "id", { value: id, required: true }), h("button.button.primary", "Look up")))),
+    id && loaded(poll("messages", { id: id.trim(), maxBytes: 0 }), traceFound),
+    !topic && !id && empty("Name a message here", "Or open one in a topic or queue, and choose Trace."),
     topic && offset && loaded(poll("trace", { topic, partition, offset }), (trace) => result(trace, vhost)),
     topic && producer && loaded(poll("outcome", record), (answer) => outcome(answer, topic, partition)),
   ];
+}
+
+function traceFound({ topic, messages: [message] }) {
+  if (!message) return empty("The message is deleted");
+  return loaded(poll("trace", { topic, partition: message.partition, offset: message.offset }), result);
 }
 
 function outcome({ outcome, offset, reason }, topic, partition) {

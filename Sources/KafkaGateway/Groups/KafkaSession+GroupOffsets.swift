@@ -62,6 +62,11 @@ extension KafkaSession {
         // Kafka accepts an empty group id here. But all clients without a group id would then share the same offsets.
         if request.groupId.isEmpty { return .invalidGroupId }
         let generation = request.generationIdOrMemberEpoch
+        // Members of another protocol would overwrite the offsets that a tool resets.
+        let name = request.groupId
+        if generation < 0, !gateway.hasMembers(inGroup: name), gateway.hub.offsets.hasMembers(name) {
+            return .unknownMemberId
+        }
         guard let group = gateway.coordinator.findAny(request.groupId) else {
             return generation < 0 ? .none : .illegalGeneration
         }

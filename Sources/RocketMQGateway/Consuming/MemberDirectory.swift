@@ -55,6 +55,9 @@ final class MemberDirectory {
     /// Members of a group, sorted by id. The list may be incomplete outside of `whenComplete`.
     func members(of group: String) -> [Member] { groups[group] ?? [] }
 
+    /// Names of the groups with members, in any order.
+    var groupNames: [String] { Array(groups.keys) }
+
     /// Connections of all nodes for which `isWanted` is true, by node and age. A client may have several.
     func clients(where isWanted: (ClientDescription) -> Bool) -> [ClientDescription] {
         reports.sorted { $0.key < $1.key }.flatMap { _, report in

@@ -59,7 +59,7 @@ package struct RocketMQTopic: Hashable, Sendable {
             .systemError, "the \(kind) name '\(shown)' must have 1 to \(limit) letters, digits, '_', '-' or '%'")
     }
 
-    private static func isValid(_ name: String, limit: Int) -> Bool {
+    fileprivate static func isValid(_ name: String, limit: Int) -> Bool {
         (1...limit).contains(name.utf8.count) && name.utf8.allSatisfy { byte in
             (byte | 0x20) &- UInt8(ascii: "a") < 26 || byte &- UInt8(ascii: "0") < 10
                 || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "%")
@@ -76,6 +76,8 @@ package struct RocketMQTopic: Hashable, Sendable {
 package enum GroupName {
     /// Maximum length of a name, in bytes, so that the name of its retry topic is valid.
     private static let maximumLength = 120
+
+    static func isValid(_ name: String) -> Bool { RocketMQTopic.isValid(name, limit: maximumLength) }
 
     @discardableResult package static func parse(_ name: String) throws(RocketMQError) -> String {
         try RocketMQTopic.check(name, of: "group", limit: maximumLength)

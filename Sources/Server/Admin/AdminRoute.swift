@@ -58,6 +58,11 @@ struct AdminRoute: Sendable {
         "/group": AdminRoute(.get, .preferLeader, isScan: true) { $0.groups.describe },
         "/group/reset-offsets": AdminRoute(.post, .leaderThenApply) { $0.groups.resetOffsets },
         "/group/delete": AdminRoute(.post, .leaderThenApply) { $0.groups.delete },
+        "/group/redrive": AdminRoute(.post, .leaderThenApply) { $0.groups.redrive },
+
+        "/half-messages": AdminRoute(.get, .leader) { $0.halfMessages.list },
+        "/half-message/commit": AdminRoute(.post, .leaderThenApply) { $0.halfMessages.commit },
+        "/half-message/rollback": AdminRoute(.post, .leaderThenApply) { $0.halfMessages.rollBack },
 
         "/messages": AdminRoute(.get, .local, isScan: true) { $0.messages.search },
         "/message/send": AdminRoute(.post, .leaderThenApply) { $0.messages.produce },
@@ -108,6 +113,7 @@ struct AdminResources {
     let connections: ConnectionResource
     let topics: TopicResource
     let groups: GroupResource
+    let halfMessages: HalfMessageResource
     let messages: MessageResource
     let outcomes: OutcomeResource
     let queues: QueueResource
@@ -121,6 +127,7 @@ struct AdminResources {
         connections = ConnectionResource(context)
         topics = TopicResource(context)
         groups = GroupResource(context, lags)
+        halfMessages = HalfMessageResource(context)
         messages = MessageResource(context)
         outcomes = OutcomeResource(context)
         queues = QueueResource(context)

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
@@ -14,6 +15,10 @@ protocol ProtocolConfiguration: Sendable {
     static var advertisedListener: String? { get }
     /// Decodes what the protocol stores in the headers of a record, for `/messages`. Runs on a worker thread.
     static func details(of message: MessageDocument, headers: [RecordHeader]) -> MessageDetails
+    /// Keys and ids by which the protocol's clients know a record of `topic`. Runs on a worker thread.
+    static func names(of record: Record, topic: String) -> (keys: [String], ids: [String])
+    /// Finds the place that a message id encodes; nil if the id names no offset that a visible topic has had.
+    static func place(ofMessageID id: String, in broker: Broker) -> (key: PartitionKey, offset: Int64)?
 
     /// Reads the protocol's settings. `checksClients` is true if ACLs are enforced, or if an earlier protocol in
     /// `Protocols.all` authenticates its clients.
@@ -36,6 +41,8 @@ extension ProtocolConfiguration {
     static var featureSettings: [Setting] { [] }
     static var advertisedListener: String? { nil }
     static func details(of message: MessageDocument, headers: [RecordHeader]) -> MessageDetails { MessageDetails() }
+    static func names(of record: Record, topic: String) -> (keys: [String], ids: [String]) { ([], []) }
+    static func place(ofMessageID id: String, in broker: Broker) -> (key: PartitionKey, offset: Int64)? { nil }
     var advertisedHost: String? { nil }
     func configure(_ node: inout NodeSettings, _ common: Configuration) {}
 }

@@ -57,7 +57,7 @@ struct ClusterHealth {
                 "yellow", "expiry-held", nil, "The queues and messages of the restored backup do not expire.",
                 "When the consumers have read what they need, run 'holdfast queue resume-expiry'.")
         }
-        for alarm in best["queueAlarms"]?["first"]?.elements ?? [] {
+        for alarm in [best["waiting"]?["alarms"], best["queueAlarms"]?["first"]].flatMap({ $0?.elements ?? [] }) {
             raise("yellow", alarm["code"]?.text ?? "", nil, alarm["text"]?.text ?? "", alarm["advice"]?.text ?? "")
         }
         if let count = best["queueAlarms"]?["others"]?.int, count > 0 {

@@ -41,7 +41,7 @@ final class GroupLagReader: AdminHandler {
 
     /// Calls `completion` with the names of all groups. A worker thread sorts them.
     func sortGroupNames(_ completion: @escaping ([String]) -> Void) {
-        replica.compute({ [names = broker.groupNames] in Set(names).sorted() }, completion)
+        replica.compute({ [names = groupNames] in Set(names).sorted() }, completion)
     }
 
     /// Number of offsets between a committed offset and the partition's end; nil if there is no such partition.

@@ -8,12 +8,21 @@ struct GroupMetrics: Sendable {
     fileprivate typealias PartitionLag = (topic: String, partition: UInt32, lag: GroupLag)
 
     /// Measured groups. In `lags`, the partitions of a topic are adjacent.
-    fileprivate var groups: [(name: String, members: Int, lags: [PartitionLag])] = []
+    fileprivate var groups: [(name: String, members: Int, report: GroupReport?, lags: [PartitionLag])] = []
 
     func add(to page: inout MetricsPage) {
         let labels = groups.map { "group=\"\(MetricsPage.escaped(ByteString($0.name)))\"" }
         for (group, labels) in zip(groups, labels) {
             page.gauge("holdfast_group_members", "members of a consumer group", group.members, labels: labels)
+        }
+        let reports = zip(groups, labels).compactMap { group, labels in group.report.map { ($0, labels) } }
+        for (report, labels) in reports {
+            page.gauge("holdfast_group_retries", "due retries that are not committed", report.retries, labels: labels)
+        }
+        for (report, labels) in reports {
+            page.gauge(
+                "holdfast_group_dead_letters", "dead letters that were not redriven", report.deadLetters,
+                labels: labels)
         }
         var sums: [(labels: String, lag: GroupLag)] = []
         for (group, labels) in zip(groups, labels) {
@@ -45,7 +54,9 @@ extension GroupLagReader {
             // Skip groups with long names: a name can have 32 KiB, and the metrics repeat it for each partition.
             let names = all.lazy.filter { $0.utf8.count <= 255 }.prefix(context.configuration.groupsInMetrics)
             var metrics = GroupMetrics()
-            metrics.groups = names.compactMap(broker.group(named:)).map { ($0.name, $0.memberCount, []) }
+            metrics.groups = Array(names).compactMap(group(named:)).map {
+                ($0.name, $0.memberCount, $0.unlogged?.report, [])
+            }
             let offsets = metrics.groups.map { broker.offsets(ofGroup: $0.name) }
             let allOffsets = offsets.indices.lazy.flatMap { group in offsets[group].lazy.map { (group, $0) } }
             scans.run(allOffsets) { [self] group, offset in

@@ -77,6 +77,7 @@ final class MetricsReporter: AdminHandler {
         addReplicationMetrics(to: &page)
         addTopicMetrics(to: &page)
         addQueueMetrics(queues, to: &page)
+        addWaitingMetrics(to: &page)
         context.spool?.addMetrics(to: &page)
         page.histogram(
             "holdfast_loop_turn_seconds", "duration of one turn of the event loop", context.loop.turnTimes.snapshot(),

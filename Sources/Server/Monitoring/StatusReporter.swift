@@ -98,7 +98,7 @@ final class StatusReporter: AdminHandler {
             "learners": status.learners, "configuration": status.configurationIndex, "member": status.isMember,
             "inTouch": replica.membership.activeVoterCount, "followers": followersDocument, "topics": topics,
             "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": broker.groupCount,
-            "queues": queuesDocument(queues), "spool": context.spool?.document,
+            "queues": queuesDocument(queues), "waiting": waitingDocument, "spool": context.spool?.document,
         ]
         return identity + nodeDocument + rest
     }
@@ -114,9 +114,11 @@ final class StatusReporter: AdminHandler {
 
     /// Calls `completion` with one row for each of the first `maximumRows` groups in name order.
     private func listGroups(_ completion: @escaping ([Document]) -> Void) {
-        guard broker.groupCount > 0 else { return completion([]) }
+        guard broker.groupCount > 0 || hub.gateways.contains(where: { !$0.groupsWithUnloggedMembers.isEmpty }) else {
+            return completion([])
+        }
         lags.sortGroupNames { [self] names in
-            let groups = names.prefix(Self.maximumRows).compactMap(broker.group(named:))
+            let groups = names.prefix(Self.maximumRows).compactMap(group(named:))
             let offsets = groups.map { broker.offsets(ofGroup: $0.name) }
             let allOffsets = offsets.indices.lazy.flatMap { group in offsets[group].lazy.map { (group, $0) } }
             var sums = [Int64](repeating: 0, count: groups.count)
@@ -124,11 +126,12 @@ final class StatusReporter: AdminHandler {
                 sums[group] += lags.records(behind: offset) ?? 0
             } then: {
                 completion(groups.enumerated().map { index, group in
-                    [
-                        "name": group.name.abbreviated,
-                        "generation": group.membership?.epoch ?? group.generation.number,
-                        "members": group.memberCount, "partitions": offsets[index].count, "lag": sums[index],
+                    let generation = group.stored.map { $0.membership?.epoch ?? $0.generation.number } ?? 0
+                    let row: Document = [
+                        "name": group.name.abbreviated, "generation": generation, "members": group.memberCount,
+                        "partitions": offsets[index].count, "lag": sums[index],
                     ]
+                    return row + group.failures
                 })
             }
         }

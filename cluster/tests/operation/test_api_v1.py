@@ -67,7 +67,8 @@ def test_the_description_names_exactly_the_routes_and_each_has_a_test(api):
     status, _, body = api.exchange("GET", "/api/v1/nothing")
     served = api.fits(json.loads(body), "Problem")["error"].split("there are ")[1].split()
     assert status == 404 and served == sorted(api.description["paths"])
-    source = Path(__file__).read_text()
+    own = Path(__file__)
+    source = own.read_text() + (own.parents[1] / "rocketmq" / "test_rocketmq_operation.py").read_text()
     assert not [path for path in served if not re.search(rf'(api\(|, )"{path}"', source)]
 
 

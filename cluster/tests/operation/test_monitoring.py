@@ -10,7 +10,8 @@ import pytest
 import yaml
 from confluent_kafka import Consumer, TopicPartition
 
-from nodes import REPOSITORY, require_binary
+import remoting
+from nodes import REPOSITORY, require_binary, wait_until
 from spools import Spool
 from wire import Connection, batch, commit, produce_to_leader
 
@@ -91,6 +92,9 @@ def test_every_metric_and_label_of_rules_and_dashboard_is_served(cluster, topic,
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "monitored"})
     consumer.commit(offsets=[TopicPartition(name, 0, 1)], asynchronous=False)
     consumer.close()
+    with remoting.Connection(cluster.leader().rocketmq_port) as client:
+        client.commit("monitored-rocketmq", name, 0, 1).ok()
+    wait_until(lambda: "holdfast_group_dead_letters" in metrics_of(cluster.leader()), 30, "the RocketMQ group")
     # Some rules leave out the queues in which spools keep their progress.
     amqp.names.append("holdfast.spool.monitored")
     amqp.channel.queue_declare(amqp.names[-1], durable=True)

@@ -14,14 +14,16 @@ import confluent_kafka
 import pytest
 from playwright.sync_api import expect
 
+import remoting
 from amqp_client import Client, bodies
 from bench.open_pages import POLLS, POLL_SECONDS
-from browser import SECONDS, address, chromium, new_tab
+from browser import SECONDS, address, chromium
 from api_client import Api
 from clients import CODECS, Confluent
-from clusters import follower, kafka_ports
+from clusters import QUICK_PARKING, follower, kafka_ports
 from keys import admin_token, key_file
-from nodes import ClusterError, ephemeral_cluster, require_binary, wait_until
+from nodes import ephemeral_cluster, require_binary, wait_until
+from page_tab import Tab
 from port_blocks import next_offset
 from wire import Connection, batch, commit, committed, create_topic, create_topics, produce_to_leader
 
@@ -29,14 +31,6 @@ HTML = '<img src="x" onerror="alert(1)"><b>&amp;'
 # Time of the first record in the topic "orders", in seconds since 1970. Each further record is one second later.
 BEGINNING = int(time.time()) // 60 * 60 - 3600
 ORDERS = 120
-# Notes the page's timer, so that a test can make the page poll at once.
-NOTE_TIMER = """{
-    const real = setInterval;
-    window.setInterval = (poll, milliseconds) => {
-        window.timer = { poll, milliseconds };
-        return real(poll, milliseconds);
-    };
-}"""
 # One worker runs all of these tests, so that they share a cluster and a browser.
 pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.xdist_group("page")]
 
@@ -57,7 +51,7 @@ def produce(cluster, topic, *records, **settings):
 
 @pytest.fixture(scope="module")
 def own_cluster():
-    cluster = ephemeral_cluster("test-page", next_offset(), require_binary())
+    cluster = ephemeral_cluster("test-page", next_offset(), require_binary(), serve_options=QUICK_PARKING)
     try:
         create_topic(kafka_ports(cluster), "orders", 1)
         produce(cluster, "orders", *({"key": f"key-{n}", "value": json.dumps({"order": n}),
@@ -74,87 +68,6 @@ def cluster(own_cluster):
         node.start()
     own_cluster.wait_ready(60)
     return own_cluster
-
-
-class Tab:
-    """A browser tab. It collects the requests of the page, and everything that the page does wrong."""
-
-    def __init__(self, browser):
-        self.page = new_tab(browser, timezone_id="UTC")
-        self.page.add_init_script(NOTE_TIMER)
-        self.node, self.problems, self.requests = None, [], []
-        self.page.on("pageerror", lambda error: self.problems.append(error.stack))
-        self.page.on("dialog", lambda dialog: self.problems.append(f"a script has opened {dialog.message}"))
-        self.page.on("console", self.note_message)
-        self.page.on("request", self.note_request)
-
-    def note_message(self, message):
-        # Chromium logs each failed request. The page shows those of the API itself. Chromium also asks for the icon
-        # whenever the address changes, even if the node is dead.
-        url = message.location["url"]
-        is_expected = "/api/v1/" in url or (url.endswith("/icon.svg") and "net::ERR_CONNECTION" in message.text)
-        if not (message.text.startswith("Failed to load resource") and is_expected):
-            self.problems.append(message.text)
-
-    def note_request(self, request):
-        self.requests.append(request)
-        if not request.url.startswith(f"http://{self.node.admin}/"):
-            self.problems.append(f"a request to {request.url}")
-
-    def open(self, node, view=""):
-        if node is not self.node:
-            self.page.goto("about:blank")
-        self.node = node
-        return self.page.goto(address(node, view))
-
-    def poll(self):
-        self.page.evaluate("timer.poll()")
-
-    def sees(self, selector, *texts):
-        """Lets the page poll until one element that matches `selector` contains all `texts`. Returns the element."""
-        found = self.page.locator(selector).filter(visible=True)
-        for text in texts:
-            found = found.filter(has_text=re.compile(re.escape(text)) if isinstance(text, str) else text)
-
-        def is_there():
-            try:
-                expect(found.first).to_be_visible(timeout=200)
-            except AssertionError:
-                self.poll()
-                return False
-            return True
-
-        try:
-            wait_until(is_there, SECONDS, f"{selector} with {texts}")
-        except ClusterError as error:
-            pytest.fail(f"{error}; the page says:\n{self.page.inner_text('body')[:3000]}")
-        return found.first
-
-    def press(self, name, within="main"):
-        self.page.locator(within).get_by_role("button", name=name, exact=True).click()
-
-    def choose(self, name):
-        """Chooses an action in the view's menu."""
-        self.page.locator(".menu summary").click()
-        self.press(name)
-
-    def answer(self, confirm, **fields):
-        """Fills in the open question and confirms it. It gets the admin token if it asks for one."""
-        form = self.page.locator("dialog form")
-        form.wait_for()
-        if form.locator("[name=token]").count():
-            fields.setdefault("token", admin_token(self.node.cluster))
-        for name, value in fields.items():
-            form.locator(f"[name={name}]").fill(value)
-        self.press(confirm, "dialog")
-
-    def find(self, way, text):
-        self.press(way)
-        self.page.get_by_label(way, exact=True).fill(text)
-        self.press("Find")
-
-    def shows_offsets(self, offsets):
-        expect(self.page.locator(".messages tbody td:first-child")).to_have_text([str(n) for n in offsets])
 
 
 @pytest.fixture(scope="module")
@@ -590,3 +503,30 @@ def test_ten_thousand_topics_are_paged_and_searched(new_cluster, tab):
     expect(names).to_have_text([f"t-{number:04}" for number in range(50, 100)])
     tab.page.get_by_label("Search topics").fill("t-999")
     expect(names).to_have_text([f"t-{number}" for number in range(9990, 10_000)])
+
+
+def test_an_operator_finds_a_rocketmq_message_redrives_it_and_commits_a_parked_one(cluster, tab):
+    node = follower(cluster)
+    with remoting.Connection(node.rocketmq_port) as client:
+        sent = client.send("bills", b"first", 0, {"KEYS": "a b", "TAGS": HTML, "UNIQ_KEY": "ID1"}).ok()
+        half = client.send_half("bills", b"second", "payers")
+        client.heartbeat("payers", "billing", "bills", "x || y").ok()
+        client.send_back(client.read("bills", 1)[0], "billing", level=-1).ok()
+        tab.open(node, "trace?id=" + sent.fields["msgId"])
+        tab.sees(".facts", "Tags" + HTML, "Message idID1", "Retries0")
+        tab.open(node, "topic?name=.DLQ.billing")
+        tab.find("Id", "ID1")
+        tab.shows_offsets([0])
+        tab.open(node, "group?name=billing&tab=consumers")
+        tab.sees("tr", client.client_id, "x || y")
+        tab.press("Move dead letters back")
+        tab.answer("Move them back")
+        tab.sees(".figures", "Retries due1", "Dead letters0")
+        tab.open(node)
+        tab.sees(".verdict", "1 half message is parked")
+        tab.open(node, "waiting")
+        tab.sees("tr", half["transactionId"], "bills")
+        tab.press("Commit")
+        tab.answer("Commit message")
+        tab.sees(".empty", "No half message is parked")
+        assert client.read("bills", 2)[1].body == b"second"

@@ -4,6 +4,9 @@ from contextlib import contextmanager
 
 from wire import NO_ERROR, Connection, batch, leader_port
 
+# Options of a cluster that parks a half message after one check.
+QUICK_PARKING = ("--rocketmq-first-check-ms=100", "--rocketmq-check-interval-ms=100", "--rocketmq-max-checks=1")
+
 
 def kafka_ports(cluster):
     return [node.kafka_port for node in cluster.running()]

@@ -31,7 +31,7 @@ private struct GroupLayout: Sendable {
     func document(for key: PartitionKey) -> Document { ["topic": names[key.topic] ?? "", "partition": key.partition] }
 }
 
-/// Requests about consumer groups. Group members are read from the replicated state, so any node can list them.
+/// Requests about consumer groups. Any node can list the members that the log stores; only the leader has the others.
 final class GroupResource: AdminHandler {
     let context: AdminContext
     private let lags: GroupLagReader
@@ -88,7 +88,7 @@ final class GroupResource: AdminHandler {
                 if only != nil, own.isEmpty { return nil }
                 return isByName ? 0 : own.reduce(0) { $0 + (lags.records(behind: $1) ?? 0) }
             } row: { [self] position in
-                guard let group = broker.group(named: names[position]) else { return nil }
+                guard let group = group(named: names[position]) else { return nil }
                 let own = offsets(group.name)
                 let topics = Set(own.map { $0.key.topic }).sorted().prefix(10).compactMap(broker.name(ofTopic:))
                 let counts: Document = ["members": group.memberCount, "partitions": own.count, "topics": topics]
@@ -102,12 +102,15 @@ final class GroupResource: AdminHandler {
     private func describeByFullName(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (name, paging) = (try parameters.required("name"), try Paging(&parameters))
         try parameters.finish()
-        guard let group = broker.group(named: name) else {
+        guard let group = group(named: name) else {
             throw AdminError(404, "not-found", "there is no group '\(name)'")
         }
-        let (members, offsets) = (members(of: group), broker.offsets(ofGroup: name))
-        let head = listing(of: group) + ["assignor": group.membership?.assignor ?? group.generation.protocolName ?? ""]
-        let keys = offsets.map { $0.key } + members.flatMap { $0.partitions }
+        let (offsets, locks) = (broker.offsets(ofGroup: name), broker.locks(ofGroup: name))
+        let locked = locks.map { Array($0.locks) } ?? []
+        let members = (group.stored.map(members(of:)) ?? []) + unloggedMembers(of: group, locked)
+        let assignor = group.stored.flatMap { $0.membership?.assignor ?? $0.generation.protocolName }
+        let head = listing(of: group) + ["assignor": assignor ?? ""]
+        let keys = offsets.map { $0.key } + members.flatMap { $0.partitions } + locked.map(\.key)
         var names: [UInt32: String] = [:]
         var sum = GroupLag()
         scans.run(keys.indices) { [self] position in
@@ -117,7 +120,7 @@ final class GroupResource: AdminHandler {
             replica.compute({ [names] in GroupLayout(keys, members, names: names) }) { [self] layout in
                 let progress = layout.keys[paging.rows(of: layout.keys.count)].map { key in
                     layout.document(for: key) + self.progress(key, offsets.offset(of: key))
-                        + ["member": layout.owners[key]]
+                        + ["member": layout.owners[key], "lockedBy": locks?.holder(of: key)?.abbreviated]
                 }
                 let rest: Document = ["members": layout.members, "total": layout.keys.count, "progress": progress]
                 send(head + sum.document + rest, respond)
@@ -133,10 +136,28 @@ final class GroupResource: AdminHandler {
         ]
     }
 
-    private func listing(of group: ConsumerGroup) -> Document {
-        let kind = group.membership == nil ? group.generation.protocolType : "consumer"
-        let state = firstReport { $0.state(of: group) }
-        return ["name": group.name.abbreviated, "state": state, "protocol": kind.abbreviated]
+    private func listing(of group: GroupView) -> Document {
+        var kind = group.stored.map { $0.membership == nil ? $0.generation.protocolType : "consumer" } ?? ""
+        var state = group.stored.flatMap { stored in firstReport { $0.state(of: stored) } }
+        if let (gateway, report) = group.unlogged, group.stored?.memberCount ?? 0 == 0 {
+            (kind, state) = (gateway.descriptor.name, report.memberCount > 0 ? "Stable" : "Empty")
+        }
+        return ["name": group.name.abbreviated, "state": state, "protocol": kind.abbreviated] + group.failures
+    }
+
+    /// Members that only a gateway knows. They divide the partitions among themselves, so only their locks are known.
+    private func unloggedMembers(of group: GroupView, _ locks: [PartitionLock]) -> [GroupLayout.Member] {
+        let held = Dictionary(grouping: locks, by: \.client)
+        return (group.unlogged?.gateway.members(ofGroup: group.name) ?? []).map { member in
+            let subscriptions = member.subscriptions.map {
+                ["topic": $0.topic.abbreviated, "filter": $0.filter.abbreviated] as Document
+            }
+            let fields: Document = [
+                "instance": String?.none, "client": member.id, "host": member.host, "mode": member.mode,
+                "subscriptions": subscriptions,
+            ]
+            return (member.id, fields, held[member.id]?.map(\.key) ?? [])
+        }
     }
 
     private func members(of group: ConsumerGroup) -> [GroupLayout.Member] {
@@ -154,6 +175,24 @@ final class GroupResource: AdminHandler {
     }
 
     // MARK: Changes
+
+    func redrive(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (name, limit) = (try parameters.required("name"), try parameters.integer("limit", in: 1...1000) ?? 1000)
+        try beginChange(of: name, parameters)
+        guard let group = group(named: name) else { throw AdminError(404, "not-found", "there is no group '\(name)'") }
+        guard let gateway = group.unlogged?.gateway else {
+            throw .badRequest("the protocol of group '\(name)' has no dead letters")
+        }
+        gateway.redrive(group: name, limit: limit) { result in
+            switch result {
+            case .success(let counts): respond((["moved": counts.moved, "left": counts.left] as Document).response)
+            case .failure(.refused(.entryFull)):
+                let message = "another redrive of the group is under way, or the leader is overloaded"
+                respond(AdminError(409, "conflict", message).response)
+            case .failure(let error): respond(AdminError(error).response)
+            }
+        }
+    }
 
     private func deleteByFullName(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.required("name")
@@ -175,7 +214,7 @@ final class GroupResource: AdminHandler {
                 key: PartitionKey(topic: topic.number, partition: UInt32(number)),
                 offset: try Self.offset(target ?? .string("latest"), in: topic.partitions[number], number))
         }
-        if isDryRun, broker.group(named: group)?.memberCount ?? 0 > 0 { throw AdminError(.refused(.groupNotEmpty)) }
+        if isDryRun, self.group(named: group)?.memberCount ?? 0 > 0 { throw AdminError(.refused(.groupNotEmpty)) }
         let commit = { [self] (offsets: [CommittedOffset]) in
             let rows = offsets.map {
                 ["topic": name, "partition": $0.key.partition, "nextOffset": $0.offset] as Document

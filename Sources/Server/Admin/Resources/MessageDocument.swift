@@ -43,9 +43,19 @@ struct MessageDocument {
     }
 
     /// Headers of the record; nil if they are too large or too many, or if a name is not UTF-8.
-    var headers: [RecordHeader]? {
+    var headers: [RecordHeader]? { headers(maximumBytes: query.headerBytes) }
+
+    /// Keys and ids by which clients of any protocol know the message.
+    var names: (keys: [String], ids: [String]) {
+        var whole = record
+        whole.headers = headers(maximumBytes: MessageQuery.maximumHeaderBytes) ?? []
+        let all = Protocols.all.map { $0.names(of: whole, topic: query.topic) }
+        return (all.flatMap(\.keys), all.flatMap(\.ids))
+    }
+
+    private func headers(maximumBytes: Int) -> [RecordHeader]? {
         let size = bytes.count - (record.key?.count ?? 0) - (record.value?.count ?? 0)
-        guard size <= query.headerBytes else { return nil }
+        guard size <= maximumBytes else { return nil }
         do {
             var records = RecordIterator(header: batch, body: bytes)
             return try records.next().flatMap { $0.headers.count <= Self.maximumHeaders ? $0.headers : nil }

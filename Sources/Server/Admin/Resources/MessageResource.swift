@@ -49,11 +49,26 @@ final class MessageResource: AdminHandler {
     }
 
     func search(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        let (name, number) = (try parameters.required("topic"), try parameters.integer("partition"))
-        let (from, before) = (try parameters.offsets("from"), try parameters.offsets("before"))
-        let query = try MessageQuery(&parameters)
+        var name = try parameters.text("topic", maximumBytes: Int(Int16.max))?.description ?? ""
+        var number = try parameters.integer("partition")
+        var (from, before) = (try parameters.offsets("from"), try parameters.offsets("before"))
+        var query = try MessageQuery(&parameters)
         try parameters.finish()
+        // An id that encodes a place in the requested range needs no search.
+        if let id = query.id, let (key, offset) = place(ofMessageID: id), let own = broker.name(ofTopic: key.topic),
+            name.isEmpty || name == own, number == nil || number == Int(key.partition)
+        {
+            (name, number, query.id) = (own, Int(key.partition), nil)
+            from = [max(from.offset(at: Int(key.partition)) ?? 0, offset)]
+            before = [min(before.offset(at: Int(key.partition)) ?? .max, offset + 1)]
+        }
+        if name.isEmpty {
+            throw query.id == nil
+                ? .badRequest("'topic' is missing")
+                : AdminError(404, "not-found", "the id names no place in a topic; name a topic to search for the id")
+        }
         let topic = try topic(named: name)
+        query.topic = name
         let requested = try partitions(number, of: topic)
         var numbers = Array(requested.prefix(Self.maximumPartitions))
         if let key = query.key, numbers.count < requested.count {
@@ -72,7 +87,8 @@ final class MessageResource: AdminHandler {
             return (PartitionKey(topic: topic.number, partition: UInt32(number)), lower..<upper)
         }
         searches.append(MessageSearch(replica, query, ranges) { [self] found in
-            send(found + ["partitions": bounds, "partitionsLeftOut": requested.count - bounds.count], respond)
+            let leftOut = requested.count - bounds.count
+            send(found + ["topic": name, "partitions": bounds, "partitionsLeftOut": leftOut], respond)
             // Start the next search in a later event loop turn. Otherwise searches that finish at once would recurse.
             context.loop.soon { [self] in
                 searches.removeFirst()
@@ -80,6 +96,10 @@ final class MessageResource: AdminHandler {
             }
         })
         if searches.count == 1 { searches[0].run() }
+    }
+
+    private func place(ofMessageID id: String) -> (key: PartitionKey, offset: Int64)? {
+        Protocols.all.compactMap { $0.place(ofMessageID: id, in: broker) }.first
     }
 
     func trace(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {

@@ -9,7 +9,13 @@ import HoldfastRecords
 struct MessageQuery: Sendable {
     /// Upper bound for `limit` times `maximumBytes`, which limits the size of a response.
     private static let maximumResponseBytes = 4 << 20
+    /// Maximum stored size of the headers that are decoded for one message, in bytes.
+    static let maximumHeaderBytes = 256 << 10
 
+    /// Name of the topic that is searched.
+    var topic = ""
+    /// Id that a message must have.
+    var id: String?
     let isNewestFirst: Bool
     let limit: Int
     /// Size to which keys and values are truncated, in bytes.
@@ -26,17 +32,28 @@ struct MessageQuery: Sendable {
         time = try parameters.integer("time").map { Int64($0) }
         key = try parameters.text("key", maximumBytes: 4096).map { ByteSlice($0.bytes) }
         text = try parameters.text("contains")?.bytes ?? []
+        id = try parameters.text("id")?.description
     }
 
-    /// Whether the query filters by key or text. Most records may then not match, so the search reads many at once.
-    var isSelective: Bool { key != nil || !text.isEmpty }
+    /// Whether the query filters by key, id or text. Few records may then match, so the search reads many at once.
+    var isSelective: Bool { key != nil || id != nil || !text.isEmpty }
 
     /// Maximum stored size of a message's headers, in bytes. Larger headers are not shown.
-    var headerBytes: Int { min((512 << 10) / limit, 256 << 10) }
+    var headerBytes: Int { min((512 << 10) / limit, Self.maximumHeaderBytes) }
 
     func matches(_ message: MessageDocument) -> Bool {
         let record = message.record
-        guard record.timestamp >= time ?? .min, key == nil || record.key == key else { return false }
+        guard record.timestamp >= time ?? .min else { return false }
+        // The raw bytes are searched first, so that few records have their headers decoded.
+        if let key, record.key != key {
+            guard record.key?.withUnsafeBytes({ $0.contains(bytes: key.array) }) == true,
+                message.names.keys.contains(key.text)
+            else { return false }
+        }
+        if let id {
+            guard message.bytes.withUnsafeBytes({ $0.contains(bytes: Array(id.utf8)) }), message.names.ids.contains(id)
+            else { return false }
+        }
         if text.isEmpty { return true }
         func hasText(_ bytes: ByteSlice?) -> Bool { bytes?.withUnsafeBytes { $0.contains(bytes: text) } ?? false }
         // Search the raw record first, which is fast. It also contains lengths and offsets, so confirm a match by

@@ -74,7 +74,7 @@ final class OverviewResource: AdminHandler {
                 "cluster": "\(node.identity.cluster)", "servedBy": localID, "leader": leaderID,
                 "leaderSince": leaderID == nil ? JSONValue.null : best["since"], "nodes": members.map(row),
                 "counts": Document(best["counts"]) + ["connections": connections], "traffic": best["traffic"],
-                "commits": best["commits"],
+                "commits": best["commits"], "waiting": best["waiting"],
             ]
             respond((Document(best["source"]) + health.document + rest).response)
         }
@@ -100,7 +100,7 @@ final class OverviewResource: AdminHandler {
         return [
             "source": source, "status": status.nodeDocument, "since": roleSince, "followers": status.followersDocument,
             "counts": counts, "traffic": totalTraffic, "commits": commits(),
-            "queueAlarms": replica.leader?.queues?.alarmsDocument,
+            "queueAlarms": replica.leader?.queues?.alarmsDocument, "waiting": waitingDocument,
             "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(context.configuration.adminListen)",
             "expiryHeld": broker.hold != nil,
             "blockedTopics": lacksVoters

@@ -1,0 +1,46 @@
+import HoldfastBytes
+
+/// Formats the admin API's groups and waiting messages for people.
+enum GroupText {
+    /// Table of `rows`, with one column for each pair of title and field.
+    static func table(_ rows: [JSONValue], _ columns: [(title: String, field: String)]) -> String {
+        TextTable(rows: [columns.map(\.title)] + rows.map { row in columns.map { QueueText.cell(row[$0.field]) } }).text
+    }
+
+    static func page(ofGroup group: JSONValue) -> String {
+        let cell = { (name: String) in QueueText.cell(group[name]) }
+        let (members, progress) = (group["members"]?.elements ?? [], group["progress"]?.elements ?? [])
+        var text = "group '\(cell("name"))': \(cell("state")), protocol \(cell("protocol")), \(members.count) members\n"
+        if group["fromLeader"]?.flag == false { text += "No leader has responded, so this may be out of date.\n" }
+        if group["retries"] != nil {
+            text += "retries due: \(cell("retries")); dead letters: \(cell("deadLetters"))"
+                + (group["deadLetterTopic"]?.text.map { " (topic \($0))" } ?? "") + "\n"
+        }
+        if !progress.isEmpty {
+            text += "\n" + table(progress, [
+                ("TOPIC", "topic"), ("PARTITION", "partition"), ("COMMITTED", "committed"), ("END", "end"),
+                ("LAG", "lag"), group["retries"] == nil ? ("MEMBER", "member") : ("LOCKED BY", "lockedBy"),
+            ])
+        }
+        guard !members.isEmpty else { return text }
+        let rows = members.map { member -> [String] in
+            let subscriptions = member["subscriptions"]?.elements.map {
+                "\(QueueText.cell($0["topic"])) (\(QueueText.cell($0["filter"])))"
+            }
+            return ["id", "host", "mode"].map { QueueText.cell(member[$0]) }
+                + [subscriptions?.joined(separator: ", ") ?? "-"]
+        }
+        return text + "\n" + TextTable(rows: [["MEMBER", "HOST", "MODE", "SUBSCRIPTIONS"]] + rows).text
+    }
+
+    /// Numbers of the delayed and half messages, and their alarms; empty if no message waits.
+    static func lines(ofWaiting waiting: JSONValue) -> String {
+        let counts = ["delayed", "open", "parked"].map { waiting[$0]?.int ?? 0 }
+        guard counts.contains(where: { $0 > 0 }) else { return "" }
+        let alarms = waiting["alarms"]?.elements.map {
+            "ALARM: \(QueueText.cell($0["text"])) \(QueueText.cell($0["advice"]))\n"
+        }
+        return "\ndelayed messages: \(counts[0]); half messages: \(counts[1]) open, \(counts[2]) parked\n"
+            + (alarms ?? []).joined()
+    }
+}

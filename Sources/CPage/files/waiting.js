@@ -1,0 +1,56 @@
+// Messages that are stored, but not in their topic yet: delayed ones, and the half messages of transactions.
+
+import { commitParked, rollBackParked } from "./actions.js";
+import { poll } from "./api.js";
+import { h } from "./dom.js";
+import { age, count, printable } from "./format.js";
+import {
+  amount, button, empty, figures, heading, loaded, muted, notice, PAGE_ROWS, step, table, tabs,
+} from "./parts.js";
+import { changed, link, route } from "./route.js";
+
+export const waitingFigures = ({ waiting, time }) => figures(
+  ["Delayed messages", amount(waiting.delayed)],
+  ["Open half messages", amount(waiting.open)],
+  ["Oldest open", amount(waiting.oldestOpen && time - waiting.oldestOpen, age)],
+  ["Parked", waiting.parked ? h("a", { href: link("waiting", { tab: "parked" }) }, count(waiting.parked)) : amount(0)]);
+
+export function waitingView(overview) {
+  const { waiting } = overview;
+  const list = (state, label) => ({ id: state, label, tally: waiting[state], content: () => halfMessages(state) });
+  return [
+    heading({ title: "Waiting messages", below: "Delayed messages, retries, and half messages of RocketMQ producers" }),
+    waiting ? [waitingFigures(overview), tabs(list("parked", "Parked"), list("open", "Open"))]
+      : notice("warning", "The leader runs an older build."),
+  ];
+}
+
+const NONE = {
+  parked: ["No half message is parked", "A half message is parked if no producer commits it or rolls it back in time."],
+  open: ["No half message is open", "Consumers get a half message only after its producer has committed it."],
+};
+
+function halfMessages(state) {
+  const { from } = route();
+  const answer = poll("half-messages", { state, from, limit: PAGE_ROWS });
+  const isParked = state === "parked";
+  const target = ({ topic, partition }) => (topic === null ? muted("deleted")
+    : [h("a", { href: link("topic", { name: topic }) }, topic), " ", muted(partition)]);
+  // The rows of the other tab are shown until the response arrives. They must not get buttons.
+  const decide = (row) => !answer.isLoading && h("div.row",
+    button("Commit", () => commitParked(row), { look: "small" }),
+    button("Roll back", () => rollBackParked(row), { look: "small" }));
+  return loaded(answer, ({ messages, next, time }) => h("section.card",
+    messages.length ? table([
+      { title: "Offset", wide: true, cell: (row) => row.offset },
+      { title: "Transaction", look: "name", cell: (row) => h("code", printable(row.transactionId)) },
+      { title: "Producer group", look: "name", wide: true, cell: (row) => printable(row.producerGroup) },
+      { title: "Topic", look: "name", cell: target },
+      { title: isParked ? "Parked for" : "Age", look: "number", wide: true, cell: (row) => age(time - row.time) },
+      isParked ? { title: "Action", isUntitled: true, cell: decide }
+        : { title: "Checks", look: "number", cell: (row) => amount(row.checks) },
+    ], messages, { key: (row) => row.offset }) : empty(...NONE[state]),
+    (from || next !== null) && h("footer", h("div.row",
+      step("Back to the start", changed({ from: null }), Boolean(from)),
+      step("Newer", changed({ from: next }), next !== null)))));
+}

@@ -1,0 +1,44 @@
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// RocketMQ's fields of a stored message, for operators.
+package struct MessageReport: Sendable {
+    /// Headers whose content is in the fields.
+    package static let headerNames = [
+        MessageEnvelope.headerName, "TAGS", "UNIQ_KEY", "RETRY_TOPIC", "ORIGIN_MESSAGE_ID",
+    ]
+
+    package let envelope: MessageEnvelope
+    package let tags: String?
+    /// The keys, which the record's key has with spaces between them.
+    package let keys: [String]
+    /// The id that the producer has made.
+    package let id: String?
+    /// Id of the original of a retry or dead letter.
+    package let originalID: String?
+    /// Topic of that original.
+    package let originalTopic: String?
+
+    /// Reads a record of the topic with this stored name; nil unless a RocketMQ client has sent the record.
+    package init?(_ record: Record, topic storedName: String) {
+        func text(_ name: String) -> String? { record.headers.last { $0.name == name }?.value?.text }
+        guard record.headers.contains(where: { $0.name == MessageEnvelope.headerName }),
+            let topic = RocketMQTopic(storedName: storedName)
+        else { return nil }
+        envelope = MessageEnvelope(of: record, in: topic)
+        // A Kafka client can write the envelope, and a key of any size.
+        let key = record.key.flatMap { $0.count <= PropertyList.maximumBytes ? $0.text : nil }
+        keys = key?.split(separator: " ").map(String.init) ?? []
+        (tags, id) = (text("TAGS"), text("UNIQ_KEY"))
+        (originalID, originalTopic) = (text("ORIGIN_MESSAGE_ID"), text("RETRY_TOPIC"))
+    }
+}
+
+extension Locator {
+    /// Reads the locator in an offset message id; nil if the text has another form.
+    package init?(messageID: String) {
+        guard let id = OffsetMessageID(field: ByteSlice(utf8: messageID)) else { return nil }
+        self.init(rawValue: id.locator)
+    }
+}

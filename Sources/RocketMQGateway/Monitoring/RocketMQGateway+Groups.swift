@@ -1,0 +1,50 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+/// Describes consumer groups for operators.
+extension RocketMQGateway {
+    /// Maximum number of subscriptions that are shown of one member.
+    private static let shownSubscriptions = 100
+
+    package var groupsWithUnloggedMembers: [String] { consumers.members.groupNames }
+
+    package func report(ofGroup name: String) -> GroupReport? {
+        guard GroupName.isValid(name) else { return nil }
+        let (broker, memberCount) = (hub.broker, consumers.members.members(of: name).count)
+        let offsets = broker.offsets(ofGroup: name)
+        let retries = broker.topic(named: RocketMQTopic(retriesOf: name).storedName)
+        let deadLetters = broker.topic(named: RocketMQTopic(deadLettersOf: name).storedName)
+        guard memberCount > 0 || retries != nil || deadLetters != nil
+            || offsets.first?.metadata == CommittedOffset.permanentMetadata
+        else { return nil }
+        let due = retries.map { topic -> Int64 in
+            topic.partitions.enumerated().reduce(0) { sum, partition in
+                let (number, state) = partition
+                let committed = offsets.offset(of: PartitionKey(topic: topic.number, partition: UInt32(number)))
+                return sum + max(state.endOffset - max(committed?.offset ?? 0, state.logStartOffset), 0)
+            }
+        }
+        return GroupReport(
+            memberCount: memberCount, retries: due ?? 0,
+            deadLetters: deadLetters.map { broker.size(ofTopic: $0.number).records } ?? 0,
+            deadLetterTopic: deadLetters?.name)
+    }
+
+    package func redrive(
+        group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
+    ) {
+        guard report(ofGroup: group)?.deadLetterTopic != nil else { return completion(.success((0, 0))) }
+        consumers.redrives.redrive(group: group, limit: limit) { completion($0.map { (Int64($0.moved), $0.left) }) }
+    }
+
+    package func members(ofGroup name: String) -> [MemberReport] {
+        consumers.members.members(of: name).map { member in
+            let (consumer, language) = (member.consumer, member.client.language.name)
+            return MemberReport(
+                id: member.id, host: member.client.host, mode: "\(consumer.kind), \(consumer.model), \(language)",
+                subscriptions: consumer.subscriptions.prefix(Self.shownSubscriptions).map { ($0.topic, $0.expression) })
+        }
+    }
+}

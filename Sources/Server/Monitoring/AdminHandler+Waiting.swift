@@ -1,0 +1,80 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastQueues
+import HoldfastSystemIO
+
+/// Reports of delayed and half messages.
+extension AdminHandler {
+    /// Numbers of the waiting messages, and their alarms.
+    var waitingDocument: Document {
+        let counts = hub.waitingCounts
+        return [
+            "delayed": counts.delayed, "open": counts.open, "parked": counts.parked, "oldestOpen": counts.oldestOpen,
+            "alarms": alarms(counts),
+        ]
+    }
+
+    /// Names of the topics that refuse a waiting message now, and the reasons. Only the leader knows any.
+    private func refusals(_ counts: WaitingCounts) -> [(topic: String, reason: BrokerError)] {
+        guard replica.isLeader, counts.delayed > 0 else { return [] }
+        return counts.refusingTopics.filter { $0.until > hub.now }.compactMap { topic in
+            broker.name(ofTopic: topic.number).map { ($0, topic.reason) }
+        }
+    }
+
+    private func alarms(_ counts: WaitingCounts) -> [Document] {
+        var alarms: [Document] = []
+        func raise(_ code: String, _ text: String, _ advice: String) {
+            alarms.append(["code": code, "text": text, "advice": advice])
+        }
+        if counts.parked > 0 {
+            raise(
+                "half-messages-parked",
+                "\(counts.parked == 1 ? "1 half message is" : "\(counts.parked) half messages are") parked, "
+                    + "because no producer has decided in time.",
+                "Run 'holdfast half list --parked'. Look each transaction up in the producer's database, and run "
+                    + "'holdfast half commit' or 'holdfast half rollback'.")
+        }
+        if counts.open >= hub.halfMessages.settings.maximumOpen {
+            raise(
+                "half-messages-full", "\(counts.open) half messages are open, so new ones are refused.",
+                "Run 'holdfast half list', and start the producers of the groups that it names.")
+        }
+        for (topic, reason) in refusals(counts) {
+            raise(
+                "waiting-message-refused", "Topic '\(topic)' refuses a delayed or committed message: \(reason).",
+                "Change the topic's settings with 'holdfast topic configure'. The message is kept, and is tried again "
+                    + "within an hour.")
+        }
+        return alarms
+    }
+
+    /// Adds the metrics of waiting messages, on the leader only.
+    func addWaitingMetrics(to page: inout MetricsPage) {
+        guard replica.isLeader else { return }
+        let counts = hub.waitingCounts
+        let age = counts.oldestOpen.map { max(context.loop.wallMilliseconds - max($0, 0), 0) } ?? 0
+        page.gauge("holdfast_delayed_messages", "messages and retries that wait for their time", counts.delayed)
+        page.gauge("holdfast_half_messages_open", "half messages that wait for their end", counts.open)
+        page.gauge("holdfast_half_messages_parked", "half messages that wait for an operator", counts.parked)
+        page.gauge(
+            "holdfast_half_messages_oldest_open_seconds", "age of the oldest open half message",
+            age.converted(from: .milliseconds, to: .seconds))
+        page.gauge("holdfast_waiting_refusing_topics", "topics that refuse a waiting message", refusals(counts).count)
+        let events = counts.events
+        for (name, help, count) in [
+            ("delayed_messages_released", "delayed messages that have reached their topic", events.released),
+            ("half_messages_committed", "half messages committed", events.committed),
+            ("half_messages_rolled_back", "half messages rolled back", events.rolledBack),
+            ("half_messages_checks", "checks sent to producers", events.checks),
+            ("half_messages_given_up", "half messages moved to the parked ones", events.parked),
+            ("waiting_dropped", "delayed and half messages dropped, because their topic is deleted", events.dropped),
+            ("waiting_refusals", "times that a topic has refused a waiting message", events.refusals),
+            ("waiting_unreadable", "waiting messages that could not be decoded", events.unreadable),
+        ] {
+            page.counter("holdfast_\(name)_total", help, count)
+        }
+    }
+}
