@@ -1,0 +1,77 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRocketMQWire
+import HoldfastSimulator
+import Testing
+
+@testable import HoldfastRocketMQGateway
+
+extension RemotingCommand {
+    static func lock(_ id: String, _ partitions: [Int32] = [0], code: RequestCode = .lockBatch) -> RemotingCommand {
+        let queues = partitions.map { MessageQueue(topic: "t", brokerName: "holdfast-0", partition: $0) }
+        return RemotingCommand(code, body: LockRequest(group: "g", clientID: id, queues: queues).body)
+    }
+}
+
+extension RocketMQClient {
+    fileprivate func lock(_ id: String, _ partitions: [Int32] = [0]) throws -> [Int32] {
+        try LockResponse(body: try call(.lock(id, partitions)).body).queues.map(\.partition)
+    }
+}
+
+struct LockTests {
+    @Test func schedule11ALockOutlivesItsLeaderAndEndsWithoutRenewals() throws {
+        let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.lockLifetime = .seconds(2) })
+        let (a, b) = (try cluster.connect(), try cluster.connect(to: cluster.followers[1]))
+        #expect(try a.lock("a", [0, 7]) == [0])
+        cluster.run(milliseconds: 1900)
+        cluster.nodes.crash(cluster.leader, losesPower: false)
+        cluster.awaitSecondLeader()
+        cluster.run(milliseconds: 1500)
+        #expect(try b.lock("b", [0, 1]) == [1])
+        let index = try cluster.hub.replica.appliedIndex
+        #expect(try a.lock("a") == [0] && cluster.hub.replica.appliedIndex == index)
+        cluster.run(milliseconds: 1500)
+        #expect(try b.lock("b") == [])
+        cluster.run(milliseconds: 1000)
+        #expect(try cluster.hub.broker.lockCount == 0 && b.lock("b") == [0])
+    }
+
+    @Test func schedule12ADeposedLeaderRenewsNoLock() throws {
+        let cluster = try RocketMQCluster()
+        let client = try cluster.connect(to: cluster.leader)
+        #expect(try client.lock("a") == [0])
+        cluster.isolate(cluster.leader)
+        #expect(try client.code(.lock("a")) == .serviceNotAvailable)
+    }
+
+    @Test func anUnlockFollowsItsOffsetsAndFreesNoLaterLock() throws {
+        let cluster = try RocketMQCluster()
+        let (a, b) = (try cluster.connect(), try cluster.connect(to: cluster.leader))
+        let unlock = RemotingCommand.lock("a", code: .unlockBatch)
+        // The lock overtakes an unlock that waits for an offset.
+        for request in [.lock("a"), .commit(1), unlock, .lock("a")] { a.post(request) }
+        cluster.settle()
+        try b.call(unlock)
+        #expect(try b.lock("b") == [])
+        try b.call(.join("b"))
+        cluster.settle()
+        _ = try b.takeRebalances()
+        a.post(.pull(from: 0) { ($0.flags, $0.commitOffset) = (.commitsOffset, 4) })
+        try a.call(unlock)
+        #expect(try cluster.committedOffset == 4 && b.lock("b") == [0])
+        cluster.settle()
+        #expect(try b.takeRebalances() == 1)
+    }
+
+    @Test func locksAreBoundedAndARefusalOfCPlusPlusIsHeld() throws {
+        let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.maximumLocks = 1 })
+        let client = try cluster.connect()
+        #expect(try client.lock("a", [0, 1]) == [0])
+        let start = client.gateway.hub.now
+        try client.call(.lock("b").speaking(.cpp))
+        #expect((500..<700).contains((client.gateway.hub.now - start).wholeMilliseconds))
+    }
+}

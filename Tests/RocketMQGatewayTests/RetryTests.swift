@@ -1,0 +1,134 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastRocketMQWire
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastRocketMQGateway
+
+extension RemotingCommand {
+    static func sendBack(_ locator: Int64, level: Int32 = 0) -> RemotingCommand {
+        var header = SendBackRequest()
+        (header.group, header.locator, header.delayLevel) = ("g", locator, level)
+        return RemotingCommand(.consumerSendMessageBack, fields: header.fields)
+    }
+}
+
+extension RocketMQClient {
+    fileprivate func message(at offset: Int64, of topic: String = "t") throws -> StoredMessage {
+        try #require(try call(.pull(from: offset, of: topic, waits: true)).pulled.first)
+    }
+}
+
+struct RetryTests {
+    private let cluster: RocketMQCluster
+    private let client: RocketMQClient
+
+    init() throws {
+        cluster = try RocketMQCluster(rocketMQ: { $0.delayLevels = [.seconds(1), .seconds(9), .seconds(2), .zero] })
+        client = try cluster.connect()
+    }
+
+    private func sendOriginal() throws -> StoredMessage {
+        try client.call(.send("m", ["KEYS": "k", "TAGS": "x", "RETRY_TOPIC": "forged"]) { $0.flag = 7 })
+        return try client.message(at: 0)
+    }
+
+    @Test func aMessageIsRetried16TimesWithoutGrowingAndIsThenADeadLetter() throws {
+        var message = try sendOriginal()
+        let origin = OffsetMessageID(host: message.storeHost, locator: message.locator).description
+        var sizes: Set<Int> = []
+        for count: Int32 in 1...17 {
+            let start = client.gateway.hub.now
+            #expect(try client.code(.sendBack(message.locator)) == .success)
+            message = try client.message(at: Int64(count - 1) % 16, of: count < 17 ? "%RETRY%g" : "%DLQ%g")
+            if count == 1 { #expect((2..<4).contains((client.gateway.hub.now - start).wholeSeconds)) }
+            #expect(message.reconsumeTimes == count && message.flag == 7 && message.body.text == "m")
+            sizes.insert(message.properties.bytes.count)
+        }
+        let properties = message.properties.map { "\($0.name.text)=\($0.value.text)" }
+        #expect(properties == ["TAGS=x", "RETRY_TOPIC=t", "ORIGIN_MESSAGE_ID=\(origin)", "KEYS=k"] && sizes.count == 1)
+    }
+
+    @Test func schedule5ASendBackOutlivesItsConnectionAndHoldsBackTheGroupsOffsets() throws {
+        let locator = try sendOriginal().locator
+        cluster.isolate(cluster.followers[0])
+        client.post(.sendBack(locator, level: 4))
+        cluster.run(milliseconds: 10_000)
+        client.disconnect()
+        let second = try cluster.connect()
+        second.post(.commit(1))
+        cluster.isolate(cluster.followers[0], false)
+        let hub = second.gateway.hub
+        #expect(cluster.nodes.run(until: { !hub.broker.offsets(ofGroup: "g").isEmpty }))
+        #expect(second.gateway.metrics.retries == 1)
+        #expect(try second.message(at: 0, of: "%RETRY%g").body.text == "m")
+    }
+
+    @Test func aSendBackNeedsItsOriginalButNotItsTarget() throws {
+        cluster.isolate(cluster.followers[0])
+        try cluster.append(kafka: .batch(["deleted", "ahead"]))
+        try cluster.apply(.records(.delete(try cluster.key(), before: 1)))
+        let locators = try [0, 1, 2].map { Locator(try cluster.key(), offset: $0).rawValue } + [-1, .max]
+        let requests = locators.map { client.post(.sendBack($0, level: -1)) }
+        cluster.isolate(cluster.followers[0], false)
+        #expect(try requests.map { try client.response(to: $0).code } == [1, 0, 1, 1, 1])
+        // This node still knows the dead-letter topic when the leader has deleted it.
+        cluster.isolate(cluster.followers[0])
+        try cluster.apply(.topics(.delete(try cluster.key(".DLQ.g").topic)))
+        let again = client.post(.sendBack(locators[1], level: -1))
+        cluster.isolate(cluster.followers[0], false)
+        #expect(try client.response(to: again).code == 0 && cluster.bodies(".DLQ.g") == ["ahead"])
+    }
+
+    @Test func aFloodOfTheLargestMessageTakesLimitedMemory() throws {
+        try cluster.createTopic("large", ["max.message.bytes": "5242880"])
+        let body = ByteSlice([UInt8](repeating: 7, count: 4 << 20))
+        try client.call(.send(bytes: body, to: "large", ["p": String(repeating: "v", count: 32_760)]))
+        let locator = try client.message(at: 0, of: "large").locator
+        #expect(try client.code(.sendBack(locator, level: 4)) == .success)
+        let retry = try client.message(at: 0, of: "%RETRY%g")
+        #expect(retry.body.count == body.count && retry.properties["RETRY_TOPIC"]?.text == "large")
+        cluster.isolate(cluster.followers[0])
+        for _ in 0..<100 { client.post(.sendBack(locator, level: 4)) }
+        cluster.settle()
+        #expect(client.gateway.consumers.sendBacks.count == 100 && client.gateway.hub.proxy.pendingBytes < 50 << 20)
+    }
+
+    @Test func aConsumersOwnCopyIsADeadLetterAfterItsLastRetryOrWithLocks() throws {
+        let copy = { (body: String, count: Int32) in
+            RemotingCommand.send(body, to: "%RETRY%g", ["DELAY": "1"]) {
+                ($0.reconsumeTimes, $0.maxReconsumeTimes) = (count, 2)
+            }
+        }
+        for request in [copy("again", 2), copy("last", 3), .lock("a")] { try client.call(request) }
+        cluster.settle()
+        try client.call(copy("orderly", 1))
+        #expect(try cluster.bodies(".DLQ.g") == ["last", "orderly"])
+        #expect(try client.message(at: 0, of: "%RETRY%g").reconsumeTimes == 2)
+    }
+
+    @Test func aRedriveDeletesADeadLetterOnlyAfterItsCopyIsStored() throws {
+        let locator = try sendOriginal().locator
+        for _ in 0..<3 { try client.call(.sendBack(locator, level: -1)) }
+        let redrive = { (limit: Int) in
+            var outcome = "none"
+            cluster.leader.rocketMQ?.consumers.redrives.redrive(group: "g", limit: limit) { result in
+                guard case .success(let (moved, left)) = result else { return outcome = "failed" }
+                outcome = "\(moved) moved, \(left) left"
+            }
+            cluster.run(milliseconds: 300)
+            return outcome
+        }
+        try cluster.createTopic(".RETRY.g", ["max.message.bytes": "70"])
+        #expect(redrive(9) == "failed")
+        try cluster.apply(.topics(.delete(try cluster.key(".RETRY.g").topic)))
+        #expect([2, 9].map(redrive) == ["2 moved, 1 left", "1 moved, 0 left"])
+        let messages = try client.call(.pull(from: 0, of: "%RETRY%g")).pulled
+        #expect(messages.map(\.reconsumeTimes) == [0, 0, 0] && messages[2].properties["RETRY_TOPIC"]?.text == "t")
+    }
+}
