@@ -86,7 +86,7 @@ static inline struct produce_request make_produce_request(const char *topic, siz
     at = put_big_endian(at, 0, 4);           // correlation id: see set_correlation
     at = put_string(at, "bench");
     at = put_big_endian(at, UINT64_MAX, 2);  // no transaction
-    at = put_big_endian(at, UINT64_MAX, 2);  // acks = all
+    at = put_big_endian(at, getenv("BENCH_ACKS_LEADER") ? 1 : UINT64_MAX, 2);  // acks = 1 or all
     at = put_big_endian(at, 30000, 4);
     at = put_big_endian(at, 1, 4);
     at = put_string(at, topic);

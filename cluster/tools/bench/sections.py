@@ -67,6 +67,9 @@ SECTIONS = {
     "async-flush": Section(
         "latency and pipeline for a topic with holdfast.flush=async, which acknowledges from memory",
         lambda arguments: stored(all_runs(arguments, 0.26)), floor=True),
+    "ack-levels": Section(
+        "latency for each level of acknowledgement: a majority, its memory, the leader alone, all nodes",
+        lambda arguments: stored(all_runs(arguments, 0.12))),
     "consumer": Section(
         "librdkafka consumer: throughput from the start of a topic", lambda arguments: stored(one_run(arguments, 2.05)),
         beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),)),
