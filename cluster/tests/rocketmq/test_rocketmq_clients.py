@@ -5,11 +5,12 @@ from collections import Counter
 
 import pytest
 
-from clusters import follower, leader_and_followers
+from clusters import follower, kafka_ports, leader_and_followers
 from nodes import wait_until
 from remoting import Connection
-from rocketmq_clients import (CHECKS, NEW, OLD, PACKAGES, SECONDS, bodies, committed, numbered, stored, wait_division,
-                              wait_route)
+from rocketmq_clients import (CHECKS, NEW, OLD, PACKAGES, QUICK_TIMERS, SECONDS, bodies, committed, numbered, stored,
+                              wait_division, wait_route)
+from wire import create_topic
 
 pytestmark = pytest.mark.slow
 PARKED = "TRANS_CHECK_MAX_TIME_TOPIC"
@@ -135,10 +136,13 @@ def test_a_failed_message_returns_16_times_and_then_is_a_dead_letter(cluster, to
     assert all(len(consumer.events) == count for count, consumer in consumers.items())
 
 
-def test_transactions_end_by_the_producer_by_a_check_or_are_parked(cluster, topic, rocketmq):
-    node, name = follower(cluster), topic(1)
+def test_transactions_end_by_the_producer_by_a_check_or_are_parked(new_cluster, rocketmq):
+    """A parked message raises an alarm, so the test has a cluster of its own."""
+    cluster, name = new_cluster(serve_options=QUICK_TIMERS), "orders"
+    create_topic(kafka_ports(cluster), name, 1)
+    node = follower(cluster)
     checks = {"checked commit": ["UNKNOWN", "COMMIT"], "checked rollback": ["ROLLBACK"]}
-    producer, never = rocketmq.producer(NEW, node, name, checks=checks), f"never known in {name}"
+    producer, never = rocketmq.producer(NEW, node, name, checks=checks), "never known"
     for body in (never, *checks):
         producer.call("send_in_transaction", name, body, "UNKNOWN", tags="t")
     for outcome in ("ROLLBACK", "COMMIT"):

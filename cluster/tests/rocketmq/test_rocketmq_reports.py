@@ -174,9 +174,10 @@ def test_report_5_a_half_message_is_delivered_twice_or_after_its_rollback(kills_
         for half in halves.values():
             raw.end(half, name, COMMIT)
         # A check of an ended message would be due before the second check of this one.
-        raw.send_half(name, b"last", name)
+        last = raw.send_half(name, b"last", name)
         raw.requests.clear()
         assert [raw.next_request(CHECK_TRANSACTION).messages()[0].body for _ in range(2)] == [b"last", b"last"]
+        raw.end(last, name, ROLLBACK).ok()
     assert bodies(stored(node, name)) == [b"twice", b"checked commit"]
 
 
