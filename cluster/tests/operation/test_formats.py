@@ -8,16 +8,18 @@ import pytest
 
 from amqp_client import Client, bodies
 from backups import SEGMENTS, SMALL, restore
+from clusters import metric
 from commands import holdfast
 from keys import key_file
 from nodes import REPOSITORY, wait_until
+from remoting import Connection
 from test_backup import begin, ports, read, transactional, write
 from wire import create_topic
 
 LEVELS = (1, 2, 3, 4, 5)
 # Nothing may expire, however old the files become.
 SERVE = (*SMALL["serve_options"], "--offset-retention-minutes", "52560000", "--authorization", "true",
-         "--super-users", "User:ANONYMOUS", "--amqp-login", "false")
+         "--super-users", "User:ANONYMOUS", "--amqp-login", "false", "--rocketmq-login", "false")
 COUNT, SIZE = 50, 50_000
 
 
@@ -40,6 +42,29 @@ def add_state(cluster, name, level):
         add_queues(cluster, name)
     if level >= 5:
         add_failed_delivery(cluster, f"{name} failed")
+        add_rocketmq_state(cluster, name)
+
+
+def add_rocketmq_state(cluster, name):
+    """Leaves an access key, a lock, a delayed message and a half message."""
+    holdfast(cluster, "user", "set-key", name, "--admin", cluster.admin, given="secret-of-the-key\n")
+    with Connection(cluster.leader().rocketmq_port) as raw:
+        assert raw.lock(name, "t", [0]).json()["lockOKMQSet"]
+        raw.send("waiting", name.encode(), 0, {"TIMER_DELAY_SEC": 60}).ok()
+        raw.send_half("waiting", b"half", name)
+
+
+def check_rocketmq_state(cluster):
+    """The waiting messages may have become due or been parked since the files were written."""
+    node = cluster.leader()
+    keys = holdfast(cluster, "user", "list-keys", "--admin", cluster.admin)
+    with Connection(node.rocketmq_port) as raw:
+        for name in ("early", "late"):
+            assert name in keys and raw.lock(name, "t", [0]).json()["lockOKMQSet"] == []
+        wait_until(lambda: metric(node, "holdfast_delayed_messages") + raw.end_offset("waiting") == 2, 30,
+                   "both delayed messages")
+    wait_until(lambda: sum(metric(node, f"holdfast_half_messages_{kind}") for kind in ("open", "parked")) == 2, 30,
+               "both half messages")
 
 
 def add_failed_delivery(cluster, queue):
@@ -84,7 +109,7 @@ def write_archive(path, level, new_cluster, scratch):
     cluster = new_cluster(nodes=1, format_options=SEGMENTS,
                           serve_options=(*SERVE, "--snapshot-bytes", str(2 << 20), "--max-cluster-level", str(level)))
     data = cluster.nodes[0].data
-    for topic in ("t", "paid"):
+    for topic in ["t", "paid"] + ["waiting"] * (level >= 5):
         create_topic(ports(cluster), topic, 1)
         ask(cluster, "topic", "configure", topic, "retention.ms=-1")
     add_state(cluster, "early", level)
@@ -132,6 +157,7 @@ def test_released_files_are_read(new_cluster, scratch, level, source):
     if level >= 5:
         with Client(cluster.leader().amqp_port) as client:
             assert [client.take(f"{name} failed").headers["x-delivery-count"] for name in ("early", "late")] == [1, 1]
+        check_rocketmq_state(cluster)
     if level == 1:
         quota = ("quota", "set", "--user", "ann", "producer_byte_rate=1000", "--bootstrap", cluster.bootstrap)
         assert "needs cluster level 2" in holdfast(cluster, *quota, code=1)
