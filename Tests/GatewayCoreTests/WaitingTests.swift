@@ -265,6 +265,19 @@ struct WaitingTests {
         #expect(try outcomes == [.ended, .ended, .notFound, .notFound] && nodes.stored() == ["b"])
     }
 
+    /// With a node down, the leader cannot tell which of the two other clocks is right.
+    @Test func aFastClockDelaysNoCheckWhileANodeIsDown() throws {
+        let nodes = try ProxyCluster()
+        nodes.setHalfMessages(Self.quick)
+        let leader = try nodes.leader()
+        nodes.cluster.crash(try nodes.follower(), losesPower: false)
+        leader.clock.wallOffsetMilliseconds += 3_600_000
+        nodes.cluster.run(milliseconds: 11_000)
+        let checks = addProducer(at: leader, nodes)
+        try nodes.half("a", at: leader)
+        #expect(nodes.cluster.run(until: { checks.all.count == 2 }, limit: 3_000))
+    }
+
     /// Schedule 7.
     @Test func badMessagesStopNoCheckAndOldOnesAreParked() throws {
         let nodes = try ProxyCluster()

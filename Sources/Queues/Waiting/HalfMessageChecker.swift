@@ -114,9 +114,9 @@ final class HalfMessageChecker {
             }
             if mover.dropIfOrphaned(timer.offset, of: queue, target: message.envelope.target) { break }
             if timer.group == nil {
-                timers.insert(firstTimer(for: message.record, origin, of: queue))
+                timers.insert(firstTimer(for: message.record, origin, of: queue, time: time))
             } else if let send {
-                check(message, origin, timer, of: queue, send)
+                check(message, origin, timer, of: queue, time: time, send)
             } else {
                 return park(message, origin, of: queue)
             }
@@ -124,17 +124,21 @@ final class HalfMessageChecker {
         return true
     }
 
-    /// Makes the timer of a message. Stored times may come from a fast clock, so they are limited by the present time.
-    private func firstTimer(for record: Record, _ origin: WaitingEnvelope.Origin, of queue: InternalQueue) -> Timer {
+    /// Makes the timer of a message. Stored times may come from a fast clock, so they are limited by `time`, which
+    /// the clocks of a majority have reached. Only the age for parking begins at the latest plausible time.
+    private func firstTimer(
+        for record: Record, _ origin: WaitingEnvelope.Origin, of queue: InternalQueue, time: Int64
+    ) -> Timer {
         if groupNames.count >= Self.maximumGroupNames { groupNames = [] }
-        let now = mover.plausibleTime
-        let storedAt = min(max(record.timestamp, 0), now)
+        let storedAt = min(max(record.timestamp, 0), mover.plausibleTime)
         var timer = Timer(
-            due: storedAt + (origin.firstCheck ?? settings.firstCheck.wholeMilliseconds), offset: record.offset,
+            due: min(storedAt, time) + (origin.firstCheck ?? settings.firstCheck.wholeMilliseconds),
+            offset: record.offset,
             group: groupNames.insert(origin.producerGroup).memberAfterInsert, sender: origin.node,
             parkAt: storedAt + settings.maximumAge.wholeMilliseconds)
         if let logged = context.broker.queue(ofTopic: queue.key.topic)?.attempts[record.offset] {
-            (timer.checks, timer.due) = (logged.count, min(logged.due, now + settings.checkInterval.wholeMilliseconds))
+            timer.checks = logged.count
+            timer.due = min(logged.due, time + settings.checkInterval.wholeMilliseconds)
         }
         timer.due = min(timer.due, timer.parkAt)
         return timer
@@ -143,11 +147,11 @@ final class HalfMessageChecker {
     /// Logs a check, and sends it after the commit, unless the message has ended meanwhile.
     private func check(
         _ message: WaitingMessage, _ origin: WaitingEnvelope.Origin, _ timer: Timer, of queue: InternalQueue,
-        _ send: @escaping (HalfMessageCheck) -> Void
+        time: Int64, _ send: @escaping (HalfMessageCheck) -> Void
     ) {
         var timer = timer
         timer.checks += 1
-        let (offset, due) = (timer.offset, mover.plausibleTime + settings.checkInterval.wholeMilliseconds)
+        let (offset, due) = (timer.offset, time + settings.checkInterval.wholeMilliseconds)
         log.update(internal: queue.key) { $0.attempts.set(Attempt(offset..<offset + 1, count: timer.checks, due: due)) }
         let check = HalfMessageCheck(
             position: WaitingPosition(key: queue.key, offset: offset), target: message.envelope.target,
