@@ -70,6 +70,10 @@ final class Sends {
         }
         guard let delay = send.delay else {
             return hub.proxy.append(send.records, to: key, deadline: deadline) { result in
+                // This node has chosen the timestamp, so the fault is in a node's clock, and a retry may succeed.
+                if case .failure(.refused(.timestampOutOfRange)) = result {
+                    return responder.fail(.unavailable("the clocks of the nodes differ"))
+                }
                 receipt.send(result.map { WaitingPosition(key: key, offset: $0.baseOffset) }, transactionID: nil)
             }
         }
