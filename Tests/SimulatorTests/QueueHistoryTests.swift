@@ -103,6 +103,16 @@ struct QueueHistoryTests {
         expect(history.delivered(copy, to: taker, isRedelivered: true), "Q5")
     }
 
+    @Test func committedFailuresCountForLaterChannels() {
+        let copy = publish()
+        history.settled(copy, .fail, on: take(copy, nil).channel)
+        history.committed(failures: [copy])
+        let taker = consumer()
+        #expect(history.delivered(copy, to: taker, isRedelivered: true) == nil)
+        history.settled(copy, .fail, on: taker.channel)
+        expect(history.delivered(copy, to: taker, isRedelivered: true), "Q5")
+    }
+
     @Test func theMessagesOfAChannelStayInOrder() {
         let (first, second) = (publish(), publish())
         let taker = take(second, nil)

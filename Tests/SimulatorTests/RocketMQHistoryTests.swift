@@ -29,6 +29,44 @@ struct RocketMQHistoryTests {
         _ = history.send(to: orders, connection: 1, at: secondSend)
         #expect(audit([1, 0])?.prefix(2) == (secondSend > 20 ? "T2" : nil))
     }
+
+    @Test(arguments: [
+        (true, [0], nil), (false, [], nil), (true, [], "T3"), (false, [0], "T3"), (true, [0, 0], "T3"),
+    ] as [(Bool, [Int], String?)])
+    func theFirstEndOfAHalfMessageWins(commits: Bool, log: [Int], violation: String?) {
+        #expect(history.acknowledged(history.send(.half(0), to: orders), at: 7) == nil)
+        history.willEnd(0, commits: commits)
+        history.endAcknowledged(0)
+        history.willEnd(0, commits: !commits)
+        #expect(audit(log).map { String($0.prefix(2)) } == violation)
+    }
+
+    @Test func checksAreNeitherEarlyNorTooMany() {
+        _ = history.send(.half(10), to: orders)
+        expect(history.checked(0, limit: 2, at: 9), "T4")
+        #expect(history.checked(0, limit: 2, at: 10) == nil)
+        expect(history.checked(0, limit: 2, at: 11), "T4")
+        let parked = RocketMQPartition(topic: RocketMQPlan.parkedTopic)
+        #expect(history.read(0, at: 0, in: parked) == nil)
+        expect(history.read(0, at: 1, in: parked), "T3")
+    }
+
+    @Test func aDelayedMessageArrivesOnceAndNotEarly() {
+        #expect(history.acknowledged(history.send(.delayed(10), to: orders), at: 7) == nil)
+        expect(audit([]), "T5")
+        expect(history.read(0, at: 0, in: orders, time: 9), "T5")
+        #expect(history.read(0, at: 0, in: orders, time: 10) == nil)
+        expect(history.read(0, at: 1, in: orders, time: 10), "T5")
+    }
+
+    @Test func aSendBackEndsAsOneCopy() {
+        #expect(history.acknowledged(history.send(to: orders), at: 0) == nil)
+        history.sendBack(at: 0, in: orders, group: "g", retryTime: 10).isOwed = true
+        expect(audit([0]), "T6")
+        expect(history.read(0, at: 0, in: RocketMQPartition(topic: "%RETRY%g"), time: 9), "T5")
+        #expect(audit([0]) == nil)
+        expect(history.read(0, at: 0, in: RocketMQPartition(topic: "%DLQ%g")), "T6")
+    }
 }
 
 struct RocketMQGroupHistoryTests {
@@ -58,6 +96,15 @@ struct RocketMQGroupHistoryTests {
             expect(history.responded(to: history.beginQuery(orders), offset: offset), "T8")
         }
         expect(history.responded(to: history.beginQuery(RocketMQPartition(index: 1)), offset: nil), "T8")
+    }
+
+    @Test func twoConsumersNeverTrustOneLock() {
+        #expect(history.locked(orders, by: "a", during: 0..<10) == nil)
+        #expect(history.locked(orders, by: "b", during: 10..<20) == nil)
+        history.unlocked(orders, by: "b")
+        #expect(history.locked(orders, by: "a", during: 15..<25) == nil)
+        history.unlocked(orders, by: "b")
+        expect(history.locked(orders, by: "b", during: 24..<34), "T7")
     }
 
     @Test func aPullLeavesOutOnlyOtherTags() {

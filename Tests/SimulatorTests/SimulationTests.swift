@@ -19,7 +19,7 @@ struct SimulationTests {
         return (lines.all, result)
     }
 
-    @Test(arguments: [UInt64(3), 21, 34, 1_000_001]) func theSameSeedGivesTheSameRun(seed: UInt64) {
+    @Test(arguments: [UInt64(3), 21, 34, 1_000_001, 2_000_000]) func theSameSeedGivesTheSameRun(seed: UInt64) {
         let first = transcript(seed)
         let second = transcript(seed)
         #expect(first.lines == second.lines)

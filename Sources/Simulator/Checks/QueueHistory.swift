@@ -61,6 +61,8 @@ final class QueueHistory {
         var holders: [Int] = []
         /// Channels that have requeued the copy as a failed delivery, with one element for each failure.
         var failures: [Int] = []
+        /// Logical times at which failed deliveries were known to be committed.
+        var committedFailures: [Int] = []
     }
 
     /// Path from a publishing channel through a queue to a consuming channel. Each priority has its own path.
@@ -237,6 +239,12 @@ final class QueueHistory {
         return nil
     }
 
+    /// Records that failed deliveries of these copies are known to be committed, so that each later leader counts them.
+    func committed(failures: [Copy]) {
+        let time = nextTimestamp()
+        for copy in failures { self[copy].committedFailures.append(time) }
+    }
+
     /// Checks that a copy that a client has seen was published to its queue and not refused. Marks the rest of the
     /// copy's transaction as committed.
     private func exists(_ copy: Copy) -> String? {
@@ -271,8 +279,11 @@ final class QueueHistory {
         if !isRedelivered, isKnown || state.hadFirstDelivery {
             return "Q3: \(name(copy)) was delivered before, but is not flagged"
         }
-        let failures = state.failures.count { $0 == subscription.channel }
-        if !copy.isDead, failures > queues[copy.queue].deliveryLimit ?? .max {
+        // The failure that exceeds the limit is not logged as a count, and its dead letter may have to wait.
+        let limit = queues[copy.queue].deliveryLimit ?? .max
+        let earlier = min(state.committedFailures.count { $0 < subscription.since }, limit)
+        let failures = earlier + state.failures.count { $0 == subscription.channel }
+        if !copy.isDead, failures > limit {
             return "Q5: \(name(copy)) came again after \(failures) failures"
         }
         return nil

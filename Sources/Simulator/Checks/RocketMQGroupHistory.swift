@@ -1,5 +1,5 @@
-/// Records what a group of RocketMQ consumers is told and commits, and checks the rule T8 of `Check/Simulator.md`.
-/// Times are in microseconds. Methods that return a `String?` return the violation, or nil.
+/// Records what a group of RocketMQ consumers is told and commits, and checks the rules T7 and T8 of
+/// `Check/Simulator.md`. Times are in microseconds. Methods that return a `String?` return the violation, or nil.
 final class RocketMQGroupHistory {
     /// An offset that a consumer has sent, in a pull or in a request of its own.
     final class Commit {
@@ -32,6 +32,8 @@ final class RocketMQGroupHistory {
     private var stored: [RocketMQPartition: [Int64]] = [:]
     /// Offsets that the responses to pulls have left out.
     private var omitted: [(partition: RocketMQPartition, offset: Int64)] = []
+    /// The consumer that has last got the lock of each partition, and the time until which it trusts the lock.
+    private var locks: [RocketMQPartition: (client: String, end: UInt64)] = [:]
     /// Number of times that a stored offset went back for a good reason.
     private(set) var rewinds = 0
 
@@ -88,6 +90,22 @@ final class RocketMQGroupHistory {
         let values = ([0] + (stored[query.partition] ?? [])).dropFirst(query.changes)
         if values.contains(where: { $0 <= offset }), values.contains(where: { $0 >= offset }) { return nil }
         return "T8: \(group.name) is told the offset \(offset) in \(query.partition), but has \(Array(values))"
+    }
+
+    // MARK: Locks
+
+    func holder(of partition: RocketMQPartition) -> String? { locks[partition]?.client }
+
+    /// Records that a consumer has got or renewed a lock, and trusts it during `span`.
+    func locked(_ partition: RocketMQPartition, by client: String, during span: Range<UInt64>) -> String? {
+        guard let other = locks.updateValue((client, span.upperBound), forKey: partition), other.client != client,
+            other.end > span.lowerBound
+        else { return nil }
+        return "T7: \(client) gets the lock of \(partition), which \(other.client) still trusts"
+    }
+
+    func unlocked(_ partition: RocketMQPartition, by client: String) {
+        if holder(of: partition) == client { locks[partition]?.end = 0 }
     }
 
     // MARK: Pulls

@@ -17,11 +17,29 @@ final class Isolations {
     func first(of machine: Int, from start: UInt64) -> UInt64 { times[machine]?.first { $0 >= start } ?? .max }
 }
 
-/// Records what RocketMQ producers send and what any client reads, and checks the rules T1 and T2 of
+/// Records what RocketMQ producers send and what any client reads, and checks the rules T1 to T6 of
 /// `Check/Simulator.md`. A client's retry has new message ids, so each id belongs to one request. Times are in
 /// microseconds. Methods that return a `String?` return the violation, or nil.
 final class RocketMQHistory {
+    enum Kind: Equatable {
+        case plain
+        /// The value is the time before which the message must not arrive.
+        case delayed(UInt64)
+        /// The value is the time before which the message must not be checked.
+        case half(UInt64)
+
+        /// The rule that demands a single copy.
+        fileprivate var rule: String {
+            switch self {
+            case .plain: "T2"
+            case .delayed: "T5"
+            case .half: "T3"
+            }
+        }
+    }
+
     private struct Message {
+        let kind: Kind
         let target: RocketMQPartition
         let connection: Int
         let machine: Int
@@ -32,6 +50,39 @@ final class RocketMQHistory {
         var failedAt: UInt64?
         /// Offset in `target`; nil until a client has learned it.
         var offset: Int64?
+        var isAcknowledged = false
+        var half = HalfState()
+    }
+
+    private struct HalfState {
+        /// Whether the first end may be a commit, and whether it may be a rollback.
+        var may = (commit: false, rollBack: false)
+        /// True once an end was acknowledged. Ends that are sent later have no effect.
+        var isEnded = false
+        var checks = 0
+        var parkedOffset: Int64?
+    }
+
+    /// A request that returns a message to its group.
+    final class SendBack {
+        /// Place at which the consumer has read the message.
+        fileprivate let origin: Place
+        fileprivate let retryTime: UInt64
+        /// Whether the request was acknowledged, or has reached a node that still runs.
+        var isOwed = false
+
+        fileprivate init(origin: Place, retryTime: UInt64) { (self.origin, self.retryTime) = (origin, retryTime) }
+    }
+
+    fileprivate struct Place: Hashable {
+        let partition: RocketMQPartition
+        let offset: Int64
+    }
+
+    /// The send-backs of one message in one group, and the retries and dead letters that clients have seen.
+    private struct Returns {
+        var requests: [SendBack] = []
+        var copies: Set<Place> = []
     }
 
     private struct Path: Hashable {
@@ -43,7 +94,11 @@ final class RocketMQHistory {
     private var messages: [Message] = []
     /// Message at each offset that a client has learned of.
     private var contents: [RocketMQPartition: [Int64: Int]] = [:]
+    /// By group and message.
+    private var returns: [String: [Int: Returns]] = [:]
     private(set) var acknowledgedCount = 0
+    /// Time by which wrong clocks may have brought a deadline forward.
+    var clockError: UInt64 = 0
 
     /// Number of messages that are stored although their producer got an error.
     var storedFailures: Int { messages.count { $0.failedAt != nil && $0.offset != nil } }
@@ -56,17 +111,21 @@ final class RocketMQHistory {
 
     /// Registers the messages of one request, and returns their ids.
     func send(
-        count: Int = 1, to target: RocketMQPartition, connection: Int = 0, machine: Int = 0, at time: UInt64 = 0
+        _ kind: Kind = .plain, count: Int = 1, to target: RocketMQPartition, connection: Int = 0, machine: Int = 0,
+        at time: UInt64 = 0
     ) -> Range<Int> {
         let batch = messages.count..<messages.count + count
-        let message = Message(target: target, connection: connection, machine: machine, sentAt: time, batch: batch)
+        let message = Message(
+            kind: kind, target: target, connection: connection, machine: machine, sentAt: time, batch: batch)
         messages += repeatElement(message, count: count)
         return batch
     }
 
-    /// Records SEND_OK. `offset` is that of the first message.
+    /// Records SEND_OK. `offset` is that of the first message, if the messages are plain ones.
     func acknowledged(_ batch: Range<Int>, at offset: Int64) -> String? {
         acknowledgedCount += batch.count
+        for message in batch { messages[message].isAcknowledged = true }
+        guard messages[batch.lowerBound].kind == .plain else { return nil }
         return zip(batch, offset...).lazy.compactMap { self.read($0, at: $1, in: self.messages[$0].target) }.first
     }
 
@@ -74,19 +133,79 @@ final class RocketMQHistory {
         for message in batch { messages[message].failedAt = time }
     }
 
+    // MARK: Half messages
+
+    func willEnd(_ message: Int, commits: Bool) {
+        if messages[message].half.isEnded { return }
+        if commits { messages[message].half.may.commit = true } else { messages[message].half.may.rollBack = true }
+    }
+
+    func endAcknowledged(_ message: Int) { messages[message].half.isEnded = true }
+
+    func checks(of message: Int) -> Int { messages[message].half.checks }
+
+    func checked(_ message: Int, limit: Int, at time: UInt64) -> String? {
+        guard messages.indices.contains(message), case .half(let first) = messages[message].kind else {
+            return "T4: message \(message) is checked, but is no half message"
+        }
+        messages[message].half.checks += 1
+        if time + clockError < first { return "T4: message \(message) is checked \(first - time) µs early" }
+        return checks(of: message) > limit ? "T4: message \(message) is checked more than \(limit) times" : nil
+    }
+
+    // MARK: Send-backs
+
+    /// Registers a send-back of the message at `offset`. Its retry must not arrive before `retryTime`.
+    func sendBack(at offset: Int64, in partition: RocketMQPartition, group: String, retryTime: UInt64) -> SendBack {
+        let request = SendBack(origin: Place(partition: partition, offset: offset), retryTime: retryTime)
+        if let message = message(at: offset, in: partition) {
+            returns[group, default: [:]][message, default: Returns()].requests.append(request)
+        }
+        return request
+    }
+
     // MARK: Reading
 
-    func read(_ message: Int, at offset: Int64, in partition: RocketMQPartition) -> String? {
-        guard messages.indices.contains(message), messages[message].target == partition else {
-            return "T1: message \(message) was never sent to \(partition)"
+    func read(_ id: Int, at offset: Int64, in partition: RocketMQPartition, time: UInt64 = 0) -> String? {
+        guard messages.indices.contains(id) else { return "T1: message \(id) was never sent" }
+        if let other = contents[partition, default: [:]].updateValue(id, forKey: offset), other != id {
+            return "T1: offset \(offset) of \(partition) had message \(other), and now has message \(id)"
         }
-        if let other = contents[partition, default: [:]].updateValue(message, forKey: offset), other != message {
-            return "T1: offset \(offset) of \(partition) had message \(other), and now has message \(message)"
+        if partition.topic == RocketMQPlan.parkedTopic { return readParked(id, at: offset) }
+        if partition.topic.hasPrefix("%") { return readCopy(id, at: Place(partition: partition, offset: offset), time) }
+        let message = messages[id]
+        guard message.target == partition else { return "T1: message \(id) was never sent to \(partition)" }
+        if let known = message.offset, known != offset {
+            return "\(message.kind.rule): message \(id) is stored at \(known) and at \(offset) of \(partition)"
         }
-        if let known = messages[message].offset, known != offset {
-            return "T2: message \(message) is stored at \(known) and at \(offset) of \(partition)"
+        messages[id].offset = offset
+        switch message.kind {
+        case .delayed(let due) where time + clockError < due: return "T5: message \(id) arrives \(due - time) µs early"
+        case .half where !message.half.may.commit || message.half.parkedOffset != nil:
+            return "T3: message \(id) is visible, but its first end was no commit"
+        default: return nil
         }
-        messages[message].offset = offset
+    }
+
+    private func readParked(_ id: Int, at offset: Int64) -> String? {
+        guard case .half = messages[id].kind, messages[id].offset == nil,
+            messages[id].half.parkedOffset ?? offset == offset
+        else { return "T3: message \(id) is parked, but was not open" }
+        messages[id].half.parkedOffset = offset
+        return nil
+    }
+
+    /// Records a retry or a dead letter.
+    private func readCopy(_ id: Int, at place: Place, _ time: UInt64) -> String? {
+        let group = String(place.partition.topic.dropFirst().drop { $0 != "%" }.dropFirst())
+        var known = returns[group]?[id] ?? Returns()
+        guard known.copies.insert(place).inserted else { return nil }
+        returns[group, default: [:]][id] = known
+        let retries = known.copies.count { $0.partition.topic.hasPrefix("%RETRY%") }
+        if known.copies.count > known.requests.count { return "T6: message \(id) has more copies than send-backs" }
+        if retries > known.requests.count(where: { $0.retryTime <= time + clockError }) {
+            return "T5: a retry of message \(id) arrives early"
+        }
         return nil
     }
 
@@ -96,6 +215,7 @@ final class RocketMQHistory {
     func audit(ends: [RocketMQPartition: Int64]) -> String? {
         var latest: [Path: Int64] = [:]
         for (id, message) in messages.enumerated() {
+            if let wrong = checkArrival(of: id) ?? checkReturns(of: id) { return wrong }
             let first = messages[message.batch.lowerBound].offset
             guard message.offset == first.map({ $0 + Int64(id - message.batch.lowerBound) }) else {
                 return "T2: the batch \(message.batch) is not stored as a whole"
@@ -104,11 +224,30 @@ final class RocketMQHistory {
             guard offset < ends[message.target] ?? 0 else {
                 return "T1: message \(id) was at offset \(offset) of \(message.target), and is lost"
             }
+            guard message.kind == .plain else { continue }
             let path = Path(connection: message.connection, target: message.target)
             if let before = latest.updateValue(offset, forKey: path), before > offset {
                 return "T2: message \(id) is stored before an earlier message of its connection"
             }
             if let wrong = checkFailure(of: id, at: offset) { return wrong }
+        }
+        return nil
+    }
+
+    private func checkArrival(of id: Int) -> String? {
+        let message = messages[id]
+        guard message.isAcknowledged, message.offset == nil, message.half.parkedOffset == nil,
+            !message.half.may.rollBack
+        else { return nil }
+        return "\(message.kind.rule): message \(id) was acknowledged, but never arrives"
+    }
+
+    private func checkReturns(of id: Int) -> String? {
+        for group in returns.keys.sorted() {
+            guard let returns = returns[group]?[id] else { continue }
+            if returns.copies.count < Set(returns.requests.filter(\.isOwed).map(\.origin)).count {
+                return "T6: \(group) has returned message \(id), and gets neither a retry nor a dead letter"
+            }
         }
         return nil
     }

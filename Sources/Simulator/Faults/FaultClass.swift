@@ -137,6 +137,18 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case offsetRewound = "offset-rewound"
     case levelRefused = "level-refused"
     case levelRaised = "level-raised"
+    case halfChecked = "half-checked"
+    case halfParked = "half-parked"
+    case halfEndedTwice = "half-ended-twice"
+    case messageRetried = "message-retried"
+    case deadLettered = "dead-lettered"
+    // A consumer has stopped waiting for a send-back, and goes on without it.
+    case sendBackAbandoned = "send-back-abandoned"
+    case sendBackOutlivedLeader = "send-back-outlived-leader"
+    case lockRefused = "lock-refused"
+    case lockHandedOver = "lock-handed-over"
+    case partitionAdded = "partition-added"
+    case intruderRefused = "intruder-refused"
 }
 
 /// Number of times that each fault has taken effect.

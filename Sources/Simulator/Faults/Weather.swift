@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastPorts
 
 /// Watches the effects of the faults, for rules that hold only after a node was cut off, or while all nodes are well.
@@ -6,22 +7,29 @@ final class Weather {
     private static let interval: UInt64 = 50_000
 
     private unowned let simulation: Simulation
-    private let isolations: Isolations
+    private let history: RocketMQHistory
     /// Number of faults and process starts at the last look. It shows what has come and gone between two looks.
     private var disturbances = 0
     private var calmStart: UInt64?
 
-    init(simulation: Simulation, isolations: Isolations) {
-        (self.simulation, self.isolations) = (simulation, isolations)
-    }
+    init(simulation: Simulation, history: RocketMQHistory) { (self.simulation, self.history) = (simulation, history) }
 
     func begin() {
         let machines = simulation.machines
         for machine in machines where machines.allSatisfy({ $0.transport?.connections[machine.id] == nil }) {
-            isolations.record(machine.number, at: simulation.now)
+            history.isolations.record(machine.number, at: simulation.now)
         }
+        for machine in machines { history.clockError = max(history.clockError, error(of: machine.clock)) }
         update()
         simulation.after(Self.interval) { [unowned self] in begin() }
+    }
+
+    /// Time by which a clock can bring a deadline forward, in microseconds. A clock that has jumped ahead cannot. A
+    /// leader whose clock has jumped back relies on the other nodes' reports, and these may be late.
+    private func error(of clock: MachineClock) -> UInt64 {
+        if clock.wallOffsetMilliseconds < 0 { return simulation.plan.safetyPhase }
+        let drifted = clock.wallMilliseconds - clock.wallOffsetMilliseconds - simulation.time.wallMilliseconds
+        return 20_000 + 2 * drifted.magnitude.converted(from: .milliseconds, to: .microseconds)
     }
 
     /// Time since which all nodes run and are connected, without any lasting fault; nil if that is not so now.

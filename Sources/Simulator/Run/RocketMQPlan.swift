@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastQueues
 import HoldfastRocketMQGateway
 import HoldfastSimulatedIO
 
@@ -11,9 +12,21 @@ struct RocketMQPlan: Sendable {
         let members: Int
         /// The tag that the group subscribes to; nil for all tags.
         let tag: String?
+        /// Whether the members lock their partitions. Otherwise they send some messages back.
+        var isOrderly = false
+
+        var retryTopic: String { "%RETRY%" + name }
+        var topics: [String] { isOrderly ? [RocketMQPlan.topic] : [RocketMQPlan.topic, retryTopic] }
     }
 
     static let topic = "orders"
+    static let parkedTopic = "TRANS_CHECK_MAX_TIME_TOPIC"
+    /// Wait of each delay level. Retries begin at level 3.
+    static let delayLevels: [UInt64] = [2_000_000, 3_000_000, 1_000_000]
+    static let maximumRetries: Int32 = 1
+    static let lockLifetime: UInt64 = 1_000_000
+    static let firstCheck: UInt64 = 500_000
+    static let maximumChecks = 3
 
     let seed: UInt64
     var producers: [RocketMQProducer.Style] = [.sync]
@@ -33,6 +46,11 @@ struct RocketMQPlan: Sendable {
     var upgradeTime: UInt64?
     /// Fault that is aimed at these clients. It makes up a third of the run's faults.
     var fault: FaultClass?
+    /// Whether all faults of the run are transfers of the leadership. Some rules hold only while all nodes are well.
+    var hasOnlyTransfers: Bool
+    /// Time when the topic gets another partition; nil if it gets none.
+    var growthTime: UInt64?
+    var hasIntruders: Bool
     var settings = RocketMQSettings()
     var gateways = GatewaySettings()
 
@@ -47,8 +65,29 @@ struct RocketMQPlan: Sendable {
         consumerLifetime = random.pick([1_000_000, 3_000_000, 20_000_000])
         processingTime = random.pick([1_000, 30_000, 300_000])
         maximumBodyBytes = random.pick([16, 600, 3_000])
-        if random.chance(perMille: 400) { upgradeTime = random.between(500_000...2_000_000) }
-        fault = random.pick([nil, .crashAtAnswer, .leaderFrozen, .transferToMember, .isolateFollower, .killOne])
+        if random.chance(perMille: 100) { upgradeTime = random.between(500_000...2_000_000) }
+        fault = random.pick([
+            nil, .crashAtAnswer, .leaderFrozen, .transferToMember, .isolateFollower, .killOne, .clockJump,
+        ])
+        hasOnlyTransfers = random.chance(perMille: 80)
+        if random.chance(perMille: 400) { growthTime = random.between(1_000_000...4_000_000) }
+        hasIntruders = random.chance(perMille: 200)
+        if hasIntruders, !producers.contains(.half) { producers.append(.half) }
+        if random.chance(perMille: 400) {
+            groups.append(Group(name: "ledger", members: 2, tag: nil, isOrderly: true))
+            if random.chance(perMille: 600) { groups.removeFirst() }
+        }
+        shortenLimits(&random)
+    }
+
+    private mutating func shortenLimits(_ random: inout SimulationRandom) {
+        settings.delayLevels = Self.delayLevels.map { .microseconds($0) }
+        settings.halfMessages.firstCheck = .microseconds(Self.firstCheck)
+        settings.halfMessages.checkInterval = .milliseconds(500)
+        settings.halfMessages.maximumChecks = Self.maximumChecks
+        settings.consumers.lockLifetime = .microseconds(Self.lockLifetime)
+        settings.consumers.lockRefusalHold = .milliseconds(100)
+        settings.consumers.lockTimeout = .milliseconds(200)
         settings.sendTimeout = .milliseconds(random.pick([200, 600, 2_000]))
         settings.maximumTimeWithoutLeader = .milliseconds(random.pick([300, 2_000]))
         settings.consumers.offsetInterval = .milliseconds(200)

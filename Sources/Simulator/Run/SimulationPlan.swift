@@ -69,9 +69,10 @@ package struct SimulationPlan: Sendable {
     /// Adds RocketMQ clients, in place of most other clients.
     private mutating func addRocketMQ() {
         var rocketMQ = RocketMQPlan(seed: seed)
+        if rocketMQ.hasOnlyTransfers { (faults, rocketMQ.fault) = ([.transferToMember], nil) }
         // An upgrade needs all members, so none of them may be missing for good.
-        if spares > 0 || faults.contains(where: (FaultClass.dataLossFaults + [.helix]).contains) {
-            rocketMQ.upgradeTime = nil
+        if rocketMQ.upgradeTime != nil {
+            faults.removeAll(where: (FaultClass.dataLossFaults + FaultClass.membershipFaults + [.helix]).contains)
         }
         settings.levels = rocketMQ.upgradeTime == nil ? ClusterLevel.supported : .first ... .transactionsV2
         self.rocketMQ = rocketMQ

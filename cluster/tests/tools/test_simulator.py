@@ -36,11 +36,18 @@ def test_no_seed_with_queues_fails_and_every_event_of_queues_happens():
 
 @pytest.mark.simulator
 @pytest.mark.timeout(600)
+def test_no_seed_with_rocketmq_clients_fails_and_every_event_of_theirs_happens():
+    code, words = simulate("--seeds", "1..200", "--rocketmq")
+    assert code == 0, words[-4000:]
+
+
+@pytest.mark.simulator
+@pytest.mark.timeout(600)
 def test_the_same_seeds_give_the_same_runs():
     """Compares the hash of all events between two processes, because Swift orders hash tables differently in each."""
     hashes = []
     for _ in range(2):
-        code, words = simulate("--seeds", "1000001..1000120")
+        code, words = simulate("--seeds", "2000001..2000120")
         assert code == 0 and re.search(r"^seeds with queues +60$", words, re.MULTILINE), words[-4000:]
         hashes.append(re.search(r"^event hash +([0-9a-f]+)$", words, re.MULTILINE).group(1))
     assert hashes[0] == hashes[1]

@@ -38,6 +38,8 @@ final class QueueConsumer: AMQPClient {
     private var unacked: [UnackedDelivery] = []
     /// Copies that were acked on the current channel.
     private var acked: [QueueHistory.Copy] = []
+    /// Copies whose delivery has failed on the current channel.
+    private var failed: [QueueHistory.Copy] = []
     private var isInTransaction = false
     private var isDeleting = false
     /// Time of the last ack, in microseconds.
@@ -71,7 +73,7 @@ final class QueueConsumer: AMQPClient {
     // MARK: Subscribing
 
     override func channelOpened() {
-        (unacked, acked, isInTransaction, isDeleting) = ([], [], false, false)
+        (unacked, acked, failed, isInTransaction, isDeleting) = ([], [], [], false, false)
         switch style {
         case .getter: get()
         case .holder: consume(prefetch: 1)
@@ -91,6 +93,8 @@ final class QueueConsumer: AMQPClient {
 
     override func channelClosed() {
         check(history.committed(acked))
+        // Below the level for delayed messages, a new leader forgets the failures.
+        if simulation.plan.rocketMQ?.upgradeTime == nil { history.committed(failures: failed) }
         if lastAck + 10_000 > simulation.now { notifyNemesis(.acksCommitted) }
     }
 
@@ -204,6 +208,7 @@ final class QueueConsumer: AMQPClient {
             simulation.logEvent(name, "says \(disposition)", "message \(other.copy.message)")
             history.settled(other.copy, disposition, on: channel)
             if disposition == .ack { acked.append(other.copy) }
+            if disposition == .fail { failed.append(other.copy) }
         }
         if disposition == .ack { lastAck = simulation.now }
         unacked.removeAll(where: isMeant)

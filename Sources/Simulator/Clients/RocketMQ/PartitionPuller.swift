@@ -13,6 +13,8 @@ final class PartitionPuller {
     private var next: Int64?
     /// Offsets of the messages that the application has not finished, in order.
     private var unfinished: [Int64] = []
+    /// Send-backs without a response: the message's offset, and the number of the connection.
+    private var openSendBacks: [(offset: Int64, connection: Int)] = []
     private(set) var isDropped = false
 
     init(_ partition: RocketMQPartition, of consumer: RocketMQConsumer) {
@@ -67,10 +69,18 @@ final class PartitionPuller {
         }
         let commit = history.commit(position, in: partition, machine: broker, at: simulation.now)
         let isOneway = consumer.random.chance(perMille: 600)
+        let connection = consumer.connect(to: broker).socket.number
         consumer.call(
             RemotingCommand(.updateConsumerOffset, isOneway: isOneway, fields: header.fields), at: broker,
             onRead: { [self] in commit.arrivedAt = simulation.now },
-            onResponse: { [self] in if $0.responseCode == .success { commit.acknowledgedAt = simulation.now } })
+            onResponse: { [self] response in
+                guard response.responseCode == .success else { return }
+                commit.acknowledgedAt = simulation.now
+                if let open = openSendBacks.first(where: { $0.connection == connection && $0.offset < position }) {
+                    consumer.check(
+                        "T6: offset \(position) of \(partition) is stored before the retry of \(open.offset)")
+                }
+            })
     }
 
     // MARK: Messages
@@ -107,14 +117,79 @@ final class PartitionPuller {
         consumer.check(history.pulled(messages.map(\.offset), from: start, next: end, in: partition))
         next = end
         for message in messages {
-            let id = try consumer.workload.identify(
-                body: message.body, key: message.properties["KEYS"], tag: message.properties["TAGS"])
-            consumer.check(consumer.history.read(id, at: message.offset, in: partition))
+            let id = try consumer.workload.identify(message)
+            consumer.check(consumer.history.read(id, at: message.offset, in: partition, time: simulation.now))
+            let isRetry = partition.topic != RocketMQPlan.topic
+            guard message.reconsumeTimes == (isRetry ? RocketMQPlan.maximumRetries : 0) else {
+                throw ViolationError("T6: message \(id) in \(partition) has \(message.reconsumeTimes) retries")
+            }
             unfinished.append(message.offset)
             consumer.after(about: consumer.plan.processingTime) { [self] in
-                unfinished.removeAll { $0 == message.offset }
+                // The application fails once on some messages, and always on a few.
+                let fails = !consumer.group.isOrderly && id % (isRetry ? 21 : 7) == 0
+                if fails { sendBack(message) } else { finish(message) }
             }
         }
         pull()
+    }
+
+    private func finish(_ message: StoredMessage) { unfinished.removeAll { $0 == message.offset } }
+
+    // MARK: Send-backs
+
+    private func register(_ message: StoredMessage) -> RocketMQHistory.SendBack {
+        consumer.history.sendBack(
+            at: message.offset, in: partition, group: consumer.group.name,
+            retryTime: simulation.now + RocketMQPlan.delayLevels[2])
+    }
+
+    private func sendBack(_ message: StoredMessage) {
+        guard !isDropped, let broker = consumer.broker else { return }
+        let header = SendBackRequest.with {
+            ($0.group, $0.locator) = (consumer.group.name, message.locator)
+            $0.maxReconsumeTimes = RocketMQPlan.maximumRetries
+            if consumer.language == .java { $0.originTopic = RocketMQPlan.topic }
+        }
+        let (record, elections) = (register(message), simulation.observer.elections)
+        let open = (offset: message.offset, connection: consumer.connect(to: broker).socket.number)
+        openSendBacks.append(open)
+        consumer.call(
+            RemotingCommand(.consumerSendMessageBack, fields: header.fields), at: broker,
+            timeout: consumer.random.pick([1, consumer.timeout, consumer.timeout]),
+            onRead: { [self] in consumer.workload.onRead(record, by: simulation.machines[broker]) },
+            onResponse: { [self] response in
+                openSendBacks.removeAll { $0 == open }
+                guard response.responseCode == .success else { return }
+                record.isOwed = true
+                if simulation.observer.elections > elections { simulation.coverage[.sendBackOutlivedLeader] += 1 }
+            },
+            completion: { [self] response in
+                if response?.responseCode == .success { return finish(message) }
+                if consumer.language == .java { return try sendCopy(of: message) }
+                // The C++ core of the Python package commits past the message.
+                simulation.coverage[.sendBackAbandoned] += 1
+                finish(message)
+                commit()
+            })
+    }
+
+    /// Sends the message to the retry topic, as Java does after a failed send-back.
+    private func sendCopy(of message: StoredMessage) throws {
+        guard let broker = consumer.broker else { return }
+        var properties = SimulatedRocketMQ.properties(of: try consumer.workload.identify(message))
+        properties.add("RETRY_TOPIC", RocketMQPlan.topic)
+        properties.add("DELAY", 3 + message.reconsumeTimes)
+        let header = SendRequest.with {
+            ($0.topic, $0.properties) = (consumer.group.retryTopic, properties.finish())
+            ($0.reconsumeTimes, $0.maxReconsumeTimes) = (message.reconsumeTimes + 1, RocketMQPlan.maximumRetries)
+        }
+        let record = register(message)
+        consumer.call(RemotingCommand(header.code, fields: header.fields, body: message.body), at: broker) { [self] in
+            guard $0?.responseCode == .success else {
+                return consumer.after(about: 500_000) { [self] in sendBack(message) }
+            }
+            record.isOwed = true
+            finish(message)
+        }
     }
 }

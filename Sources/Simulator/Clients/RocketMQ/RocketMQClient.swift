@@ -43,6 +43,8 @@ class RocketMQClient {
     private(set) var addresses: [String: Int] = [:]
     private var nextOpaque: Int32 = 0
     private(set) var isStopped = false
+    /// Whether the client sends nothing for a while, like a process that is being restarted.
+    var isAway = false
 
     init(name: String, workload: SimulatedRocketMQ, random: SimulationRandom) {
         var random = random
@@ -85,6 +87,7 @@ class RocketMQClient {
 
     func begin() {
         every(plan.routeInterval) { [unowned self] in
+            if isAway { return }
             for topic in topics { requestRoute(of: topic) }
             sendHeartbeats()
         }
@@ -153,6 +156,7 @@ class RocketMQClient {
         onResponse: ((RemotingCommand) throws -> Void)? = nil,
         completion: @escaping (RemotingCommand?) throws -> Void = { _ in }
     ) {
+        guard !isAway else { return complete(completion) }
         let (connection, opaque, start) = (connect(to: machine), nextOpaque, simulation.now)
         nextOpaque += 1
         var request = request

@@ -8,6 +8,14 @@ final class RocketMQConsumer: RocketMQClient {
     let groupHistory: RocketMQGroupHistory
     private var pullers: [PartitionPuller] = []
     private var isRebalancing = false
+    /// The partitions that the last rebalance has given to this consumer.
+    private var share: [RocketMQPartition] = []
+    /// Time until which an orderly consumer trusts each of its locks, in microseconds.
+    private var trusted: [RocketMQPartition: UInt64] = [:]
+    /// Number of unlock requests so far.
+    private var unlocks = 0
+    /// Whether an orderly consumer wants all partitions, like one with an outdated list of the members.
+    private lazy var isGreedy = group.isOrderly && random.chance(perMille: 400)
 
     init(name: String, workload: SimulatedRocketMQ, random: SimulationRandom, group: Int) {
         (self.group, groupHistory) = (workload.plan.groups[group], workload.groupHistories[group])
@@ -17,6 +25,8 @@ final class RocketMQConsumer: RocketMQClient {
     /// Machine of the broker name that consumers read from; nil before the first route.
     var broker: Int? { brokerName.flatMap { addresses[$0] } }
     var brokerName: String? { routes[RocketMQPlan.topic]?.first { $0.permission.contains(.read) }?.name }
+
+    override var topics: [String] { group.topics }
 
     override var heartbeat: Heartbeat {
         let subscriptions = topics.map {
@@ -29,6 +39,7 @@ final class RocketMQConsumer: RocketMQClient {
         super.begin()
         every(min(plan.routeInterval, 1_000_000)) { [unowned self] in rebalance() }
         every(400_000) { [unowned self] in for puller in pullers { puller.commit() } }
+        if group.isOrderly { every(RocketMQPlan.lockLifetime / 4) { [unowned self] in lock() } }
     }
 
     override func onRequest(_ request: RemotingCommand, from machine: Int) throws {
@@ -63,23 +74,70 @@ final class RocketMQConsumer: RocketMQClient {
             if let missing = required.first(where: { !members.contains($0) }) {
                 return check("T8: the members of \(group.name) are listed without \(missing)")
             }
+            guard !members.isEmpty else { throw ViolationError("T8: the list of the members is empty") }
             let partitions = topics.flatMap { topic in
                 let count = routes[topic]?.first { $0.permission.contains(.read) }?.partitionCount ?? 0
                 return (0..<count).map { RocketMQPartition(topic: topic, index: $0) }
             }
-            assign(partitions.filter { members[Int($0.index) % members.count] == name })
+            assign(partitions.filter { isGreedy || members[Int($0.index) % members.count] == name })
         }
     }
 
     private func assign(_ partitions: [RocketMQPartition]) {
-        for puller in pullers where !partitions.contains(puller.partition) {
-            simulation.coverage[.partitionHandedOver] += 1
-            puller.drop()
-        }
+        let lost = share.filter { !partitions.contains($0) }
+        simulation.coverage[.partitionHandedOver] += lost.count
+        share = partitions
+        updatePullers()
+        if group.isOrderly, !lost.isEmpty { unlock(lost) }
+    }
+
+    private func updatePullers() {
+        let owned = share.filter { !group.isOrderly || trusted[$0] ?? 0 > simulation.now }
+        for puller in pullers where !owned.contains(puller.partition) { puller.drop() }
         pullers.removeAll(where: \.isDropped)
-        for partition in partitions where !pullers.contains(where: { $0.partition == partition }) {
+        for partition in owned where !pullers.contains(where: { $0.partition == partition }) {
             pullers.append(PartitionPuller(partition, of: self))
             pullers.last?.begin()
         }
+    }
+
+    // MARK: Locks
+
+    private func lockBody(_ partitions: [RocketMQPartition]) -> ByteSlice {
+        let queues = partitions.map { MessageQueue(topic: $0.topic, brokerName: brokerName ?? "", partition: $0.index) }
+        return LockRequest(group: group.name, clientID: name, queues: queues).body
+    }
+
+    /// Takes and renews locks. Like a real client, the consumer trusts a lock for half of its lifetime.
+    private func lock() {
+        guard let broker, !share.isEmpty else { return }
+        let (wanted, before, lifetime) = (share, unlocks, RocketMQPlan.lockLifetime)
+        call(
+            RemotingCommand(.lockBatch, body: lockBody(wanted)), at: broker, timeout: lifetime / 4,
+            completion: { [unowned self] response in
+                defer { updatePullers() }
+                guard let response, response.responseCode == .success, unlocks == before else { return }
+                let granted = try LockResponse(body: response.body).queues.map(\.partition)
+                let span = simulation.now..<simulation.now + lifetime / 2
+                for partition in wanted {
+                    guard granted.contains(partition.index) else {
+                        simulation.coverage[.lockRefused] += 1
+                        continue
+                    }
+                    if groupHistory.holder(of: partition) ?? name != name { simulation.coverage[.lockHandedOver] += 1 }
+                    trusted[partition] = span.upperBound
+                    check(groupHistory.locked(partition, by: name, during: span))
+                }
+            })
+    }
+
+    private func unlock(_ partitions: [RocketMQPartition]) {
+        guard let broker else { return }
+        unlocks += 1
+        for partition in partitions {
+            trusted[partition] = nil
+            groupHistory.unlocked(partition, by: name)
+        }
+        call(RemotingCommand(.unlockBatch, isOneway: language == .java, body: lockBody(partitions)), at: broker)
     }
 }

@@ -11,6 +11,10 @@ class RocketMQProducer: RocketMQClient {
         /// Sends bursts without waiting, and sometimes pauses for long.
         case async
         case oneway, batch
+        /// Sends messages with a delay level or a due time.
+        case delayed
+        /// See `HalfMessageProducer`.
+        case half
     }
 
     private static let attempts = 3
@@ -34,8 +38,11 @@ class RocketMQProducer: RocketMQClient {
         pause()
     }
 
+    /// Called when a send has got SEND_OK in time.
+    func onSent(_ message: Int, _ response: SendResponse, at machine: Int) throws {}
+
     private func pause() {
-        let factor: UInt64 = style == .async ? random.pick([2, 2, 2, 10]) : 1
+        let factor: UInt64 = style == .async ? random.pick([2, 2, 2, 10]) : style == .half ? 2 : 1
         after(about: plan.sendInterval * factor * simulation.slowdown) { [unowned self] in
             guard !workload.isClosing else { return }
             guard style == .async else { return send { [unowned self] in pause() } }
@@ -51,30 +58,51 @@ class RocketMQProducer: RocketMQClient {
             (0..<broker.partitionCount).map { (broker: broker.name, partition: $0) }
         }
         turn += random.below(2)
-        guard !queues.isEmpty, case let queue = queues[turn % queues.count], let machine = addresses[queue.broker]
+        guard !isAway, !queues.isEmpty, case let queue = queues[turn % queues.count],
+            let machine = addresses[queue.broker]
         else { return then() }
+        let (kind, extras) = chooseKind()
         let batch = history.send(
-            count: style == .batch ? 1 + random.below(4) : 1, to: RocketMQPartition(index: queue.partition),
+            kind, count: style == .batch ? 1 + random.below(4) : 1, to: RocketMQPartition(index: queue.partition),
             connection: connect(to: machine).socket.number, machine: machine, at: simulation.now)
         simulation.logEvent(name, "produces", "messages \(batch) for partition \(queue.partition)")
         simulation.nemesis.onCrashPoint(.storing, in: simulation)
         let elections = simulation.observer.elections
         call(
-            request(for: batch, partition: queue.partition), at: machine,
+            request(for: batch, partition: queue.partition, extras), at: machine,
             onResponse: { [unowned self] in try record($0, to: batch, elections: elections) },
             completion: { [unowned self] response in
-                if response?.responseCode == .success || attempt == Self.attempts { return then() }
+                if let response, response.responseCode == .success {
+                    try onSent(batch.lowerBound, try SendResponse(response.fields), at: machine)
+                    return then()
+                }
+                if attempt == Self.attempts { return then() }
                 simulation.coverage[.sendRetried] += 1
                 send(attempt: attempt + 1, avoiding: queue.broker, then: then)
             })
         if style == .oneway { then() }
     }
 
-    private func request(for batch: Range<Int>, partition: Int32) -> RemotingCommand {
+    /// Returns the kind of the next message, and the properties that request this kind.
+    private func chooseKind() -> (RocketMQHistory.Kind, [(String, String)]) {
+        if style == .half {
+            return (.half(simulation.now + RocketMQPlan.firstCheck), [("TRAN_MSG", "true"), ("PGROUP", name)])
+        }
+        guard style == .delayed else { return (.plain, []) }
+        let level = random.below(RocketMQPlan.delayLevels.count)
+        if random.chance(perMille: 500) {
+            return (.delayed(simulation.now + RocketMQPlan.delayLevels[level]), [("DELAY", "\(level + 1)")])
+        }
+        let wait = random.between(0...2_500_000)
+        let due = simulation.time.wallMilliseconds + Duration.microseconds(wait).wholeMilliseconds
+        return (.delayed(simulation.now + wait), [("TIMER_DELIVER_MS", "\(due)")])
+    }
+
+    private func request(for batch: Range<Int>, partition: Int32, _ extras: [(String, String)]) -> RemotingCommand {
         var header = SendRequest.with {
             ($0.producerGroup, $0.topic, $0.partition) = (ByteSlice(utf8: name), RocketMQPlan.topic, partition)
             ($0.defaultTopic, $0.hasShortNames) = (ByteSlice(utf8: "TBW102"), language == .java)
-            $0.isBatch = style == .batch
+            ($0.isBatch, $0.systemFlags) = (style == .batch, SystemFlags(style == .half ? .prepared : .none))
         }
         var body = workload.body(of: batch.lowerBound)
         if header.isBatch {
@@ -86,9 +114,12 @@ class RocketMQProducer: RocketMQClient {
             body = writer.finish()
         } else {
             var properties = SimulatedRocketMQ.properties(of: batch.lowerBound)
+            for (name, value) in extras { properties.add(name, value) }
             header.properties = properties.finish()
             do {
-                if body.count > 2_000 { (body, header.systemFlags.rawValue) = (try Zlib.compress(body), 1) }
+                if body.count > 2_000, style != .half {
+                    (body, header.systemFlags.rawValue) = (try Zlib.compress(body), 1)
+                }
             } catch {
                 check("\(error)")
             }

@@ -39,6 +39,16 @@ final class RocketMQTopicReader: KafkaClient {
         }
     }
 
+    /// Gives the topic `count` partitions, as soon as it exists.
+    func growTopic(to count: Int32) {
+        let topic = CreatePartitionsRequest.Topic(name: RocketMQPlan.topic, count: count, assignments: nil)
+        callLeader(
+            CreatePartitionsRequest(topics: [topic], timeoutMs: timeoutMs, validateOnly: false),
+            as: CreatePartitionsResponse.self, while: { [unowned self] in !workload.isClosing },
+            code: { $0.results.first?.errorCode ?? .networkException },
+            then: { [unowned self] _, code in if code == .none { simulation.coverage[.partitionAdded] += 1 } })
+    }
+
     private func take(_ fetched: FetchResponse.Partition, of partition: RocketMQPartition) throws {
         let start = positions[partition] ?? 0
         try fetched.forEachCommittedBatch { header, batch, _ in
@@ -48,9 +58,10 @@ final class RocketMQTopicReader: KafkaClient {
                 }
                 let tag = record.headers.first { $0.name == "TAGS" }?.value
                 let id = try workload.identify(body: record.value ?? .empty, key: record.key, tag: tag)
-                if let wrong = workload.history.read(id, at: record.offset, in: partition) {
+                if let wrong = workload.history.read(id, at: record.offset, in: partition, time: simulation.now) {
                     throw ViolationError(wrong)
                 }
+                if partition.topic == RocketMQPlan.parkedTopic { workload.onParked(id) }
                 positions[partition] = record.offset + 1
             }
         }

@@ -15,7 +15,7 @@ final class SimulatedRocketMQ {
     let history = RocketMQHistory()
     private(set) var groupHistories: [RocketMQGroupHistory] = []
     let upgrade: RollingUpgrade?
-    private let weather: Weather
+    let weather: Weather
     private var random: SimulationRandom
     private var producers: [RocketMQProducer] = []
     /// All consumers so far, including those that have stopped.
@@ -23,6 +23,10 @@ final class SimulatedRocketMQ {
     /// All connections so far. A node may still read from one that its client has closed.
     private var connections: [RocketMQClient.Connection] = []
     private var readers: [RocketMQTopicReader] = []
+    private(set) var intruder: RocketMQIntruder?
+    private var kafkaIntruder: KafkaIntruder?
+    /// The send-backs that nodes have read, each with the process that has read it.
+    private var sendBacks: [(request: RocketMQHistory.SendBack, machine: Machine, incarnation: Int)] = []
     /// The partitions in the newest replicated state.
     private(set) var partitions: [RocketMQPartition] = []
     /// Log index of the newest replicated state that any node has had.
@@ -33,7 +37,7 @@ final class SimulatedRocketMQ {
         (self.simulation, self.plan) = (simulation, plan)
         random = SimulationRandom(seed: plan.seed)
         upgrade = plan.upgradeTime.map { RollingUpgrade(simulation: simulation, at: $0) }
-        weather = Weather(simulation: simulation, isolations: history.isolations)
+        weather = Weather(simulation: simulation, history: history)
         // A node's clock may be slow by a tenth.
         let lifetime = UInt64(plan.settings.consumers.offsetLifetime.wholeMilliseconds) * 1_200
         groupHistories = plan.groups.map { RocketMQGroupHistory($0, messages: history, offsetLifetime: lifetime) }
@@ -42,6 +46,15 @@ final class SimulatedRocketMQ {
     func begin() {
         weather.begin()
         let reader = addReader()
+        if let time = plan.growthTime {
+            simulation.after(time) { [unowned self] in reader.growTopic(to: Int32(plan.partitions ?? 4) + 1) }
+        }
+        if plan.hasIntruders {
+            intruder = RocketMQIntruder(name: "intruder", workload: self, random: random.fork())
+            kafkaIntruder = KafkaIntruder(name: "Kafka intruder", simulation: simulation, random: random.fork())
+            intruder?.begin()
+            kafkaIntruder?.step()
+        }
         guard let count = plan.partitions else { return startClients() }
         let configs = simulation.plan.hasRelaxed ? [(name: "holdfast.flush", value: "async")] : []
         reader.createTopic(RocketMQPlan.topic, partitions: count, configs: configs) { [unowned self] in startClients() }
@@ -57,8 +70,11 @@ final class SimulatedRocketMQ {
 
     private func startClients() {
         for (number, style) in plan.producers.enumerated() {
+            let name = "\(style)-\(number)"
             producers.append(
-                RocketMQProducer(name: "\(style)-\(number)", workload: self, random: random.fork(), style: style))
+                style == .half
+                    ? HalfMessageProducer(name: name, workload: self, random: random.fork(), style: style)
+                    : RocketMQProducer(name: name, workload: self, random: random.fork(), style: style))
             producers[number].begin()
         }
         for (number, group) in plan.groups.enumerated() {
@@ -80,6 +96,14 @@ final class SimulatedRocketMQ {
     }
 
     func keep(_ connection: RocketMQClient.Connection) { connections.append(connection) }
+
+    func onRead(_ sendBack: RocketMQHistory.SendBack, by machine: Machine) {
+        sendBacks.append((sendBack, machine, machine.incarnation))
+    }
+
+    func onParked(_ message: Int) {
+        for case let producer as HalfMessageProducer in producers { producer.onParked(message) }
+    }
 
     /// Whether every producer that waits for responses has got SEND_OK since `time`.
     func hasAcknowledgements(since time: UInt64) -> Bool {
@@ -111,12 +135,18 @@ final class SimulatedRocketMQ {
         return writer.finish()
     }
 
+    static func uniqueKey(of message: Int) -> String { "U\(message)" }
+
     static func properties(of message: Int) -> PropertyWriter {
         var writer = PropertyWriter()
-        writer.add("UNIQ_KEY", "U\(message)")
+        writer.add("UNIQ_KEY", uniqueKey(of: message))
         writer.add("KEYS", message)
         writer.add("TAGS", RocketMQHistory.tag(of: message))
         return writer
+    }
+
+    func identify(_ message: StoredMessage) throws -> Int {
+        try identify(body: message.body, key: message.properties["KEYS"], tag: message.properties["TAGS"])
     }
 
     /// Returns the id of the message that has this body, key and tag.
@@ -131,6 +161,9 @@ final class SimulatedRocketMQ {
 
     static func storedName(of topic: String) -> String { String(topic.map { $0 == "%" ? "." : $0 }) }
 
+    private lazy var topics =
+        [RocketMQPlan.topic, RocketMQPlan.parkedTopic] + plan.groups.flatMap { [$0.retryTopic, "%DLQ%" + $0.name] }
+
     /// End offset of a partition on a machine; nil if the machine does not have the partition.
     func end(of partition: RocketMQPartition, at machine: Machine) -> Int64? {
         guard let broker = machine.node?.replica.broker,
@@ -144,7 +177,7 @@ final class SimulatedRocketMQ {
         guard let replica = machine.node?.replica, replica.appliedIndex > observedIndex else { return }
         observedIndex = replica.appliedIndex
         partitions = []
-        for topic in [RocketMQPlan.topic] {
+        for topic in topics {
             guard let number = replica.broker.topicNumber(named: Self.storedName(of: topic)) else { continue }
             let indexes = 0..<Int32(replica.broker.partitionCount(ofTopic: number) ?? 0)
             partitions += indexes.map { RocketMQPartition(topic: topic, index: $0) }
@@ -168,17 +201,30 @@ final class SimulatedRocketMQ {
     func audit() {
         guard simulation.wait(for: backlog) else { return }
         for client in producers as [RocketMQClient] + consumers { client.stop() }
+        intruder?.stop()
+        for (request, machine, incarnation) in sendBacks where machine.isUp && machine.incarnation == incarnation {
+            request.isOwed = true
+        }
         let reader = addReader()
-        let unread = { [self] in
-            partitions.first { reader.positions[$0] ?? 0 != leaderEnd(of: $0) }.map { "I17: \($0) cannot be read" }
-        }
-        guard simulation.wait(for: unread) else { return }
+        // A send-back may still be on its way, so the history gets time to become right.
+        guard simulation.wait(for: { waitingWork() ?? unread(by: reader) ?? history.audit(ends: reader.positions) })
+        else { return }
         reader.isStopped = true
-        if let wrong = history.audit(ends: reader.positions) ?? groupHistories.compactMap({ $0.audit() }).first {
-            simulation.fail(wrong)
-        }
+        if let wrong = groupHistories.compactMap({ $0.audit() }).first { simulation.fail(wrong) }
         simulation.coverage[.failedSendStored] += history.storedFailures
+        let events: [(String, FaultClass)] = [
+            (RocketMQPlan.parkedTopic, .halfParked), ("%RETRY%", .messageRetried), ("%DLQ%", .deadLettered),
+        ]
+        for (partition, end) in reader.positions {
+            for (prefix, event) in events where partition.topic.hasPrefix(prefix) {
+                simulation.coverage[event] += Int(end)
+            }
+        }
         for group in groupHistories { simulation.coverage[.offsetRewound] += group.rewinds }
+    }
+
+    private func unread(by reader: RocketMQTopicReader) -> String? {
+        partitions.first { reader.positions[$0] ?? 0 != leaderEnd(of: $0) }.map { "I17: \($0) cannot be read" }
     }
 
     private func leaderEnd(of partition: RocketMQPartition) -> Int64? {
@@ -188,9 +234,26 @@ final class SimulatedRocketMQ {
     /// Describes work that the cluster or the consumers have not finished; nil if there is none.
     private func backlog() -> String? {
         for (group, history) in zip(plan.groups, groupHistories) {
-            for partition in partitions where history.storedOffset(in: partition) ?? 0 != leaderEnd(of: partition) {
+            for partition in partitions where group.topics.contains(partition.topic) {
+                if history.storedOffset(in: partition) ?? 0 == leaderEnd(of: partition) { continue }
                 return "I17: \(group.name) does not reach the end of \(partition)"
             }
+        }
+        return waitingWork()
+    }
+
+    /// Describes a message that waits in an internal queue; nil if there is none.
+    private func waitingWork() -> String? {
+        guard let broker = simulation.machines.first(where: \.isLeader)?.node?.replica.broker else {
+            return "I17: no node leads"
+        }
+        for number in broker.internalQueues {
+            guard let queue = broker.queue(ofTopic: number),
+                let partition = broker.partition(PartitionKey(queue: number)),
+                case let name = queue.declaration.name.name, name != "parked",
+                let first = queue.settled.complement(in: partition.logStartOffset..<partition.endOffset).first
+            else { continue }
+            return "\(name == "half" ? "T4" : "T5"): the message at offset \(first) stays in the queue \(name)"
         }
         return nil
     }
