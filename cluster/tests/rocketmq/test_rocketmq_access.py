@@ -17,14 +17,10 @@ pytestmark = pytest.mark.slow
 ALICE, BOB = ("alice", "secret-of-alice"), ("bob", "secret-of-bob")
 
 
-@pytest.fixture
-def secured(new_cluster, scratch):
-    """A cluster with logins, in which alice may write and bob may read the topic `orders`. Bob's groups begin with
-    `bob`."""
-    make_certificates(scratch)
-    cluster = new_cluster(node_type=TLSNode, serve_options=(
-        *QUICK_TIMERS, "--authorization", "true", "--super-users", "User:ANONYMOUS",
-        "--tls-certificate", str(scratch / "server.crt"), "--tls-key", str(scratch / "server.key")))
+def start_secured(new_cluster, *options, **details):
+    """A cluster with logins. Alice may write the topic `orders`. Bob may read it, in groups that begin with `bob`."""
+    options = (*QUICK_TIMERS, "--authorization", "true", "--super-users", "User:ANONYMOUS", *options)
+    cluster = new_cluster(serve_options=options, **details)
     create_topic(kafka_ports(cluster), "orders", 1)
     for user, secret in (ALICE, BOB):
         tool(cluster, "user", "set", user, stdin="password\n")
@@ -41,8 +37,8 @@ def wait_applied(cluster):
     wait_until(lambda: all(node.status()["applied"] >= last for node in cluster.nodes), SECONDS, "the followers")
 
 
-def test_both_packages_sign_their_requests(secured, rocketmq):
-    node = follower(secured)
+def test_both_packages_sign_their_requests(new_cluster, rocketmq):
+    node = follower(start_secured(new_cluster))
     consumers = [rocketmq.consumer(package, node, f"bob-{package}", "orders", credentials=BOB, failures={OLD: 1})
                  for package in PACKAGES]
     orderly = rocketmq.consumer(NEW, node, "bob-orderly", "orders", credentials=BOB, orderly=True)
@@ -63,7 +59,10 @@ def test_both_packages_sign_their_requests(secured, rocketmq):
     wait_until(lambda: any(one.retries for one in consumers[0].events), SECONDS, "the failed message to return")
 
 
-def test_tls_rights_and_quotas_hold_at_a_follower(secured, scratch):
+def test_tls_rights_and_quotas_hold_at_a_follower(new_cluster, scratch):
+    make_certificates(scratch)
+    secured = start_secured(new_cluster, "--tls-certificate", str(scratch / "server.crt"),
+                            "--tls-key", str(scratch / "server.key"), node_type=TLSNode)
     node = follower(secured)
     context = ssl.create_default_context(cafile=scratch / "ca.crt")
     for wrong in (None, ("alice", "guess"), ("alice", "password"), ("nobody", ALICE[1])):

@@ -66,7 +66,7 @@ def test_async_and_batch_sends_reach_a_pull_consumer(cluster, topic, rocketmq):
     assert [(one["body"], one["offset"]) for one in got] == list(zip(batch, range(40)))
     assert len({one["partition"] for one in got}) == 1 and len({one["id"] for one in got}) == 40
     producer.call("send_async", name, singles)
-    assert producer.events == [], "no send has failed"
+    assert [one.outcome for one in producer.wait(40)] == [0] * 40, "each callback gets SEND_OK"
     assert sorted(one["body"] for one in consumer.call("pull", name)) == singles
 
 

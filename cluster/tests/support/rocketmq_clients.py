@@ -96,7 +96,7 @@ class Client:
 
     def __init__(self, package, home, start, *arguments, **options):
         self.package, self.home = package, home
-        # Messages that the consumer has got, or that the producer was checked for, in the order of their arrival
+        # A consumer's messages, or a producer's checks and outcomes of async sends, in the order of their arrival
         self.events = []
         self._outcomes, self._open_calls = queue.Queue(), 0
         # Without a PATH, the package cannot start a compiler to look for its library.

@@ -114,11 +114,10 @@ def send_batch(topic, bodies, **details):
 
 
 def send_async(topic, bodies):
-    """Each outcome is an event. The package passes the result of a success wrongly, and crashes when it reads it."""
+    """Each outcome is an event."""
     for body in bodies:
-        client.send_async(_message(topic, body), None, lambda error: report("event", {"error": str(error)}))
-    while len(client._callback_refs) > len(bodies):
-        time.sleep(0.01)
+        client.send_async(_message(topic, body), lambda result: report("event", {"outcome": result.status}),
+                          lambda error: report("event", {"outcome": str(error)}))
 
 
 def send_in_transaction(topic, body, outcome, **details):
