@@ -101,6 +101,17 @@ struct OperationTests {
         #expect(nodes.ask("commit missing readers 7", leader) == "\(OperationError.refused(.unknownPartition))")
     }
 
+    @Test(arguments: [("", CommittedOffset.permanentMetadata), ("own", "own")])
+    func aPermanentOffsetStaysSoUnlessACommitHasMetadata(given: String, stored: String) throws {
+        let hub = nodes.hubs[leader]
+        let key = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "memo")), partition: 0)
+        for (offset, metadata) in [(Int64(5), CommittedOffset.permanentMetadata), (2, given)] {
+            hub.offsets.commit([CommittedOffset(key: key, offset: offset, metadata: metadata)], group: "g") { _ in }
+            nodes.cluster.run(milliseconds: 200)
+        }
+        #expect(hub.broker.offsets(ofGroup: "g").map { "\($0.offset) \($0.metadata)" } == ["2 \(stored)"])
+    }
+
     @Test func aWaitForAnEntryEndsWhenItIsAppliedOrAtTheDeadline() {
         let hub = nodes.hubs[follower]
         var results: [Bool] = []

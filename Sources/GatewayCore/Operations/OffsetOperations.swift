@@ -7,13 +7,19 @@ package struct OffsetOperations {
     let hub: GatewayHub
 
     /// Commits offsets for a member of the group. The caller has checked that the member may do so.
-    /// `completion` gets the partitions that do not exist; the offsets of all others are committed.
+    /// `completion` gets the partitions that do not exist; the offsets of all others are committed. An offset that
+    /// never expires stays so, unless the new one has metadata of its own.
     package func commit(
         _ offsets: [CommittedOffset], group: String,
         completion: @escaping (Result<[PartitionKey], OperationError>) -> Void
     ) {
         if group.isEmpty { return completion(.failure(.emptyGroupName)) }
         if offsets.isEmpty { return completion(.success([])) }
+        let (stored, permanent) = (hub.broker.offsets(ofGroup: group), CommittedOffset.permanentMetadata)
+        let offsets = offsets.map { new in
+            guard new.metadata.isEmpty, stored.offset(of: new.key)?.metadata == permanent else { return new }
+            return CommittedOffset(key: new.key, offset: new.offset, leaderEpoch: new.leaderEpoch, metadata: permanent)
+        }
         hub.propose([.offsets(.commit(group: group, offsets: offsets))]) { outcomes in
             if case .applied(.offsetsCommitted(let unknown)) = outcomes[0] { return completion(.success(unknown)) }
             completion(OperationError(outcomes[0]).map { .failure($0) } ?? .success([]))
@@ -21,14 +27,8 @@ package struct OffsetOperations {
     }
 
     /// Commits offsets for an operator. The group must have no members, because they would overwrite the offsets.
-    /// An offset that never expires stays so.
     package func reset(_ offsets: [CommittedOffset], group: String, completion: @escaping (OperationError?) -> Void) {
         if hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
-        let (stored, permanent) = (hub.broker.offsets(ofGroup: group), CommittedOffset.permanentMetadata)
-        let offsets = offsets.map {
-            stored.offset(of: $0.key)?.metadata == permanent
-                ? CommittedOffset(key: $0.key, offset: $0.offset, metadata: permanent) : $0
-        }
         commit(offsets, group: group) { result in
             switch result {
             case .success(let unknown): completion(unknown.isEmpty ? nil : .refused(.unknownPartition))
