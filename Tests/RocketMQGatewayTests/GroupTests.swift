@@ -133,4 +133,12 @@ struct GroupTests {
         let first = try client.call(request(.getEarliestMessageStoreTime, 0, ""))
         #expect(try TimestampResponse(first.fields).timestamp == 1_699_999_999_001)
     }
+
+    @Test func onlyTheLastSubscriptionOfATopicReachesTheLeader() throws {
+        let cluster = try RocketMQCluster(count: 1)
+        try cluster.connect().call(.join("a") { $0.subscriptions.append(Subscription(topic: "t", expression: "x")) })
+        cluster.settle()
+        let member = cluster.leader.rocketMQ?.consumers.members.members(of: "g").first
+        #expect(member?.consumer.subscriptions.map(\.expression) == ["x"])
+    }
 }

@@ -100,4 +100,15 @@ struct SignatureTests {
         cluster.run(milliseconds: 200)
         #expect(client.isReading)
     }
+
+    @Test func aWaitingPullKeepsTheRightsOfItsSigner() throws {
+        let cluster = try RocketMQCluster(count: 1, clients: { $0.access.isEnforced = true })
+        try cluster.allow("reader", .read, .topic, "t")
+        try cluster.allow("reader", .read, .group, "g")
+        try cluster.allow("writer", .write, .topic, "t")
+        let client = try cluster.connect(user: "reader")
+        let pull = client.post(.pull(from: 0, waits: true))
+        client.link?.acceptLogin(of: "writer")
+        #expect(try client.code(.send("m")) == .success && client.response(to: pull).code == 0)
+    }
 }

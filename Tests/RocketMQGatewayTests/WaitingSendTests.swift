@@ -118,4 +118,54 @@ struct WaitingSendTests {
         #expect(try other.code(end("m", offset, .rollback)) == .noPermission)
         #expect(try owner.code(end("m", offset, .commit)) == .success && cluster.bodies() == ["m"])
     }
+
+    @Test func aProducerWithoutTheRightUsesUpNoChecks() throws {
+        let cluster = try Self.cluster(isEnforced: true)
+        try cluster.allow("owner", .write, .topic, "t")
+        try cluster.allow("other", .write, .topic, "u")
+        let (sender, other) = (try cluster.connect(user: "owner"), try cluster.connect(user: "other"))
+        try other.call(Self.heartbeat)
+        _ = try prepare("m", sender)
+        sender.disconnect()
+        cluster.run(milliseconds: 5000)
+        let restarted = try cluster.connect(to: cluster.followers[1], user: "owner")
+        try restarted.call(Self.heartbeat)
+        cluster.run(milliseconds: 2500)
+        #expect(try checks(restarted).first == "m p 1" && checks(other).isEmpty)
+    }
+
+    @Test func aFewConnectionsCannotUseUpTheProducerGroups() throws {
+        let cluster = try Self.cluster(count: 1)
+        let clients = try (0...20).map { _ in try cluster.connect() }
+        for (number, client) in clients.enumerated() {
+            let groups = number < 20 ? (0..<1000).map { "\(number)-\($0)" } : ["p"]
+            client.post(RemotingCommand(.heartbeat, body: Heartbeat(clientID: "c", producerGroups: groups).body))
+        }
+        #expect(clients[20].gateway.transactions.producers.sessions(of: "p").count == 1)
+    }
+
+    @Test func waitingMessagesNeedTheCopiesThatTheirTopicWants() throws {
+        let cluster = try Self.cluster()
+        try cluster.createTopic("all", ["min.insync.replicas": "3"])
+        let client = try cluster.connect()
+        let delayed = RemotingCommand.send("m", to: "all", ["DELAY": "2"])
+        #expect(try client.code(delayed) == .success)
+        cluster.isolate(cluster.followers[1])
+        // The leader still counts the node as reachable, so this message is stored, but not acknowledged.
+        #expect(try client.code(delayed) == .serviceNotAvailable)
+        cluster.run(milliseconds: 1000)
+        let half = RemotingCommand.send("m", to: "all", ["TRAN_MSG": "true", "UNIQ_KEY": "u"])
+        #expect(try client.code(half) == .serviceNotAvailable && cluster.hub.waitingCounts.open == 0)
+        #expect(try client.code(.send("m", ["DELAY": "2"])) == .success)
+    }
+
+    @Test func aWholeBatchCannotBeDelayedOrPrepared() throws {
+        let client = try Self.cluster(count: 1).connect()
+        var writer = ByteWriter()
+        BatchMessage(body: ByteSlice(utf8: "m")).encode(into: &writer)
+        let body = writer.finish()
+        let lists: [KeyValuePairs<String, String>] = [["TRAN_MSG": "true"], ["DELAY": "1"], ["WAIT": "true"]]
+        let codes = try lists.map { try client.code(.send(bytes: body, $0) { $0.isBatch = true }) }
+        #expect(codes == [.messageIllegal, .messageIllegal, .success])
+    }
 }

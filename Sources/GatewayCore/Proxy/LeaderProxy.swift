@@ -28,7 +28,7 @@ package final class LeaderProxy {
     let writers: PartitionWriters
     let internalQueues: InternalAppender
     let halfMessages: HalfMessages
-    private let budget: ProxyBudget
+    let budget: ProxyBudget
     private let calls: PendingCalls
     private var observers: [CallID: (ByteSlice) -> Void] = [:]
     /// Whether the proxy keeps a connection to the leader. False until its first use.

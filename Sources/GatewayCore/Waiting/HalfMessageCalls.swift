@@ -53,6 +53,18 @@ struct ProducerGroupsCall: LeaderCall {
     func encode(into writer: inout ByteWriter) { writer.write(groups) }
 }
 
+/// Call that tells the leader of a check for which the node has found no producer.
+struct UndeliveredCheckCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 24
+
+    let offset: Int64
+
+    init(offset: Int64) { self.offset = offset }
+    init(from reader: inout ByteReader) throws(DecodeError) { offset = try reader.read() }
+    func encode(into writer: inout ByteWriter) { writer.write(offset) }
+}
+
 /// Notice that passes a check on to a node with a producer of its group.
 struct CheckNotice: LeaderNotice {
     static let id: CallID = 23

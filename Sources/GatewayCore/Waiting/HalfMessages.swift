@@ -96,6 +96,14 @@ package final class HalfMessages {
     /// that may write to the target. A check may be lost; the next one follows after `checkInterval`.
     package func observeChecks(_ handler: @escaping (HalfMessageCheck) -> Void) { observers.append(handler) }
 
+    /// Reports that no producer of this node could get a check. The check does not count, and the next one goes to
+    /// another node if possible. Otherwise a client without the right to the target could use up the checks.
+    package func reportUndelivered(_ check: HalfMessageCheck) {
+        // If the report is lost, the check counts like one that was lost itself.
+        let call = UndeliveredCheckCall(offset: check.position.offset)
+        hub.proxy.call(call, deadline: hub.now + settings.checkInterval) { _ in }
+    }
+
     // MARK: Operators
 
     /// Lists open or parked messages from the offset `start` on, on the leader: at most `limit`, and at most 1,000.
@@ -135,6 +143,10 @@ package final class HalfMessages {
             reports.append((session, Set(call.groups.prefix(Self.maximumGroups))))
             respond(.success(EmptyResponse()))
         }
+        proxy.serve(UndeliveredCheckCall.self) { [unowned self] call, session, respond in
+            hub.replica.leader?.queues?.halfMessages.onUndeliveredCheck(of: call.offset, at: session.node.rawValue)
+            respond(.success(EmptyResponse()))
+        }
         proxy.observe(CheckNotice.self) { [unowned self] notice in
             for observer in observers { observer(notice.check) }
         }
@@ -156,10 +168,13 @@ package final class HalfMessages {
         }
     }
 
-    /// Finds a node that has a producer of `group`, and room for a check. Returns the function that sends the check.
+    /// Finds a node that has a producer of `group`, and room for a check: `node`, or else the next one by id. Returns
+    /// the function that sends the check.
     private func findProducer(of group: String, preferring node: UInt32) -> ((HalfMessageCheck) -> Void)? {
         let sessions = reports.filter { $0.groups.contains(group) && $0.session.hasRoom }.map(\.session)
-        guard let session = sessions.first(where: { $0.node.rawValue == node }) ?? sessions.first else { return nil }
+        guard let session = sessions.min(by: { $0.node.rawValue &- node < $1.node.rawValue &- node }) else {
+            return nil
+        }
         return { session.notify(CheckNotice(check: $0)) }
     }
 

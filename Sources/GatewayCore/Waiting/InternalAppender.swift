@@ -18,6 +18,20 @@ private struct DeclareInternalCall: LeaderCall {
     func encode(into writer: inout ByteWriter) { writer.write(name) }
 }
 
+/// Call that fails unless the leader reaches `count` nodes. If it `waits`, the response also waits until so many nodes
+/// have all that the leader has applied.
+private struct CopiesCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 25
+
+    let count: UInt32
+    let waits: Bool
+
+    init(count: Int, waits: Bool) { (self.count, self.waits) = (UInt32(clamping: count), waits) }
+    init(from reader: inout ByteReader) throws(DecodeError) { (count, waits) = (try reader.read(), try reader.read()) }
+    func encode(into writer: inout ByteWriter) { writer.write(count, waits) }
+}
+
 /// Appends records to internal queues from any node. A queue is created when it is first needed.
 final class InternalAppender {
     private struct Append {
@@ -26,7 +40,19 @@ final class InternalAppender {
         let completion: WaitingCompletion
     }
 
+    private struct CopyWait {
+        let index: UInt64
+        let count: Int
+        let end: Instant
+        let respond: (Result<EmptyResponse, OperationError>) -> Void
+    }
+
+    /// Time after which the leader no longer waits for the copies of a record.
+    private static let copyTimeout = Duration.seconds(2)
+
     private unowned let hub: GatewayHub
+    /// On the leader, the calls that wait for copies.
+    private var copyWaits: [CopyWait] = []
     /// Queues that are being created, each with the appends that wait for it, in order.
     private var declaring: [(name: ByteString, appends: [Append])] = []
 
@@ -40,10 +66,43 @@ final class InternalAppender {
                 respond(key.map { .success($0) } ?? .failure(OperationError(outcomes[0]) ?? .notLeader))
             }
         }
+        proxy.serve(CopiesCall.self) { [unowned self] call, _, respond in
+            let count = Int(call.count)
+            guard hub.replica.membership.activeVoterCount >= count else {
+                return respond(.failure(call.waits ? .notEnoughReplicasAfterAppend : .notEnoughReplicas))
+            }
+            guard call.waits else { return respond(.success(EmptyResponse())) }
+            let end = hub.now + Self.copyTimeout
+            copyWaits.append(CopyWait(index: hub.replica.appliedIndex, count: count, end: end, respond: respond))
+        }
     }
 
-    /// Appends a record that waits for `event`, unless its target would refuse the record now.
+    /// Appends a record that waits for `event`, unless its target would refuse the record now. An append with a
+    /// deadline also needs the target's `min.insync.replicas`. Separate calls ensure that, because a batch of an
+    /// internal queue has records for many targets.
     func append(
+        _ record: NewRecord, to target: PartitionKey, _ event: WaitingEnvelope.Event, deadline: Instant,
+        completion: @escaping WaitingCompletion
+    ) {
+        let minimum = hub.broker.settings(ofTopic: target.topic).minimumInsyncReplicas
+        let copies = deadline == .distantFuture ? 0 : hub.replica.membership.copiesBeyondMajority(minimum)
+        if copies == 0 { return store(record, to: target, event, deadline: deadline, completion: completion) }
+        // The call's payload is small, so the record must count as pending memory by itself.
+        let size = record.maximumSize
+        if let error = hub.proxy.budget.take(size, mayRefuse: true) { return completion(.failure(error)) }
+        hub.proxy.call(CopiesCall(count: copies, waits: false), deadline: deadline) { [unowned self] result in
+            hub.proxy.budget.release(size)
+            if case .failure(let error) = result { return completion(.failure(error)) }
+            store(record, to: target, event, deadline: deadline) { [unowned self] stored in
+                guard case .success = stored else { return completion(stored) }
+                hub.proxy.call(CopiesCall(count: copies, waits: true), deadline: deadline) { copied in
+                    completion(copied.flatMap { _ in stored })
+                }
+            }
+        }
+    }
+
+    private func store(
         _ record: NewRecord, to target: PartitionKey, _ event: WaitingEnvelope.Event, deadline: Instant,
         completion: @escaping WaitingCompletion
     ) {
@@ -80,11 +139,25 @@ final class InternalAppender {
         }
     }
 
+    /// Responds to a call unless it must wait longer. Returns whether it has responded.
+    private func end(_ wait: CopyWait, now: Instant) -> Bool {
+        let isCopied = hub.replica.leader?.hasCopies(wait.count, of: wait.index)
+        switch isCopied {
+        case nil: wait.respond(.failure(.notLeader))
+        case true?: wait.respond(.success(EmptyResponse()))
+        case false?:
+            if now < wait.end { return false }
+            wait.respond(.failure(.notEnoughReplicasAfterAppend))
+        }
+        return true
+    }
+
     func tick(now: Instant) {
+        copyWaits = copyWaits.filter { !end($0, now: now) }
         let late = declaring.flatMap { $0.appends.filter { $0.deadline <= now } }
         for position in declaring.indices { declaring[position].appends.removeAll { $0.deadline <= now } }
         for append in late { append.completion(.failure(.timedOut)) }
     }
 
-    func abandon() { declaring = [] }
+    func abandon() { (declaring, copyWaits) = ([], []) }
 }

@@ -15,6 +15,7 @@ final class HalfMessageChecker {
         let offset: Int64
         /// The message's producer group; nil until the message is read.
         var group: String?
+        /// Node at which the search for a producer begins.
         var sender: UInt32 = 0
         var checks: UInt32 = 0
         /// Time at which the message is parked for its age.
@@ -59,7 +60,10 @@ final class HalfMessageChecker {
     func tick() {
         guard let queue = store.queue(named: InternalQueueName.open) else { return }
         (recentEnds, isDue) = ((queue.end, recentEnds.last), true)
-        if timers.count > 2 * queue.ready.count + 1_024 { timers.removeAll { !queue.ready.contains($0.offset) } }
+        if timers.count > 2 * queue.ready.count + 1_024 {
+            timers.removeAll { !queue.ready.contains($0.offset) }
+            store.undelivered = store.undelivered.filter { queue.ready.contains($0.key) }
+        }
         if queue.ready.isEmpty { reader.evict() }
     }
 
@@ -79,7 +83,12 @@ final class HalfMessageChecker {
     }
 
     private func nextTimer(of queue: InternalQueue, time: Int64) -> Timer? {
-        if let first = timers.min, first.due <= time { return timers.popMin() }
+        if let first = timers.min, first.due <= time, var timer = timers.popMin() {
+            if let node = store.undelivered.removeValue(forKey: timer.offset), timer.checks > 0 {
+                (timer.checks, timer.sender) = (timer.checks - 1, node &+ 1)
+            }
+            return timer
+        }
         guard let offset = queue.ready.first(from: scanned), offset < recentEnds.earlier else { return nil }
         scanned = offset + 1
         return Timer(due: time, offset: offset)

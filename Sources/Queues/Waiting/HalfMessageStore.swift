@@ -28,6 +28,8 @@ package final class HalfMessageStore {
     private var requests = Deque<Request>()
     /// Whether a request may be able to go on.
     var isDue = false
+    /// Open messages whose last check has reached no producer, by offset, each with the node that got the check.
+    var undelivered: [Int64: UInt32] = [:]
 
     init(_ context: QueueContext, _ log: QueueLog, _ mover: WaitingMover) {
         (self.context, self.log, self.mover) = (context, log, mover)
@@ -117,6 +119,11 @@ package final class HalfMessageStore {
             context.environment.waitingEvents.committed += 1
         }
         return .success((.ended, nil))
+    }
+
+    /// Notes that `node` has found no producer for the last check of an open message. That check does not count.
+    package func onUndeliveredCheck(of offset: Int64, at node: UInt32) {
+        if queue(named: InternalQueueName.open)?.ready.contains(offset) == true { undelivered[offset] = node }
     }
 
     // MARK: Listing

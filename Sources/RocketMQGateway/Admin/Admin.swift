@@ -66,7 +66,7 @@ struct AdminJob {
     let deadline: Instant
     fileprivate let done: () -> Void
 
-    var rights: Rights { responder.session.link.rights }
+    var rights: Rights { responder.rights }
 
     func respond(fields: HeaderFields = [:], body: ByteSlice = .empty) {
         guard body.count < RemotingCommand.maximumFrameBytes - 1024 else {

@@ -92,7 +92,9 @@ final class ClientRegistry {
             }
         }
         try register(heartbeat, request)
-        for group in heartbeat.producerGroups { gateway.transactions.producers.add(request.session, to: group) }
+        for group in heartbeat.producerGroups.prefix(ProducerRegistry.maximumGroupsPerSession) {
+            gateway.transactions.producers.add(request.session, to: group)
+        }
         if let refusal { throw refusal }
         request.respond()
     }
@@ -134,7 +136,10 @@ final class ClientRegistry {
     private func register(_ heartbeat: Heartbeat, _ request: Request) throws(RocketMQError) {
         let session = request.session
         var groups: [String: Registration.Group] = [:]
-        for consumer in heartbeat.consumers {
+        for var consumer in heartbeat.consumers {
+            // Only the last subscription of a topic counts. The leader would compare each one with another member's.
+            var topics: Set<String> = []
+            consumer.subscriptions = consumer.subscriptions.reversed().filter { topics.insert($0.topic).inserted }
             let filters = consumer.subscriptions.map {
                 ($0.topic, (tags: $0.filtersByTag ? TagExpression($0.expression) : nil, version: $0.version))
             }

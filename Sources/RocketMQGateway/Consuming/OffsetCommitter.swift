@@ -19,6 +19,8 @@ final class OffsetCommitter {
         var waiters: [Completion] = []
         /// Number of send-backs that must end before this batch and all later ones are sent.
         var holds = 0
+        /// Time from which callers no longer wait for the holds of this sealed batch.
+        var patienceEnd = Instant.distantFuture
 
         var count: Int { offsets.count + waiters.count }
     }
@@ -119,6 +121,7 @@ final class OffsetCommitter {
         guard group.sealed == nil else { return }
         group.isUrgent = false
         guard group.open.count > 0 else { return }
+        group.open.patienceEnd = hub.now + settings.offsetLifetime
         (group.sealed, group.open) = (group.open, Batch())
         sendSealed(of: group)
     }
@@ -151,7 +154,15 @@ final class OffsetCommitter {
     func tick(now: Instant) {
         guard now >= nextInterval else { return }
         nextInterval = now + settings.offsetInterval
-        for group in groups.values.sorted(by: { $0.name < $1.name }) { hurry(group) }
+        for group in groups.values.sorted(by: { $0.name < $1.name }) {
+            hurry(group)
+            // A send-back may wait for hours. The callers behind it would use up the room of all groups.
+            guard let sealed = group.sealed, sealed.holds > 0, sealed.patienceEnd <= now else { continue }
+            let waiters = sealed.waiters + group.open.waiters
+            (sealed.waiters, group.open.waiters) = ([], [])
+            count -= waiters.count
+            for waiter in waiters { waiter(.timedOut) }
+        }
     }
 
     func endTurn() {

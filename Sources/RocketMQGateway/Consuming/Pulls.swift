@@ -74,6 +74,8 @@ private final class Pull: LongPollRequest {
 
     private let pulls: Pulls
     private let responder: Responder
+    /// Rights of the pull's signer. A later request on the connection may have another signer.
+    private let rights: Rights
     private let group: String
     private let topic: RocketMQTopic
     private let key: PartitionKey
@@ -90,7 +92,7 @@ private final class Pull: LongPollRequest {
         _ filter: TagExpression?
     ) {
         (self.pulls, self.responder, self.topic, self.key) = (pulls, responder, topic, key)
-        (group, offset) = (header.group, header.offset)
+        (group, offset, rights) = (header.group, header.offset, responder.rights)
         (ownFilter, subscriptionVersion) = (filter, header.subscriptionVersion)
         weight = 1 + (header.subscription?.utf8.count ?? 0) / 128
         limits = RecordCursor.Limits(
@@ -173,7 +175,7 @@ private final class Pull: LongPollRequest {
         do throws(RocketMQError) {
             guard hub.broker.hasTopic(key.topic) else { throw .unknown(topic) }
             // The rules may have changed while the pull has waited.
-            if session.link.rights.mustRefuse(.read, .topic, topic.storedName) {
+            if rights.mustRefuse(.read, .topic, topic.storedName) {
                 throw RocketMQError(.noPermission, "the right to read topic \(topic.name) was revoked")
             }
             (limits.filter, limits.firstBytes) = (try filter(), session.responseRoom)

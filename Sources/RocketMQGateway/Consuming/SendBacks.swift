@@ -21,6 +21,10 @@ final class SendBacks {
         var hasCaughtUp = false
         /// Whether the retry topic has refused the copy.
         var mustDeadLetter = false
+        /// Whether the client commits past the message even if the send-back fails.
+        var isLastChance = false
+        /// Whether this send-back tries again for all blocked ones of its group.
+        var isProbe = false
 
         init(_ header: SendBackRequest, _ locator: Locator, _ responder: Responder, release: @escaping () -> Void) {
             (self.header, self.locator, self.responder) = (header, locator, responder)
@@ -35,6 +39,10 @@ final class SendBacks {
     /// Size of the copies on their way to the leader from which no further original is read, in bytes.
     private static let maximumCopyBytes = 16 << 20
     private static let resumedPerTick = 1000
+    /// Maximum number of blocked send-backs of one group.
+    private static let maximumBlocked = 1000
+    /// Maximum number of groups with blocked send-backs.
+    private static let maximumBlockedGroups = 16
 
     private unowned let gateway: RocketMQGateway
     private unowned let hub: GatewayHub
@@ -45,6 +53,9 @@ final class SendBacks {
     private var copyBytes = 0
     /// Send-backs that begin again at a later tick.
     private var paused = Deque<SendBack>()
+    /// Send-backs for which no target can be created, by group. One of each group tries again every second.
+    private var blocked: [String: [SendBack]] = [:]
+    private var nextProbe = Instant.zero
 
     init(_ gateway: RocketMQGateway, _ reader: RecordReader, _ committer: OffsetCommitter) {
         (self.gateway, hub, self.reader, self.committer) = (gateway, gateway.hub, reader, committer)
@@ -57,7 +68,9 @@ final class SendBacks {
         guard let locator = Locator(rawValue: header.locator) else { throw Self.missing }
         let responder = try request.responder.holding(Self.requestBytes)
         count += 1
-        begin(SendBack(header, locator, responder, release: committer.hold(group: header.group)))
+        let sendBack = SendBack(header, locator, responder, release: committer.hold(group: header.group))
+        sendBack.isLastChance = request.command.language == .cpp
+        begin(sendBack)
     }
 
     /// The topic for a send. A consumer that sends its own copy to the retry topic has counted the failure already. An
@@ -136,6 +149,7 @@ final class SendBacks {
             // The original is read again afterwards, so that waiting takes little memory.
             return gateway.topics.create(target, deadline: .distantFuture) { [unowned self] result in
                 guard case .failure(let error) = result else { return paused.append(sendBack) }
+                if isDead, sendBack.isLastChance, block(sendBack, error) { return }
                 onRefused(sendBack, isDead: isDead, error)
             }
         }
@@ -186,7 +200,19 @@ final class SendBacks {
         paused.append(sendBack)
     }
 
+    /// Lets a send-back wait until an operator has made room for its target. Returns false if too many wait.
+    private func block(_ sendBack: SendBack, _ error: RocketMQError) -> Bool {
+        let group = sendBack.header.group
+        guard blocked[group].map({ $0.count < Self.maximumBlocked }) ?? (blocked.count < Self.maximumBlockedGroups)
+        else { return false }
+        (sendBack.mustDeadLetter, sendBack.isProbe) = (false, false)
+        blocked[group, default: []].append(sendBack)
+        gateway.consumers.warn("failed messages of group \(group) wait for its topics: \(error.remark)")
+        return true
+    }
+
     private func end(_ sendBack: SendBack, _ error: RocketMQError?) {
+        if sendBack.isProbe { paused.append(contentsOf: blocked.removeValue(forKey: sendBack.header.group) ?? []) }
         count -= 1
         sendBack.releaseOffsets()
         guard let error else { return sendBack.responder.respond() }
@@ -196,11 +222,19 @@ final class SendBacks {
     }
 
     func tick() {
+        if hub.now >= nextProbe {
+            nextProbe = hub.now + .seconds(1)
+            for group in blocked.keys.sorted() {
+                guard let probe = blocked[group]?.popLast() else { continue }
+                probe.isProbe = true
+                paused.append(probe)
+            }
+        }
         guard copyBytes < Self.maximumCopyBytes else { return }
         for _ in 0..<min(paused.count, Self.resumedPerTick) { begin(paused.removeFirst()) }
     }
 
-    func abandon() { paused = [] }
+    func abandon() { (paused, blocked) = ([], [:]) }
 }
 
 extension NewRecord {

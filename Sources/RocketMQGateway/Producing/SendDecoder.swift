@@ -49,7 +49,12 @@ struct SendDecoder: Sendable {
             return send
         }
         for message in try BatchMessage.list(from: body, limit: Self.maximumMessages) { try add(message, to: &send) }
-        guard send.delay == nil, !send.isHalf else { throw .illegal("a batch cannot have delayed or half messages") }
+        // A client that delays or prepares a whole batch says so in the request's own properties.
+        var whole = DecodedSend()
+        try add(BatchMessage(body: .empty, properties: header.properties), to: &whole)
+        guard send.delay == nil, !send.isHalf, whole.delay == nil, !whole.isHalf else {
+            throw .illegal("a batch cannot have delayed or half messages")
+        }
         return send
     }
 

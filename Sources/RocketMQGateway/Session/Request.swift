@@ -29,7 +29,7 @@ struct Request {
 }
 
 extension Responder {
-    private var rights: Rights { session.link.rights }
+    var rights: Rights { heldRights ?? session.link.rights }
 
     /// Throws unless the client has this right. The topics of a group follow the group's rules.
     func require(_ operation: AclOperation, _ topic: RocketMQTopic) throws(RocketMQError) {
@@ -53,6 +53,8 @@ struct Responder {
     private let opaque: Int32
     private let format: RemotingCommand.Format
     private var heldBytes = 0
+    /// Rights of a request that waits. A later request on the connection may have another signer.
+    private var heldRights: Rights?
 
     init(_ session: RocketMQSession, _ command: RemotingCommand) {
         self.session = session
@@ -68,6 +70,7 @@ struct Responder {
         }
         var responder = self
         responder.heldBytes += bytes
+        responder.heldRights = rights
         session.heldBytes += bytes
         return responder
     }

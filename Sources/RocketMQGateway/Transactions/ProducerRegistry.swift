@@ -5,9 +5,13 @@ import HoldfastGatewayCore
 /// producer known, so the first check need not wait for a heartbeat.
 final class ProducerRegistry {
     /// Maximum number of groups of one connection.
-    private static let maximumGroupsPerSession = 1000
+    static let maximumGroupsPerSession = 1000
     /// Number of pairs of group and connection from which only a connection's first group is added.
     private static let maximumProducers = 100_000
+    /// Number of groups from which a connection can add few new ones. `HalfMessages` takes twice as many.
+    private static let crowdedGroups = 10_000
+    /// Number of groups that a connection can still have then.
+    private static let guaranteedGroups = 4
 
     private unowned let hub: GatewayHub
     /// Time for which a silent producer stays known. Later checks would be used up by a dead connection.
@@ -31,6 +35,7 @@ final class ProducerRegistry {
         if expiries[session.number]?[group] == nil {
             let known = expiries[session.number]?.count ?? 0
             guard known < (count < Self.maximumProducers ? Self.maximumGroupsPerSession : 1),
+                known < Self.guaranteedGroups || sessions.count < Self.crowdedGroups || sessions[group] != nil,
                 session.link.rights.allowWritingSomewhere, hub.halfMessages.addProducer(group: group)
             else { return }
             sessions[group, default: [:]][session.number] = session

@@ -84,6 +84,7 @@ final class Transactions {
                 return
             }
         }
+        hub.halfMessages.reportUndelivered(check)
     }
 
     private func send(_ check: HalfMessageCheck, of topic: RocketMQTopic, to session: RocketMQSession) -> Bool {
