@@ -159,7 +159,11 @@ final class PartitionPuller {
             onRead: { [self] in consumer.workload.onRead(record, by: simulation.machines[broker]) },
             onResponse: { [self] response in
                 openSendBacks.removeAll { $0 == open }
-                guard response.responseCode == .success else { return }
+                guard response.responseCode == .success else {
+                    // A node that has not applied the upgrade yet refuses all requests.
+                    if consumer.plan.upgradeTime != nil { return }
+                    throw ViolationError("T6: a send-back is given up: \(response.remark)")
+                }
                 record.isOwed = true
                 if simulation.observer.elections > elections { simulation.coverage[.sendBackOutlivedLeader] += 1 }
             },
