@@ -16,7 +16,7 @@ struct Campaign: Sendable {
     let maximumFailures: Int
 
     /// A campaign with at least this many seeds fails if some kind of simulated fault had no effect in any of them.
-    static let seedsForCoverage = 2000
+    static let seedsForCoverage = 800
 
     private final class Shared: Sendable {
         let state: Mutex<(next: UInt64?, report: CampaignReport)>

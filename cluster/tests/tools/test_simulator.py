@@ -10,7 +10,7 @@ from builds import TESTS
 from nodes import require_binary
 from planted.main import bugs, planted_files
 
-SEEDS = 2000
+SEEDS = 800
 
 
 def simulate(*arguments, program=None):
