@@ -19,7 +19,9 @@ struct RocketMQConfiguration: ProtocolConfiguration {
     ]
 
     static let featureSettings = [
-        Setting("rocketmq-delay-levels", "'1s 1m 1h 1d ...'", "delay of each level (default: RocketMQ's 18 levels)"),
+        Setting(
+            "rocketmq-delay-levels", "DELAYS",
+            "delay of each level, such as '1s 1m 1h 1d' (default: RocketMQ's 18 levels)"),
         Setting("rocketmq-first-check-ms", "MS", "age at which an open half message is first checked", "6000"),
         Setting("rocketmq-check-interval-ms", "MS", "interval between the checks of a half message", "30000"),
         Setting("rocketmq-max-checks", "N", "number of checks after which a half message is parked", "15"),
