@@ -123,6 +123,9 @@ class Reading(threading.Thread):
         self.consumer = Consumer({
             "bootstrap.servers": settings["bootstrap"], "client.id": settings["site"], "group.id": settings["site"],
             "enable.auto.commit": False, "auto.offset.reset": "error", "check.crcs": True, "fetch.wait.max.ms": 100,
+            # librdkafka 2.16 can stop for good if it bootstraps again while it validates an offset. It then logs
+            # "Broker handle destroyed without termination", and nothing more.
+            "metadata.recovery.strategy": "none",
             # Only this log shows why a consumer has stopped. The suite keeps it for failed rounds.
             "debug": "topic,metadata,fetch", "log_level": 7, **RECONNECT})
         self.consumer.assign([TopicPartition(settings["topic"], p, base) for p, base in enumerate(bases)])
