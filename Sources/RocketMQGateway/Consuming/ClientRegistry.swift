@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRocketMQWire
 
-/// What the last heartbeat of a connection has said.
+/// Contents of the last heartbeat of a connection.
 struct Registration {
     struct Group {
         let consumer: Heartbeat.Consumer

@@ -36,8 +36,8 @@ package struct Locator: Equatable, Sendable {
         return PartitionKey(topic: bits(4, topicWidth), partition: bits(4 + topicWidth, partitionWidth))
     }
 
-    /// Of all offsets with the locator's low bits, the one that is nearest to `reference`. It is never negative, but
-    /// may be beyond the partition's end.
+    /// The offset nearest to `reference` that has the locator's low bits. The result is never negative, but may be
+    /// beyond the partition's end.
     package func offset(near reference: Int64) -> Int64 {
         let start = 4 + topicWidth + partitionWidth
         let (low, period) = (rawValue >> start, Int64(1) << (63 - start))

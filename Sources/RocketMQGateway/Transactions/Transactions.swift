@@ -55,7 +55,7 @@ final class Transactions {
         ) { result in
             switch result {
             case .success(.ended): responder.respond()
-            // It is normal that the producer's own end and its response to a check both arrive.
+            // The producer's own end and its response to a check often both arrive.
             case .success(.notFound) where responder.isOneway: responder.finish()
             case .success(.notFound):
                 responder.fail(RocketMQError(.systemError, "the half message has ended already, or is parked"))
