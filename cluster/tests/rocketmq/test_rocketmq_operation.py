@@ -1,4 +1,4 @@
-"""What operators see of RocketMQ clients, and what they can do. All requests go to a follower, while a node is down."""
+"""Monitoring and administration of RocketMQ clients. All requests go to a follower, while a node is down."""
 
 import json
 
