@@ -144,18 +144,21 @@ struct AdminTests {
 
     @Test func messagesAreFoundByKeyAndID() throws {
         let cluster = try RocketMQCluster()
-        let (follower, leader) = (try cluster.connect(), try cluster.connect(to: cluster.leader))
+        let follower = try cluster.connect()
         for (number, keys) in ["x k", "kk", "k", "k y"].enumerated() {
             let properties: KeyValuePairs = ["KEYS": keys, "UNIQ_KEY": "U\(number)"]
             let (partition, time) = (Int32(number == 2 ? 1 : 0), Int64(100 + number))
             try follower.call(.send("\(number)", properties) { ($0.partition, $0.bornTimestamp) = (partition, time) })
         }
-        let found = try search(leader, "k")
-        #expect(try found.map(\.body.text) == ["3", "0", "2"] && search(follower, "k").isEmpty)
-        #expect(try search(leader, "U1", ["_UNIQUE_KEY_QUERY": true]).map(\.body.text) == ["1"])
-        #expect(try search(leader, "k", ["maxNum": 1]).map(\.body.text) == ["3"])
+        let found = try search(follower, "k")
+        #expect(found.map(\.body.text) == ["3", "0", "2"])
+        for other in [cluster.leader, cluster.followers[1]] {
+            #expect(try search(try cluster.connect(to: other), "k").isEmpty)
+        }
+        #expect(try search(follower, "U1", ["_UNIQUE_KEY_QUERY": true]).map(\.body.text) == ["1"])
+        #expect(try search(follower, "k", ["maxNum": 1]).map(\.body.text) == ["3"])
         let time = try #require(found.last).storeTimestamp
-        #expect(try search(leader, "k", ["beginTimestamp": time, "endTimestamp": time]).map(\.body.text) == ["2"])
+        #expect(try search(follower, "k", ["beginTimestamp": time, "endTimestamp": time]).map(\.body.text) == ["2"])
         for message in found {
             let response = try follower.call(RemotingCommand(.viewMessageByID, fields: ["offset": message.locator]))
             #expect(try StoredMessage.list(from: response.body).map(\.body) == [message.body])

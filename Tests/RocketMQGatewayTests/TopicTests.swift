@@ -28,14 +28,15 @@ struct TopicTests {
         let cluster = try RocketMQCluster()
         let (leader, first, second) = (cluster.leader, cluster.followers[0], cluster.followers[1])
         let (client, atLeader) = (try cluster.connect(), try cluster.connect(to: leader))
-        #expect(try route(client) == names(first, leader))
+        #expect(try route(client) == names(first, second))
         #expect(try route(atLeader) == names(leader, first))
-        #expect(try route(client, "TBW102") == names(first, leader, partitions: 8))
-        #expect(try route(client, "%RETRY%g") == names(first, leader, partitions: 1))
+        #expect(try route(client, "TBW102") == names(first, second, partitions: 8))
+        #expect(try route(client, "%RETRY%g") == names(first, second, partitions: 1))
         for topic in ["new", "%DLQ%g"] { #expect(try client.code(.route(topic)) == .topicNotExist) }
         cluster.isolate(first)
         cluster.run(milliseconds: 3000)
         #expect(try route(atLeader) == names(leader, second))
+        #expect(try route(try cluster.connect(to: second)) == names(second, leader))
         #expect(try [names(leader, second), names(second, leader)].contains(route(client)))
     }
 

@@ -51,14 +51,14 @@ final class MessageFinder {
 
     /// Handles the request for the messages with a key, or with a `UNIQ_KEY` (12).
     ///
-    /// Tools send it to both broker names, and join the results. The leader is always one of the two, so only the
-    /// leader searches. Otherwise each message would appear twice.
+    /// Tools send it to both broker names, and join the results. Only one of the two nodes searches, or each message
+    /// would appear twice.
     func search(_ request: Request) throws(RocketMQError) {
         let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
         try request.require(.read, topic)
         let query = try KeyQuery(request.command.fields)
-        if let leader = gateway.admin.cluster.otherLeader(for: request.session.link.client.listener) {
-            throw RocketMQError(.queryNotFound, "only the leader searches by key; it is at \(leader)")
+        if let other = gateway.routes.otherSearcher(for: request.session.link.client.listener) {
+            throw RocketMQError(.queryNotFound, "only one node searches by key; it is at \(other)")
         }
         try searches.run(request) { [unowned gateway] job throws(RocketMQError) in
             KeySearch(gateway, query, topic, job).start(in: try gateway.topics.readable(topic))

@@ -59,22 +59,38 @@ final class Routes {
         }
     }
 
+    /// Address of the node that searches by key, if that is another node. It is the first working node, and every route
+    /// has that one.
+    func otherSearcher(for listener: ClientListener) -> Endpoint? {
+        workingNodes.prefix { $0 != hub.replica.node }.lazy.compactMap { self.endpoint(of: $0, listener) }.first
+    }
+
+    /// The voters in reach of this node that are in sync. The leader is the last, so that the producers of a follower
+    /// have no send at the leader when it dies.
+    private var workingNodes: [NodeID] {
+        let replica = hub.replica
+        let behind = replica.membership.voterStatus?.outOfSync ?? []
+        let inReach = replica.membership.announcedVoters.filter {
+            $0 == replica.node || hub.node.connectedPeers.contains($0)
+        }
+        return inReach.filter { $0 != replica.leaderID && !behind.contains($0) }
+            + inReach.filter { $0 == replica.leaderID }
+    }
+
+    private func endpoint(of node: NodeID, _ listener: ClientListener) -> Endpoint? {
+        hub.replica.membership.advertisement(of: node).endpoint(of: listener.name)
+    }
+
     /// Addresses to which clients should connect, the best first.
     private func endpoints(of listener: ClientListener) -> [Endpoint] {
-        let replica = hub.replica
-        let own = ownAddress(of: listener).map { [$0.endpoint] } ?? []
-        let others = replica.membership.announcedVoters.filter { $0 != replica.node }
-        let behind = replica.membership.voterStatus?.outOfSync ?? []
-        let connected = others.filter(hub.node.connectedPeers.contains)
-        let usable = connected.filter { $0 == replica.leaderID }
-            + connected.filter { $0 != replica.leaderID && !behind.contains($0) }
-        let addresses = { (nodes: [NodeID]) in
-            nodes.compactMap { replica.membership.advertisement(of: $0).endpoint(of: listener.name) }
+        let (own, working) = (ownAddress(of: listener).map { [$0.endpoint] } ?? [], workingNodes)
+        let others = { [unowned self] (nodes: [NodeID]) in
+            nodes.filter { $0 != hub.replica.node }.compactMap { endpoint(of: $0, listener) }
                 .filter { !own.contains($0) }
         }
-        if isUsable { return own + addresses(usable) }
+        if isUsable { return own + others(working) }
         // This node may be cut off, so a node that it cannot reach may work well.
-        let elsewhere = addresses(usable + others.filter { !usable.contains($0) })
+        let elsewhere = others(working + hub.replica.membership.announcedVoters.filter { !working.contains($0) })
         return elsewhere.isEmpty ? own : elsewhere
     }
 
@@ -92,8 +108,7 @@ final class Routes {
 
     func ownAddress(of listener: ClientListener) -> RocketMQSettings.OwnAddress? {
         gateway.settings.ownAddresses[listener.name]
-            ?? hub.replica.membership.advertisement(of: hub.replica.node).endpoint(of: listener.name)
-            .map { RocketMQSettings.OwnAddress($0, ipv4: $0.host) }
+            ?? endpoint(of: hub.replica.node, listener).map { RocketMQSettings.OwnAddress($0, ipv4: $0.host) }
     }
 }
 

@@ -11,8 +11,7 @@ pytestmark = pytest.mark.slow
 
 
 def test_clients_of_other_nodes_get_no_error_and_no_duplicate_when_the_leader_is_killed(new_cluster, rocketmq):
-    """The raw connection uses only its own node. A package's producer uses both broker names, so it is a client of the
-    leader, too: its own retry may double the one send that was under way there."""
+    """The raw connection uses only its own node. A package's producer uses both broker names."""
     cluster = new_cluster()
     leader, first, second = leader_and_followers(cluster)
     texts = {package: numbered(300, package) for package in PACKAGES}
@@ -40,9 +39,7 @@ def test_clients_of_other_nodes_get_no_error_and_no_duplicate_when_the_leader_is
         assert {result[0] for result in producer.finish()} == {0}
     held = [one.body.decode() for partition in range(4) for one in stored(second, "orders", partition)]
     held = sorted(body for body in held if not body.startswith("probe "))
-    for some in texts.values():
-        own = [body for body in held if body in some]
-        assert sorted(set(own)) == some and len(own) <= len(some) + 1
+    assert held == sorted(text for some in texts.values() for text in some)
     for consumer in consumers:
         wait_until(lambda: len(consumer.wait_for(*held)) >= len(held), SECONDS, "all messages")
         assert sorted(bodies(consumer.wait_for(*held))) == held

@@ -22,7 +22,10 @@ def longest_gap(times):
 
 
 class Clients:
-    """A producer with one message in flight and a consumer, at one node. They never connect again and never retry."""
+    """A producer with one message in flight and a consumer, at one node. They never connect again and never retry.
+
+    The producer uses both broker names of the node's route in turn, as real producers do.
+    """
 
     def __init__(self, node, topic):
         self.node, self.topic, self.is_over = node, topic, Event()
@@ -31,7 +34,9 @@ class Clients:
 
     def produce(self):
         with remoting.Connection(self.node.rocketmq_port) as link:
-            for number in itertools.count():
+            ports = [int(address.rsplit(":", 1)[1]) for address in link.brokers(self.topic).values()]
+        with remoting.Connection(ports[0]) as first, remoting.Connection(ports[1]) as second:
+            for number, link in enumerate(itertools.cycle((first, second))):
                 body = f"{self.node.number}-{number}".encode()
                 if link.send(self.topic, body).code == remoting.SUCCESS:
                     self.acknowledged.append(body)
@@ -99,6 +104,10 @@ class RocketMQ:
     def kill_under_clients(self, topic):
         sites = [Clients(node, topic) for node in self.followers()]
         leader = self.cluster.leader()
+        for site in sites:
+            # The node that was killed last may not be in sync yet.
+            with remoting.Connection(site.node.rocketmq_port) as link:
+                wait_until(lambda: leader.rocketmq not in link.brokers(topic).values(), 30, "a route to the followers")
         with remoting.Connection(leader.rocketmq_port) as link:
             start = link.end_offset(topic)
         with ThreadPoolExecutor(2 * len(sites)) as pool:
