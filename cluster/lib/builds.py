@@ -19,6 +19,9 @@ from nodes import REPOSITORY, ClusterError, lock, running_as
 from processes import session
 
 FRONT_END = REPOSITORY / "cluster" / "lib" / "compiler.sh"
+# The compiler checks its own intermediate code after each stage. That takes a third of its time, and changes no code.
+WITHOUT_COMPILER_CHECKS = ("-Xswiftc", "-Xfrontend", "-Xswiftc", "-sil-verify-none",
+                           "-Xswiftc", "-Xfrontend", "-Xswiftc", "-disable-llvm-verify")
 # Options of the builds for tests.
 # - Debug configuration: only debug builds contain the additional checks.
 # - Optimised: many Swift tests simulate clusters and would take seven times as long.
@@ -147,7 +150,8 @@ class Build:
 
 
 # Line tables are enough for backtraces, breakpoints and profiles. Full debug information takes a tenth longer to build.
-RELEASE = Build(REPOSITORY / ".build", "release", ("--static-swift-stdlib", "-Xswiftc", "-gline-tables-only"))
+RELEASE = Build(REPOSITORY / ".build", "release",
+                ("--static-swift-stdlib", "-Xswiftc", "-gline-tables-only", *WITHOUT_COMPILER_CHECKS))
 TESTS = Build(REPOSITORY / ".build" / "tests", "debug", DEBUG_OPTIONS, "tests")
 
 

@@ -31,6 +31,6 @@ for argument in "$@"; do
         *) arguments+=("$argument") ;;
     esac
 done
-# These checks test the compiler, not Holdfast. The release build makes them.
+# These checks test the compiler, not Holdfast.
 [ "${2:-}" != -c ] || arguments+=(-sil-verify-none -disable-llvm-verify)
 exec "$(dirname "$(readlink -f "$(command -v swift)")")/swift-frontend" "${arguments[@]}"
