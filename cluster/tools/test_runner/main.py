@@ -20,6 +20,9 @@ RESULTS = default_root() / "test-results"
 # A run of tests that takes longer is ended.
 LIMIT_SECONDS = 75 * 60
 PROGRAMS = ("holdfast", "holdfast-devtools")
+# Prefix that runs a command with the lowest priority. Linux may schedule each session as a group with its own priority.
+LOWEST_PRIORITY = ("sh", "-c", '[ ! -w /proc/self/autogroup ] || echo 19 >/proc/self/autogroup; exec nice -n 19 "$@"',
+                   "sh")
 # Modules whose tests are in the test target of another module.
 TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "CSystem": "SystemIO", "Queues": "Node"}
 # Messages of Swift Testing for tests that start or pass. The arguments of a test may contain line breaks.
@@ -79,10 +82,10 @@ def swift_part(needs, pattern=None):
     return Part(name, lambda: run_tests(name, command, report, {}), needs)
 
 
-def python_part(name, needs, build, markers, *options):
-    """Runs the tests in cluster/tests that have `markers` with the programs of `build`."""
+def python_part(name, needs, build, markers, *options, prefix=()):
+    """Runs the tests in cluster/tests that have `markers` with the programs of `build`, under the command `prefix`."""
     report = RESULTS / f"{file_name(name)}.xml"
-    command = [PYTHON, "-m", "pytest", PYTHON_TESTS, "-m", markers, f"--junitxml={report}", *options]
+    command = [*prefix, PYTHON, "-m", "pytest", PYTHON_TESTS, "-m", markers, f"--junitxml={report}", *options]
     variables = {"CLUSTER_HOLDFAST": str(build.products / "holdfast"),
                  "CLUSTER_DEVTOOLS": str(build.products / "holdfast-devtools")}
     if build is RELEASE:
@@ -114,10 +117,10 @@ def full_parts(arguments):
                           *workers(arguments.workers or 6))
     if arguments.only == "clients":
         return [installed, release, clients]
-    simulator = python_part("simulator", (installed, release), RELEASE, "simulator")
+    simulator = python_part("simulator", (installed, release), RELEASE, "simulator", prefix=LOWEST_PRIORITY)
     replay = python_part("fuzz inputs and invariants", (installed, tests), RELEASE, "test_build")
-    # The client tests keep two cores busy by themselves, and many have deadlines. So the long computations come first.
-    clients.after = (swift, simulator, replay)
+    # Many client tests have deadlines, so the long computations come first. The simulator takes only idle time.
+    clients.after = (swift, replay)
     return [installed, release, tests, simulator, swift, replay, clients]
 
 
