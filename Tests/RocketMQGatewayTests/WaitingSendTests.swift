@@ -66,7 +66,7 @@ struct WaitingSendTests {
             cluster.run(milliseconds: count == 6 ? 1500 : 900)
             #expect(try cluster.records().count == count)
         }
-        #expect(try !cluster.records().contains { $0.headers.contains { $0.name == "DELAY" } })
+        #expect(try client.call(.pull(from: 0)).pulled.compactMap { $0.properties["DELAY"]?.text } == ["1", "99"])
     }
 
     @Test func theFirstEndOfAHalfMessageWins() throws {
@@ -84,7 +84,7 @@ struct WaitingSendTests {
         #expect(try other.code(end("dropped", dropped, .commit)) == .systemError)
         cluster.run(milliseconds: 2000)
         #expect(try cluster.bodies() == ["kept"] && checks(client).isEmpty)
-        #expect(try !cluster.records()[0].headers.contains { $0.name == "TRAN_MSG" })
+        #expect(try other.call(.pull(from: 0)).pulled.map { $0.properties["TRAN_MSG"]?.text } == ["true"])
     }
 
     @Test func checksGoToTheSenderFirstAndWaitForAProducer() throws {
@@ -167,5 +167,18 @@ struct WaitingSendTests {
         let lists: [KeyValuePairs<String, String>] = [["TRAN_MSG": "true"], ["DELAY": "1"], ["WAIT": "true"]]
         let codes = try lists.map { try client.code(.send(bytes: body, $0) { $0.isBatch = true }) }
         #expect(codes == [.messageIllegal, .messageIllegal, .success])
+    }
+
+    @Test func aReceivedMessageIsNoHalfMessageInABatchOrARetry() throws {
+        let cluster = try Self.cluster(count: 1)
+        let client = try cluster.connect()
+        var (properties, batch) = (PropertyWriter(), ByteWriter())
+        properties.add("TRAN_MSG", "true")
+        properties.add("WAIT", "false")
+        BatchMessage(body: ByteSlice(utf8: "m"), properties: properties.finish()).encode(into: &batch)
+        try client.call(.send(bytes: batch.finish()) { $0.isBatch = true })
+        #expect(try cluster.records().map { $0.headers.map(\.name) } == [["TRAN_MSG", "WAIT", "hf.rocketmq"]])
+        try client.call(.send("m", to: "%RETRY%g", ["TRAN_MSG": "true", "UNIQ_KEY": "u"]) { $0.reconsumeTimes = 1 })
+        #expect(try cluster.bodies(".RETRY.g") == ["m"])
     }
 }

@@ -48,11 +48,13 @@ struct SendDecoder: Sendable {
             try add(BatchMessage(flag: header.flag, body: body, properties: header.properties), to: &send)
             return send
         }
-        for message in try BatchMessage.list(from: body, limit: Self.maximumMessages) { try add(message, to: &send) }
+        for message in try BatchMessage.list(from: body, limit: Self.maximumMessages) {
+            try add(message, to: &send, isInBatch: true)
+        }
         // A client that delays or prepares a whole batch says so in the request's own properties.
         var whole = DecodedSend()
         try add(BatchMessage(body: .empty, properties: header.properties), to: &whole)
-        guard send.delay == nil, !send.isHalf, whole.delay == nil, !whole.isHalf else {
+        guard send.delay == nil, whole.delay == nil, !whole.isHalf else {
             throw .illegal("a batch cannot have delayed or half messages")
         }
         return send
@@ -85,9 +87,11 @@ struct SendDecoder: Sendable {
         }
     }
 
-    /// Adds the record of one message. Properties that only instruct the broker are not stored. They would take effect
-    /// again if an application sent a received message on.
-    private func add(_ message: BatchMessage, to send: inout DecodedSend) throws(RocketMQError) {
+    /// Adds the record of one message. Instructions to the broker are stored, too, unless they have their default.
+    /// Consumers read `DELAY`, and clients give a message its transaction id only if it has `TRAN_MSG`.
+    private func add(
+        _ message: BatchMessage, to send: inout DecodedSend, isInBatch: Bool = false
+    ) throws(RocketMQError) {
         var record = NewRecord(value: message.body, timestamp: timestamp)
         record.headers.reserveCapacity(4)
         var level: Int64 = 0
@@ -96,9 +100,12 @@ struct SendDecoder: Sendable {
                 record.key = value.isEmpty ? nil : value
             } else if name.equals("DELAY") {
                 level = try Self.number(name, value)
+                if level > 0 { record.headers.append(RecordHeader(name: "DELAY", value: value)) }
             } else if name.equals("TRAN_MSG") {
-                send.isHalf = send.isHalf || value.text.lowercased() == "true"
-            } else if !name.equals("WAIT") {
+                guard value.text.lowercased() == "true" else { continue }
+                send.isHalf = true
+                record.headers.append(RecordHeader(name: "TRAN_MSG", value: value))
+            } else if !name.equals("WAIT") || !value.equals("true") {
                 let text = name.text
                 guard !text.utf8.starts(with: MessageEnvelope.reservedPrefix.utf8) else {
                     throw .illegal("names of properties must not begin with '\(MessageEnvelope.reservedPrefix)'")
@@ -108,8 +115,8 @@ struct SendDecoder: Sendable {
             }
         }
         if level > 0 { send.delay = .level(Int(level)) }
-        // Old Java consumers leave `TRAN_MSG` in their own copy of a failed message.
-        if envelope.retryCount > 0 { send.isHalf = false }
+        // A received message still has `TRAN_MSG` in a consumer's own retry, and in a batch that passes it on.
+        if envelope.retryCount > 0 || isInBatch { send.isHalf = false }
         if send.isHalf, send.delay != nil { throw .illegal("a half message cannot have a delay") }
         var envelope = envelope
         envelope.flag = message.flag
