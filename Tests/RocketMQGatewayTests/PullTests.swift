@@ -35,7 +35,7 @@ struct PullTests {
         let large = String(repeating: "x", count: 300 << 10)
         try cluster.append(kafka: .batch([large] + (1...2000).map { "\($0)" }))
         #expect(try client.call(.pull(from: 0)).pulled.map(\.body.count) == [300 << 10])
-        #expect(try client.call(.pull(from: 1) { $0.maxMessages = .max }).pulled.count == 32)
+        #expect(try client.call(.pull(from: 1) { $0.maxMessages = .max }).pulled.count == 1024)
         #expect(try client.pull(.pull(from: 1999)) == "0 next 2001 1999 2000")
         client.queuedBytes = 32 << 20
         #expect(try client.pull(.pull(from: 0)) == "20 next 0")

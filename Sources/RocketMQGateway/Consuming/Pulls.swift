@@ -15,7 +15,8 @@ struct PullState {
 
 /// Handles pulls (11, 361) from this node's own log.
 final class Pulls {
-    fileprivate static let maximumMessages = 32
+    /// Maximum number of messages in a response. Clients ask for 32 by default.
+    fileprivate static let maximumMessages = 1024
     /// Maximum size of the messages in a response, in bytes. The first message may be larger.
     fileprivate static let maximumBytes = 256 << 10
     private static let maximumWaitMilliseconds: Int64 = 60_000
