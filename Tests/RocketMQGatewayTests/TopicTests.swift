@@ -40,6 +40,15 @@ struct TopicTests {
         #expect(try [names(leader, second), names(second, leader)].contains(route(client)))
     }
 
+    @Test func theListOfQueuesKeepsItsLengthWhenNodesFail() throws {
+        let cluster = try RocketMQCluster()
+        let (leader, client) = (cluster.leader, try cluster.connect(to: cluster.leader))
+        for follower in cluster.followers { cluster.nodes.crash(follower, losesPower: false) }
+        cluster.run(milliseconds: 200)
+        #expect(try route(client) == names(leader, leader))
+        #expect(try route(try RocketMQCluster(count: 1).connect()).count == 1)
+    }
+
     @Test func theTopicsOfAGroupFollowItsRulesInAllProtocols() throws {
         let cluster = try RocketMQCluster(count: 1, clients: { $0.access.isEnforced = true })
         try cluster.allow("member", .read, .group, "ns%g")

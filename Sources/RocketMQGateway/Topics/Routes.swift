@@ -51,9 +51,16 @@ final class Routes {
     }
 
     /// The broker names with their nodes. Both names have all partitions, so a key keeps its partition.
-    func brokers(for listener: ClientListener, partitions: Int) -> [TopicRoute.Broker] {
+    ///
+    /// If only one node of a cluster works, it has both names. A shorter list of queues would move the keys of some
+    /// selectors, and fail the sends of a producer that has kept a queue of the second name.
+    private func brokers(for listener: ClientListener, partitions: Int) -> [TopicRoute.Broker] {
         let names: [(String, TopicRoute.Permission)] = [(Self.brokerName, [.read, .write]), (Self.writerName, .write)]
-        return zip(names, endpoints(of: listener)).map { name, endpoint in
+        let working = endpoints(of: listener)
+        let isAlone = !hub.replica.membership.announcedVoters.contains {
+            $0 != hub.replica.node && endpoint(of: $0, listener) != nil
+        }
+        return zip(names, isAlone ? working : working + working).map { name, endpoint in
             TopicRoute.Broker(
                 name: name.0, address: endpoint.description, partitionCount: Int32(partitions), permission: name.1)
         }
