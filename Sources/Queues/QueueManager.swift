@@ -69,7 +69,6 @@ package final class QueueManager: QueueService {
 
     /// Whether the queue has room for a Kafka producer's next batch. That batch may then exceed the length limit.
     package func takesRecords(at key: PartitionKey) -> Bool {
-        if context.broker.settings(ofTopic: key.topic).isInternal { return halfMessages.hasRoom(at: key) }
         guard let queue = registry.queue(QueueID(key.topic)), let applied = context.broker.partition(key)?.endOffset
         else { return true }
         let proposed = (context.proposedEndOffset(of: key) ?? applied) - applied

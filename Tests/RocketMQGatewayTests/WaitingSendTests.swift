@@ -181,4 +181,25 @@ struct WaitingSendTests {
         try client.call(.send("m", to: "%RETRY%g", ["TRAN_MSG": "true", "UNIQ_KEY": "u"]) { $0.reconsumeTimes = 1 })
         #expect(try cluster.bodies(".RETRY.g") == ["m"])
     }
+
+    /// The greedy client has more sends on their way than there is room for, and they share batches with the others.
+    @Test(arguments: [true, false]) func noUserOrTopicTakesAllPlacesForHalfMessages(hasLogins: Bool) throws {
+        let cluster = try RocketMQCluster(rocketMQ: { $0.halfMessages.maximumOpen = 16 })
+        try cluster.createTopic("u")
+        let greedy = try cluster.connect(user: hasLogins ? "greedy" : nil)
+        let modest = try cluster.connect(user: hasLogins ? "modest" : nil)
+        let half = { RemotingCommand.send("m", to: $0, ["TRAN_MSG": "true", "UNIQ_KEY": "m"]) }
+        let (own, shared) = (half("t"), half(hasLogins ? "t" : "u"))
+        let offsets = try (0..<8).map { _ in try prepare("m", greedy) }
+        let flood = (0..<20).map { _ in greedy.post(hasLogins ? half("u") : own) }
+        #expect(try modest.code(shared) == .success)
+        #expect(try flood.allSatisfy { try greedy.response(to: $0).responseCode == .serviceNotAvailable })
+        // The next leader counts again, and an end makes room.
+        cluster.nodes.crash(cluster.leader, losesPower: true)
+        cluster.run(milliseconds: 2000)
+        #expect(try greedy.code(own) == .serviceNotAvailable)
+        #expect(try greedy.code(end("m", offsets[0], .commit)) == .success)
+        #expect(try [own, own].map(greedy.code) == [.success, .serviceNotAvailable])
+        #expect(try modest.code(shared) == .success && cluster.hub.waitingCounts.open == 10)
+    }
 }

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastQueues
 
 /// The leader's side of one node's appends: it admits the batches, and reports the outcome of each.
 final class AppendSession: WriteTrackerDelegate {
@@ -41,12 +42,17 @@ final class AppendSession: WriteTrackerDelegate {
     }
 
     private func append(_ batch: ByteSlice, _ id: BatchID) {
+        let halfMessages = hub.replica.leader?.queues?.halfMessages
+        let owners = halfMessages?.owners(in: batch, for: id.key) ?? []
+        if let owner = halfMessages?.firstWithoutRoom(of: owners) { return report(.exceedsShare(owner: owner), id) }
         var write = Write(.quorum, hub)
         // With `missing`, a batch is never stored without the batch before it.
         switch write.append(batch, to: id.key, rejection: rejection(of: batch, for: id.key), earlier: .missing) {
         // A batch is sent only once. So a client of another protocol has used this producer id for the other batch.
         case .success(let records) where records.isDuplicate: report(.notStored(.refused(.duplicateSequence)), id)
-        case .success(let records): wait(for: write, id, records)
+        case .success(let records):
+            halfMessages?.count(owners, from: records.baseOffset)
+            wait(for: write, id, records)
         case .failure(let error): report(.notStored(error), id)
         }
     }

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastQueues
 import HoldfastRecords
 
 /// Writes this node's appends to one partition, once and in order, as numbered batches of an idempotent producer.
@@ -114,14 +115,24 @@ final class PartitionWriter {
             batches[position].state = .unknown
             if error != .notLeader { for append in appends { append.failUnlessPatient(error) } }
         case .notStored(let error):
-            // The later batches cannot be stored either, because their sequences follow a gap.
-            while batches.count > position, let batch = batches.popLast() {
-                for append in batch.appends.reversed() where !append.isComplete { queue.prepend(append) }
-            }
-            producer = nil
+            requeue(from: position)
             if let error { onRefused(appends, error, now: now) }
+        case .exceedsShare(let owner):
+            requeue(from: position)
+            // All waiting appends of the owner fail. Otherwise each would cost the others a round trip.
+            let refused = queue.filter { $0.records.contains { WaitingEnvelope.owner(in: $0.headers) == owner } }
+            for append in refused { append.complete(.failure(.refused(.queueFull))) }
         }
         completeStored()
+    }
+
+    /// Returns the appends of a batch that is not stored to the queue. The later batches cannot be stored either,
+    /// because their sequences follow a gap.
+    private func requeue(from position: Int) {
+        while batches.count > position, let batch = batches.popLast() {
+            for append in batch.appends.reversed() where !append.isComplete { queue.prepend(append) }
+        }
+        producer = nil
     }
 
     /// Decides which appends of a refused batch fail. The others are in the queue again.

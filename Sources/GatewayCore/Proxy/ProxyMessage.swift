@@ -14,6 +14,8 @@ enum BatchOutcome: Equatable {
     case stored(AppendedRecords)
     /// The batch is not stored, and never will be. Nil if the batch has not reached the log for no fault of its own.
     case notStored(OperationError?)
+    /// Like `notStored`, because the batch has a half message whose owner has used up its share.
+    case exceedsShare(owner: String)
     /// The batch is in the log, but may not be acknowledged.
     case unconfirmed(OperationError)
 }
@@ -54,7 +56,7 @@ enum ProxyMessage: Equatable {
 
 extension ProxyMessage {
     private enum Kind: UInt8, BinaryCodable {
-        case append = 1, find, stored, notStored, unconfirmed, call, response, failure, notice, status
+        case append = 1, find, stored, notStored, unconfirmed, call, response, failure, notice, status, exceedsShare
     }
 
     /// Encodes everything but the payload.
@@ -65,6 +67,7 @@ extension ProxyMessage {
         case .outcome(let id, .stored(let records)):
             writer.write(Kind.stored, id, records.baseOffset, records.logAppendTime, records.logStartOffset)
         case .outcome(let id, .notStored(let error)): writer.write(Kind.notStored, id, error)
+        case .outcome(let id, .exceedsShare(let owner)): writer.write(Kind.exceedsShare, id, owner)
         case .outcome(let id, .unconfirmed(let error)): writer.write(Kind.unconfirmed, id, error)
         case .call(let number, let id, _): writer.write(Kind.call, number, id)
         case .response(let number, _): writer.write(Kind.response, number)
@@ -88,6 +91,7 @@ extension ProxyMessage {
                 isDuplicate: false)
             self = .outcome(id, .stored(records))
         case .notStored: self = .outcome(try reader.read(), .notStored(try OperationError?(from: &reader)))
+        case .exceedsShare: self = .outcome(try reader.read(), .exceedsShare(owner: try reader.read()))
         case .unconfirmed: self = .outcome(try reader.read(), .unconfirmed(try reader.read()))
         case .call: self = .call(number: try reader.read(), try reader.uint16(), payload: try rest())
         case .response: self = .response(number: try reader.read(), payload: try rest())

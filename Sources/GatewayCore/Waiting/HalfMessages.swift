@@ -34,18 +34,21 @@ package final class HalfMessages {
     // MARK: Producers
 
     /// Stores a half message for the partition `key`. The caller checks the client's rights. For `deadline` and the
-    /// errors, see `LeaderProxy.append`. While too many messages are open, the error is `queueFull`.
+    /// errors, see `LeaderProxy.append`. The message counts in the share of `client`'s user. Without a login, it counts
+    /// in the share of its topic. While that share is used up, the error is `queueFull`.
     package func append(
         _ record: NewRecord, to key: PartitionKey, producerGroup: String, transactionID: String,
-        firstCheckAfter: Duration? = nil, deadline: Instant, completion: @escaping WaitingCompletion
+        firstCheckAfter: Duration? = nil, client: ClientIdentity? = nil, deadline: Instant,
+        completion: @escaping WaitingCompletion
     ) {
         let size = max(producerGroup.utf8.count, transactionID.utf8.count)
         guard size <= Self.maximumNameBytes else {
             return completion(.failure(.refused(.headersTooLarge(size: size, limit: Self.maximumNameBytes))))
         }
+        let user = client.flatMap { $0.isAnonymous ? nil : $0.principal }
         let origin = WaitingEnvelope.Origin(
             producerGroup: producerGroup, transactionID: transactionID, node: hub.replica.node.rawValue,
-            firstCheck: firstCheckAfter?.wholeMilliseconds)
+            firstCheck: firstCheckAfter?.wholeMilliseconds, owner: user ?? "Topic:\(key.topic)")
         hub.proxy.internalQueues.append(record, to: key, .end(origin), deadline: deadline, completion: completion)
     }
 

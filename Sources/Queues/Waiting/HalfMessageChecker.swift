@@ -117,6 +117,7 @@ final class HalfMessageChecker {
         case .gap: mover.settle(timer.offset, of: queue)
         case .invalid: mover.setAside(timer.offset, of: queue)
         case .message(let message):
+            defer { store.recount(message, of: queue) }
             guard case .end(let origin) = message.envelope.event else {
                 mover.setAside(timer.offset, of: queue)
                 break

@@ -26,6 +26,10 @@ package final class HalfMessageStore {
     private lazy var reader = InternalReader(context, maximumBytes: 0) { [unowned self] in isDue = true }
     private var queues: [ByteString: InternalQueue] = [:]
     private var requests = Deque<Request>()
+    /// Number of open messages by owner. The messages of earlier leaders count once the checker has read them.
+    private var usage = SharedUsage<String>()
+    /// Offsets of the messages that count in `usage`.
+    private var counted = OffsetRanges()
     /// Whether a request may be able to go on.
     var isDue = false
     /// Open messages whose last check has reached no producer, by offset, each with the node that got the check.
@@ -42,13 +46,6 @@ package final class HalfMessageStore {
         }
         queues[name]?.refresh(context.broker)
         return queues[name]
-    }
-
-    /// Whether the internal queue `key` takes another batch.
-    func hasRoom(at key: PartitionKey) -> Bool {
-        guard let open = queue(named: InternalQueueName.open), open.key == key else { return true }
-        let proposed = (context.proposedEndOffset(of: key) ?? open.end) - open.end
-        return open.ready.count + proposed < context.environment.halfMessages.maximumOpen
     }
 
     func serve() {
@@ -79,6 +76,50 @@ package final class HalfMessageStore {
         return true
     }
 
+    // MARK: Shares
+
+    /// Owners of the records in a node's batch for the partition `key`; empty unless they are half messages.
+    package func owners(in batch: ByteSlice, for key: PartitionKey) -> [String] {
+        guard queue(named: InternalQueueName.open)?.key == key else { return [] }
+        do {
+            return try RecordBatch.allRecords(of: batch).map { WaitingEnvelope.owner(in: $0.headers) ?? "" }
+        } catch {
+            // The batch is malformed. `Leader.admit` refuses it and reports the error.
+            return []
+        }
+    }
+
+    /// Finds the first owner whose share a batch would exceed. The rule is that of `SharedUsage`, so another owner
+    /// always finds room.
+    package func firstWithoutRoom(of owners: [String]) -> String? {
+        guard !owners.isEmpty, let open = queue(named: InternalQueueName.open) else { return nil }
+        let proposed = (context.proposedEndOffset(of: open.key) ?? open.end) - open.end
+        let room = context.environment.halfMessages.maximumOpen - Int(open.ready.count + proposed)
+        var added = SharedUsage<String>()
+        for owner in owners {
+            if usage[owner] + added[owner] >= room - added.total { return owner }
+            added.add(1, to: owner)
+        }
+        return nil
+    }
+
+    /// Counts the messages of a batch that the leader has accepted at `offset`.
+    package func count(_ owners: [String], from offset: Int64) {
+        guard !owners.isEmpty else { return }
+        counted.insert(offset..<offset + Int64(owners.count))
+        for owner in owners { usage.add(1, to: owner) }
+    }
+
+    /// Makes a message count if it is open, and not otherwise. Call it after each read or change of a message.
+    func recount(_ message: WaitingMessage, of queue: InternalQueue) {
+        let offset = message.record.offset
+        guard queue === queues[InternalQueueName.open], case .end(let origin) = message.envelope.event else { return }
+        let isOpen = queue.ready.contains(offset)
+        guard isOpen != counted.contains(offset) else { return }
+        if isOpen { counted.insert(offset..<offset + 1) } else { counted.remove(offset) }
+        usage.add(isOpen ? 1 : -1, to: origin.owner)
+    }
+
     // MARK: Ending
 
     /// Commits or rolls back a half message. `reply` is called when that is committed.
@@ -93,7 +134,9 @@ package final class HalfMessageStore {
             case .pending: return false
             case .gap: return finish(.success((.notFound, nil)), reply)
             case .invalid, .failed: return finish(.failure(.broker(.unreadableRecords)), reply)
-            case .message(let message): return apply(end, to: message, of: queue).map { finish($0, reply) } ?? false
+            case .message(let message):
+                defer { recount(message, of: queue) }
+                return apply(end, to: message, of: queue).map { finish($0, reply) } ?? false
             }
         }
     }

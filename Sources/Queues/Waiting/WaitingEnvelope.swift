@@ -35,10 +35,12 @@ package struct WaitingEnvelope: Equatable, Sendable {
         let node: UInt32
         /// Age at which the message is first checked, in milliseconds; nil for the default.
         let firstCheck: Int64?
+        /// Name of the share of `HalfMessageSettings.maximumOpen` in which the message counts.
+        let owner: String
 
-        package init(producerGroup: String, transactionID: String, node: UInt32, firstCheck: Int64?) {
+        package init(producerGroup: String, transactionID: String, node: UInt32, firstCheck: Int64?, owner: String) {
             (self.producerGroup, self.transactionID) = (producerGroup, transactionID)
-            (self.node, self.firstCheck) = (node, firstCheck)
+            (self.node, self.firstCheck, self.owner) = (node, firstCheck, owner)
         }
     }
 
@@ -65,6 +67,13 @@ package struct WaitingEnvelope: Equatable, Sendable {
         do { try self.init(from: &reader) } catch { return nil }
     }
 
+    /// Finds the owner of a half message in its stored headers; nil for any other record.
+    package static func owner(in headers: [RecordHeader]) -> String? {
+        var last = Array(headers.suffix(1))
+        guard case .end(let origin) = WaitingEnvelope(removingFrom: &last)?.event else { return nil }
+        return origin.owner
+    }
+
     package var header: RecordHeader {
         var writer = ByteWriter(capacity: 32)
         encode(into: &writer)
@@ -89,6 +98,7 @@ extension WaitingEnvelope: BinaryCodable {
         case .time(let time): writer.write(target, 2 as UInt8, time)
         case .end(let origin):
             writer.write(target, 3 as UInt8, origin.producerGroup, origin.transactionID, origin.node, origin.firstCheck)
+            writer.write(origin.owner)
         }
     }
 
@@ -101,7 +111,7 @@ extension WaitingEnvelope: BinaryCodable {
         case 3:
             let origin = Origin(
                 producerGroup: try reader.read(), transactionID: try reader.read(), node: try reader.read(),
-                firstCheck: try reader.read() as Bool ? try time() : nil)
+                firstCheck: try reader.read() as Bool ? try time() : nil, owner: try reader.read())
             self.init(target: target, .end(origin))
         case let kind: throw .badValue("kind of waiting message", Int64(kind))
         }

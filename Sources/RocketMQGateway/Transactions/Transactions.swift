@@ -38,7 +38,8 @@ final class Transactions {
         }
         producers.add(session, to: group)
         hub.halfMessages.append(
-            record, to: key, producerGroup: group, transactionID: id, firstCheckAfter: firstCheck, deadline: deadline
+            record, to: key, producerGroup: group, transactionID: id, firstCheckAfter: firstCheck,
+            client: session.link.client, deadline: deadline
         ) { completion($0, id) }
     }
 

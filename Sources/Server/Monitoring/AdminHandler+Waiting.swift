@@ -37,9 +37,11 @@ extension AdminHandler {
                 "Run 'holdfast half list --parked'. Look each transaction up in the producer's database, and run "
                     + "'holdfast half commit' or 'holdfast half rollback'.")
         }
-        if counts.open >= hub.halfMessages.settings.maximumOpen {
+        // From half of the limit on, one owner may have used up its share.
+        if counts.open >= hub.halfMessages.settings.maximumOpen / 2 {
             raise(
-                "half-messages-full", "\(counts.open) half messages are open, so new ones are refused.",
+                "half-messages-full",
+                "\(counts.open) half messages are open, so the users with the most may be refused new ones.",
                 "Run 'holdfast half list', and start the producers of the groups that it names.")
         }
         for (topic, reason) in refusals(counts) {
