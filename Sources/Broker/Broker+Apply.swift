@@ -21,7 +21,7 @@ extension Broker {
     package func preview(_ command: Command) -> ApplyResult {
         // Topic commands are previewed without a copy of the state. One request may check thousands of topics, and each
         // copy of a large directory takes many milliseconds.
-        if case .topics(let command) = command { return directory.preview(command) }
+        if case .topics(let command) = command { return directory.preview(command, level: level) }
         var copy = state
         var changes = BrokerChanges()
         return copy.perform(command, &changes)
@@ -66,7 +66,7 @@ extension BrokerState {
             routing.remove(queue: QueueID(topic), index: appliedIndex)
             changes.insert(PartitionKey(queue: topic))
         }
-        let result = directory.apply(command, index: appliedIndex, defaults: configs.topicDefaults)
+        let result = directory.apply(command, index: appliedIndex, defaults: configs.topicDefaults, level: level)
         if case .delete(let topic) = command, directory.slot(topic) == nil {
             forgetOffsets(ofTopic: topic)
             locks.remove(topic: topic)

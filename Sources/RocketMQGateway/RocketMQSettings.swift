@@ -20,7 +20,7 @@ package struct RocketMQSettings: Sendable {
     package var ownAddresses: [String: OwnAddress] = [:]
     /// Whether clients of other hosts may use a listener without login.
     package var allowsRemoteGuests = false
-    /// Whether a send that names the template topic creates its topic.
+    /// Whether a send that names the template topic creates its topic, and a request for its route a retry topic.
     package var autoCreateTopics = true
     /// Time that a send waits for a majority. Clients give up after 3 seconds, and need time for a retry.
     package var sendTimeout = Duration.seconds(2)

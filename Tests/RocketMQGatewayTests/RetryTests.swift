@@ -87,13 +87,12 @@ struct RetryTests {
 
     @Test func aSendBackOfCPlusPlusWaitsUntilItsTargetCanBeCreated() throws {
         let locator = try sendOriginal().locator
-        // These names collide with those of the group's topics.
-        for name in ["_RETRY_g", "_DLQ_g"] { try cluster.createTopic(name) }
-        #expect(try client.code(.sendBack(locator)) == .systemError)
+        for name in [".RETRY.g", ".DLQ.g"] { try cluster.declareQueue(name) }
+        #expect(try client.code(.sendBack(locator)) == .topicNotExist)
         let waiting = (0..<3).map { _ in client.post(RemotingCommand.sendBack(locator).speaking(.cpp)) }
         #expect(try client.response(to: client.post(.commit(1)), withinMilliseconds: 7000).code == 14)
         #expect(try cluster.committedOffset == nil)
-        try cluster.apply(.topics(.delete(try cluster.key("_RETRY_g").topic)))
+        try cluster.apply(.topics(.delete(try cluster.key(".RETRY.g").topic)))
         #expect(try waiting.map { try client.response(to: $0).code } == [0, 0, 0])
         #expect(client.gateway.metrics.retries == 3)
     }

@@ -70,6 +70,15 @@ struct TopicTests {
         #expect(try member.code(.send("m", to: "newer")) == .topicNotExist)
     }
 
+    @Test func withoutAutoCreationOnlyAMessageCreatesARetryTopicAndNoSimilarNameBlocksIt() throws {
+        let cluster = try RocketMQCluster(count: 1, rocketMQ: { $0.autoCreateTopics = false })
+        let client = try cluster.connect()
+        try cluster.createTopic("_RETRY_g")
+        #expect(try client.code(.route("%RETRY%g")) == .topicNotExist)
+        #expect(try client.code(.send("m", to: "%RETRY%g")) == .success)
+        #expect(try client.code(.route("%RETRY%g")) == .success)
+    }
+
     @Test(arguments: [true, false]) func guestsOfOtherHostsNeedASetting(isAllowed: Bool) throws {
         let cluster = try RocketMQCluster(count: 1, rocketMQ: { $0.allowsRemoteGuests = isAllowed })
         let guest = try cluster.connect(from: "10.0.0.1")

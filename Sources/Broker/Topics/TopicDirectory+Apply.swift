@@ -1,9 +1,12 @@
 extension TopicDirectory {
     /// Applies a command. `defaults` has values for the settings that a topic does not set itself.
-    mutating func apply(_ command: TopicCommand, index: UInt64, defaults: [ConfigEntry]) -> ApplyResult {
+    mutating func apply(
+        _ command: TopicCommand, index: UInt64, defaults: [ConfigEntry], level: ClusterLevel
+    ) -> ApplyResult {
         switch command {
         case .create(let name, let id, let partitionCount, let configs):
-            create(name, id, partitionCount, configs, index: index, defaults: defaults)
+            validateCreate(name, id, partitionCount, configs, level).map { .refused($0) }
+                ?? create(name, id, partitionCount, configs, index: index, defaults: defaults)
         case .delete(let topic): delete(topic, index: index)
         case .addPartitions(let topic, let total): addPartitions(topic, total: total)
         case .configure(let topic, let changes, let replacesAll):
@@ -12,10 +15,11 @@ extension TopicDirectory {
     }
 
     /// Returns the result that `apply` would give, without changing anything.
-    func preview(_ command: TopicCommand) -> ApplyResult {
+    func preview(_ command: TopicCommand, level: ClusterLevel) -> ApplyResult {
         switch command {
         case .create(let name, let id, let partitionCount, let configs):
-            validateCreate(name, id, partitionCount, configs).map { .refused($0) } ?? .topicCreated(number: nextNumber)
+            validateCreate(name, id, partitionCount, configs, level).map { .refused($0) }
+                ?? .topicCreated(number: nextNumber)
         case .addPartitions(let topic, let total):
             validateAddPartitions(topic, total: total).map { .refused($0) } ?? .done
         case .configure(let topic, let changes, _): validateConfigure(topic, changes).map { .refused($0) } ?? .done
@@ -27,7 +31,6 @@ extension TopicDirectory {
         _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], index: UInt64,
         defaults: [ConfigEntry]
     ) -> ApplyResult {
-        if let refusal = validateCreate(name, id, partitionCount, configs) { return .refused(refusal) }
         let overrides = configs.sorted { $0.name < $1.name }
         let topic = Topic(
             number: nextNumber, id: id, name: name, recreatedAt: hasDeletedTopic(name) ? index : 0,
@@ -39,16 +42,22 @@ extension TopicDirectory {
     }
 
     private func validateCreate(
-        _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry]
+        _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], _ level: ClusterLevel
     ) -> BrokerError? {
         if let fault = TopicName.invalidReason(of: name) { return .invalidTopicName(name, fault) }
         if number(named: name) != nil { return .topicExists(name: name) }
-        if let slot = number(collidingWith: name).flatMap(slot) {
+        let isExempt = level >= .delayedMessages && TopicName.isExemptFromCollisions(name)
+        if !isExempt, let slot = number(collidingWith: name).flatMap(slot) {
             return .topicNameCollision(name: name, existing: topics[slot].name)
         }
         if id == .zero || id == .metadata || number(id: id) != nil { return .invalidTopicID }
         if topics.count - queueCount >= limits.topics || nextNumber >= Self.maximumNumbers {
             return .tooManyTopics(limit: limits.topics)
+        }
+        if level >= .delayedMessages, TopicName.groupPrefixes.contains(where: name.hasPrefix),
+            groupTopicCount >= limits.groupTopics
+        {
+            return .tooManyTopics(limit: limits.groupTopics)
         }
         return validatePartitionCount(total: partitionCount, added: partitionCount)
             ?? configs.map(\.name).duplicateNameError

@@ -17,6 +17,8 @@ struct TopicDirectory: Sendable {
     /// them.
     struct Limits: Sendable {
         var topics = 100_000
+        /// Maximum number of topics of RocketMQ groups. They count in `topics`, too.
+        var groupTopics = 50_000
         var partitionsPerTopic = 10_000
         var partitions = 200_000
         /// Maximum number of queues. Queues count neither as topics nor as partitions.
@@ -67,6 +69,7 @@ struct TopicDirectory: Sendable {
     func number(id: TopicID) -> UInt32? { numberOfID[id] }
 
     /// Number of the topic whose name equals `name` or differs from it only in '.' and '_'; nil if there is none.
+    /// The result means nothing once such names are exempt from collisions.
     func number(collidingWith name: String) -> UInt32? { numberOfMetricName[TopicName.metricName(of: name)] }
 
     /// Adds a new topic. It must have the next number, and an unused name and id.
@@ -144,6 +147,11 @@ struct TopicDirectory: Sendable {
         numbersByName[namePosition(of: name)...].prefix(limit).compactMap { slots[$0].map { topics[$0].name } }
     }
 
+    /// Number of names that begin with one of `TopicName.groupPrefixes`. '~' sorts after all legal characters.
+    var groupTopicCount: Int {
+        TopicName.groupPrefixes.reduce(0) { $0 + namePosition(of: $1 + "~") - namePosition(of: $1) }
+    }
+
     func namePosition(of name: String) -> Int {
         numbersByName.lowerBound { slots[$0].map { topics[$0].name < name } ?? false }
     }
@@ -165,7 +173,8 @@ struct TopicDirectory: Sendable {
                 number(ofInternalQueue: queue.declaration.name.name) == nil
             } else {
                 number(named: topic.name) == nil && number(id: topic.id) == nil
-                    && (topic.queue != nil || number(collidingWith: topic.name) == nil)
+                    && (topic.queue != nil || number(collidingWith: topic.name) == nil
+                        || TopicName.isExemptFromCollisions(topic.name))
             }
         guard isFree, isUnique else { return false }
         register(topic)

@@ -15,6 +15,16 @@ package enum TopicName {
         String(decoding: name.utf8.map { $0 == UInt8(ascii: ".") ? UInt8(ascii: "_") : $0 }, as: UTF8.self)
     }
 
+    /// Beginnings of the names of a RocketMQ group's topics. Consumers create these topics without a right to create.
+    static let groupPrefixes = [".RETRY.", ".DLQ."]
+
+    /// Whether `name` collides with no other name, from `ClusterLevel.delayedMessages` on. Nobody can choose another
+    /// name for a topic that the cluster makes for RocketMQ, so no similar name may keep it from being created.
+    static func isExemptFromCollisions(_ name: String) -> Bool {
+        let name = metricName(of: name)
+        return name == "TRANS_CHECK_MAX_TIME_TOPIC" || groupPrefixes.contains { name.hasPrefix(metricName(of: $0)) }
+    }
+
     static func isLegal(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),

@@ -38,7 +38,10 @@ final class Routes {
             respond(to: responder, partitions: found.partitionCount)
         }
         let deadline = hub.now + gateway.settings.sendTimeout
-        guard topic.holdsRetries, request.rights.allow(.read, .topic, topic.storedName) else {
+        // Without `autoCreateTopics`, a group's first failed message creates its retry topic.
+        guard topic.holdsRetries, gateway.settings.autoCreateTopics,
+            request.rights.allow(.read, .topic, topic.storedName)
+        else {
             return gateway.topics.catchUp(deadline: deadline, completion: finish)
         }
         try GroupName.parse(topic.group ?? "")

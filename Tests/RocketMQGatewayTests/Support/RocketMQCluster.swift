@@ -73,6 +73,14 @@ final class RocketMQCluster {
         try apply(try hub.topics.planCreation(name, partitions: partitions, configs: changes).command)
     }
 
+    /// Declares an AMQP queue, so that no topic can get its name.
+    func declareQueue(_ name: String) throws {
+        let declaration = QueueDeclaration(
+            name: QueueName(host: "/", name: ByteString(Array(name.utf8))), isDurable: true, isAutoDelete: false,
+            arguments: [:])
+        try apply(.queues(.declare(declaration, id: try hub.topics.makeID())))
+    }
+
     func key(_ topic: String = "t", _ partition: UInt32 = 0) throws -> PartitionKey {
         guard let number = try hub.broker.topicNumber(named: topic) else { throw TestError("no topic \(topic)") }
         return PartitionKey(topic: number, partition: partition)
