@@ -35,8 +35,8 @@ package protocol Gateway: GatewayReporting {
 
     /// Text that tells why no client may create or write the topic `name`; nil if this protocol does not reserve it.
     func reservationReason(ofTopic name: String) -> String?
-    /// Consumer group whose access rules hold for the topic `name`, in all protocols; nil if the topic has its own.
-    func group(owningTopic name: String) -> String?
+    /// Group or cluster whose access rules hold for the topic `name`, in all protocols; nil if the topic has its own.
+    func owner(ofTopic name: String) -> AclResource?
     /// Called when the node begins to stop. Its connections stay open until `LeaderProxy` has no pending work.
     func onStopping()
     /// Whether clients of this protocol are members of the consumer group. Only the leader can tell.
@@ -55,7 +55,7 @@ extension Gateway {
     package func onProxyClosed(_ session: ProxySession) {}
     package var hasWaitingReaders: Bool { false }
     package func reservationReason(ofTopic name: String) -> String? { nil }
-    package func group(owningTopic name: String) -> String? { nil }
+    package func owner(ofTopic name: String) -> AclResource? { nil }
     package func onStopping() {}
     package func hasMembers(inGroup name: String) -> Bool { false }
     package func onGroupDeleted(_ name: String) {}

@@ -64,7 +64,10 @@ package final class RocketMQGateway: Gateway {
         return RocketMQSession(self, link, number: openedSessions)
     }
 
-    package func group(owningTopic name: String) -> String? { RocketMQTopic(storedName: name)?.group }
+    package func owner(ofTopic name: String) -> AclResource? {
+        if name == RocketMQTopic.parked.storedName { return AclResource(type: .cluster, name: AclResource.clusterName) }
+        return RocketMQTopic(storedName: name)?.group.map { AclResource(type: .group, name: $0) }
+    }
 
     package func onStopping() { isStopping = true }
 

@@ -202,4 +202,30 @@ struct WaitingSendTests {
         #expect(try [own, own].map(greedy.code) == [.success, .serviceNotAvailable])
         #expect(try modest.code(shared) == .success && cluster.hub.waitingCounts.open == 10)
     }
+
+    @Test func copiesOfParkedMessagesNeedTheClustersRightAndTheirLossLosesNoMessage() throws {
+        let (cluster, copies) = (try Self.cluster(count: 1, isEnforced: true), RocketMQTopic.parked.name)
+        try cluster.allow("user", .all, .topic, "*")
+        try cluster.allow("user", .create, .cluster, AclResource.clusterName)
+        try cluster.allow("operator", .alter, .cluster, AclResource.clusterName)
+        for name in ["user", "operator"] { try cluster.allow(name, .read, .group, "g") }
+        let (user, admin) = (try cluster.connect(user: "user"), try cluster.connect(user: "operator"))
+        #expect(user.link?.rights.allowCreating(topic: copies) == false)
+        try cluster.createTopic("TRANS.CHECK_MAX_TIME_TOPIC")
+        _ = try prepare("copied", user)
+        cluster.run(milliseconds: 5000)
+        #expect(try user.code(.pull(from: 0, of: copies)) == .noPermission)
+        #expect(try admin.call(.pull(from: 0, of: copies)).pulled.map(\.body.text) == ["copied"])
+        // A compacted topic refuses the copy of a message without a key.
+        try cluster.apply(.topics(.delete(try cluster.key(copies).topic)))
+        try cluster.createTopic(copies, ["cleanup.policy": "compact"])
+        _ = try prepare("refused", user)
+        cluster.run(milliseconds: 5000)
+        #expect(try cluster.bodies(copies).isEmpty && cluster.hub.waitingCounts.parked == 2)
+        for offset: Int64 in [0, 1] {
+            try cluster.hub.halfMessages.endParked(offset: offset, .commit, deadline: .distantFuture) { _ in }
+        }
+        cluster.settle()
+        #expect(try cluster.bodies() == ["copied", "refused"])
+    }
 }

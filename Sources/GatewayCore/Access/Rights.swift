@@ -55,8 +55,8 @@ package final class Rights {
         }
         if let decision = cache[query] { return decision }
         let decision =
-            if query.type == .topic, let group = group(owning: query.name) {
-                evaluate(hub.broker.rules(for: .group, group), Self.groupOperation(for: query.operation))
+            if query.type == .topic, let owner = owner(ofTopic: query.name) {
+                evaluate(hub.broker.rules(for: owner.type, owner.name), Self.operation(for: query.operation, on: owner))
             } else {
                 evaluate(hub.broker.rules(for: query.type, query.name), query.operation)
             }
@@ -64,23 +64,25 @@ package final class Rights {
         return decision
     }
 
-    private func group(owning topic: String) -> String? {
-        hub.gateways.lazy.compactMap { $0.group(owningTopic: topic) }.first
+    private func owner(ofTopic name: String) -> AclResource? {
+        hub.gateways.lazy.compactMap { $0.owner(ofTopic: name) }.first
     }
 
-    /// The right on a group that stands for `operation` on one of the group's topics. Such a topic has copies of other
-    /// topics' records, so a rule for topic names must not open it.
-    private static func groupOperation(for operation: AclOperation) -> AclOperation {
+    /// The right on `owner` that stands for `operation` on one of its topics. Such a topic has copies of other topics'
+    /// records, so a rule for topic names must not open it. A client that may alter the cluster can grant itself any
+    /// right, so those copies show it nothing new.
+    private static func operation(for operation: AclOperation, on owner: AclResource) -> AclOperation {
         switch operation {
-        case .read, .write: .read
         case .describe, .describeConfigs: .describe
+        case _ where owner.type == .cluster: .alter
+        case .read, .write: .read
         default: .delete
         }
     }
 
-    /// Whether the client may create the topic. The right for the whole cluster does not cover the topics of a group.
+    /// Whether the client may create the topic. The right for the whole cluster does not cover a topic with an owner.
     package func allowCreating(topic: String) -> Bool {
-        allow(.create, .cluster, AclResource.clusterName) && group(owning: topic) == nil
+        allow(.create, .cluster, AclResource.clusterName) && owner(ofTopic: topic) == nil
             || allow(.create, .topic, topic)
     }
 
