@@ -319,4 +319,36 @@ struct WaitingTests {
             try nodes.ask { hub.delays.append(record, to: key, due: .at(0), deadline: .distantFuture, completion: $0) }
         }
     }
+
+    // MARK: Memory
+
+    /// A record waits in a batch, in a writer's queue, for a new internal queue, or for the check of its copies.
+    @Test(arguments: ["batch", "queue", "declaration", "copies"])
+    func aWaitingRecordCountsItsHeadersAndKeepsNoReceiveBuffer(place: String) throws {
+        let nodes = try ProxyCluster()
+        if place == "copies" { try nodes.configure("min.insync.replicas", "3") }
+        if place == "batch" { try nodes.half("a") }
+        let (follower, headers) = (try nodes.follower(), 1_000)
+        let (hub, deadline) = (nodes.hub(follower), nodes.hub(follower).now + .seconds(1))
+        for other in nodes.cluster.members where other !== follower {
+            nodes.cluster.network.setLink(follower.id, other.id, up: false)
+        }
+        weak var buffer: ByteStorage?
+        var hasEnded = false
+        do {
+            let byte = ByteSlice([UInt8](repeating: 0, count: 128 << 10)).slice(0, 1)
+            buffer = byte.storage
+            let list = Array(repeating: RecordHeader(name: "a", value: byte), count: headers)
+            let record = NewRecord(key: byte, value: byte, headers: list, timestamp: 0)
+            if place == "batch" || place == "queue" {
+                hub.proxy.append([record], to: nodes.key, deadline: deadline) { _ in hasEnded = true }
+            } else {
+                hub.delays.append(record, to: nodes.key, due: .at(0), deadline: deadline) { _ in hasEnded = true }
+            }
+        }
+        nodes.cluster.run(milliseconds: 200)
+        #expect(buffer == nil && !hasEnded && hub.proxy.pendingBytes > headers * MemoryLayout<RecordHeader>.stride)
+        nodes.cluster.run(milliseconds: 1_000)
+        #expect(hasEnded && hub.proxy.pendingBytes < 1_000)
+    }
 }

@@ -22,4 +22,15 @@ package struct NewRecord: Equatable, Sendable {
             $0 + 10 + $1.name.utf8.count + ($1.value?.count ?? 0)
         }
     }
+
+    /// Memory that the record needs besides `maximumSize`, in bytes. A header of 4 bytes on the wire takes far more.
+    var overheadBytes: Int { 128 * (1 + headers.count) }
+
+    /// Returns a copy that keeps no receive buffer in memory.
+    func detached() -> NewRecord {
+        let detach = { (bytes: ByteSlice) in bytes.count < bytes.storage.capacity / 8 * 7 ? bytes.detached() : bytes }
+        return NewRecord(
+            key: key.map(detach), value: value.map(detach),
+            headers: headers.map { RecordHeader(name: $0.name, value: $0.value.map(detach)) }, timestamp: timestamp)
+    }
 }

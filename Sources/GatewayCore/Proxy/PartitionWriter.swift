@@ -171,6 +171,14 @@ final class PartitionWriter {
         }
     }
 
+    /// Passes a tick to the appends that still need it. These are the newest ones.
+    func tick() {
+        for position in queue.indices.reversed() where !queue[position].tick() { return }
+        for position in batches.indices.reversed() {
+            for append in batches[position].appends.reversed() where !append.tick() { return }
+        }
+    }
+
     /// Fails the appends whose deadline has passed. Their batches stay, because other appends depend on the outcome.
     func expire(now: Instant) {
         guard earliestDeadline <= now else { return }

@@ -13,18 +13,18 @@ final class ProxyBudget {
 
     init(limit: Int) { self.limit = limit }
 
-    /// Counts a request of `size` bytes, or returns why it is refused. A session may read one more request after the
-    /// budget is full, so only twice the limit refuses a request, and only if `mayRefuse` is true.
-    func take(_ size: Int, mayRefuse: Bool) -> OperationError? {
+    /// Counts a request of `size` bytes that needs `extra` more in memory, or returns why it is refused. A session may
+    /// read one more request after the budget is full, so only twice the limit refuses one, and only if `mayRefuse`.
+    func take(_ size: Int, extra: Int = 0, mayRefuse: Bool) -> OperationError? {
         let maximum = ProxyMessage.maximumPayloadBytes
         if size > maximum { return .refused(.messageTooLarge(size: size, limit: maximum)) }
         if mayRefuse, bytes > 2 * limit { return .refused(.entryFull) }
-        bytes += size + Self.overheadBytes
+        bytes += size + extra + Self.overheadBytes
         if bytes > limit { isFull = true }
         return nil
     }
 
-    func release(_ size: Int) { bytes -= size + Self.overheadBytes }
+    func release(_ size: Int, extra: Int = 0) { bytes -= size + extra + Self.overheadBytes }
 
     /// Ends `isFull` if enough memory is free again. Returns whether it has done so.
     func recover() -> Bool {

@@ -87,11 +87,9 @@ final class InternalAppender {
         let minimum = hub.broker.settings(ofTopic: target.topic).minimumInsyncReplicas
         let copies = deadline == .distantFuture ? 0 : hub.replica.membership.copiesBeyondMajority(minimum)
         if copies == 0 { return store(record, to: target, event, deadline: deadline, completion: completion) }
-        // The call's payload is small, so the record must count as pending memory by itself.
-        let size = record.maximumSize
-        if let error = hub.proxy.budget.take(size, mayRefuse: true) { return completion(.failure(error)) }
+        guard let record = hold(record, deadline: deadline, completion) else { return }
         hub.proxy.call(CopiesCall(count: copies, waits: false), deadline: deadline) { [unowned self] result in
-            hub.proxy.budget.release(size)
+            release(record)
             if case .failure(let error) = result { return completion(.failure(error)) }
             store(record, to: target, event, deadline: deadline) { [unowned self] stored in
                 guard case .success = stored else { return completion(stored) }
@@ -100,6 +98,21 @@ final class InternalAppender {
                 }
             }
         }
+    }
+
+    /// Counts a record that waits for a call as pending memory, and returns the copy to keep. Returns nil, and fails
+    /// the append, if there is no room.
+    private func hold(_ record: NewRecord, deadline: Instant, _ completion: WaitingCompletion) -> NewRecord? {
+        let (size, extra) = (record.maximumSize, record.overheadBytes)
+        guard let error = hub.proxy.budget.take(size, extra: extra, mayRefuse: deadline != .distantFuture) else {
+            return record.detached()
+        }
+        completion(.failure(error))
+        return nil
+    }
+
+    private func release(_ record: NewRecord) {
+        hub.proxy.budget.release(record.maximumSize, extra: record.overheadBytes)
     }
 
     private func store(
@@ -116,15 +129,19 @@ final class InternalAppender {
         var record = record
         let envelope = WaitingEnvelope(target: target, event)
         record.headers.append(envelope.header)
-        let (name, append) = (envelope.firstQueue, Append(record: record, deadline: deadline, completion: completion))
-        if let position = declaring.firstIndex(where: { $0.name == name }) {
-            return declaring[position].appends.append(append)
+        let name = envelope.firstQueue
+        let position = declaring.firstIndex { $0.name == name }
+        if position == nil, let key = hub.broker.internalQueue(named: name) {
+            return send(Append(record: record, deadline: deadline, completion: completion), to: key)
         }
-        if let key = hub.broker.internalQueue(named: name) { return send(append, to: key) }
+        guard let held = hold(record, deadline: deadline, completion) else { return }
+        let append = Append(record: held, deadline: deadline, completion: completion)
+        if let position { return declaring[position].appends.append(append) }
         declaring.append((name, [append]))
         hub.proxy.call(DeclareInternalCall(name: name), deadline: .distantFuture) { [unowned self] result in
             guard let position = declaring.firstIndex(where: { $0.name == name }) else { return }
             for append in declaring.remove(at: position).appends {
+                release(append.record)
                 switch result {
                 case .success(let key): send(append, to: key)
                 case .failure(let error): append.completion(.failure(error))
@@ -156,7 +173,10 @@ final class InternalAppender {
         copyWaits = copyWaits.filter { !end($0, now: now) }
         let late = declaring.flatMap { $0.appends.filter { $0.deadline <= now } }
         for position in declaring.indices { declaring[position].appends.removeAll { $0.deadline <= now } }
-        for append in late { append.completion(.failure(.timedOut)) }
+        for append in late {
+            release(append.record)
+            append.completion(.failure(.timedOut))
+        }
     }
 
     func abandon() { (declaring, copyWaits) = ([], []) }
