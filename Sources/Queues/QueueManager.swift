@@ -24,6 +24,7 @@ package final class QueueManager: QueueService {
     let delays: DelayScheduler
     package let halfMessages: HalfMessageStore
     let checker: HalfMessageChecker
+    let orphans: OrphanSweeper
     private var isInEndTurn = false
 
     init(_ replica: Replica, _ leader: Leader, _ environment: QueueEnvironment, time: Int64) {
@@ -43,6 +44,7 @@ package final class QueueManager: QueueService {
         delays = DelayScheduler(context, mover)
         halfMessages = HalfMessageStore(context, log, mover)
         checker = HalfMessageChecker(context, log, mover, halfMessages)
+        orphans = OrphanSweeper(context, mover, delays, halfMessages)
     }
 
     /// False once leadership has ended. The manager then refuses requests, and ignores all other calls.
@@ -83,13 +85,17 @@ package final class QueueManager: QueueService {
         reader.prune(queueCount: registry.loaded.count)
         monitor.reportNotices(now: context.now)
         guard !context.broker.internalQueues.isEmpty else { return }
-        (delays.isDue, halfMessages.isDue) = (true, true)
+        (delays.isDue, halfMessages.isDue, orphans.isDue) = (true, true, true)
         checker.tick()
     }
 
     package func renewBudget() -> TurnWork { context.budget.renew() }
     package func flush() { log.proposeEntries(flushes: true) }
-    package func onApplied(_ changes: BrokerChanges) { registry.onApplied(changes) }
+
+    package func onApplied(_ changes: BrokerChanges) {
+        registry.onApplied(changes)
+        if changes.parts.contains(.topics) { orphans.needsSweep = true }
+    }
 
     /// Loads a queue whose messages a Kafka client is about to delete, so that they are counted as dropped.
     package func willPropose(_ command: Command) {
@@ -117,7 +123,7 @@ package final class QueueManager: QueueService {
     /// Whether work is left for which this turn has budget.
     private var canContinue: Bool {
         let hasWork = scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork
-            || (halfMessages.isDue || checker.isDue || delays.isDue) && !context.replica.isCongested
+            || (halfMessages.isDue || checker.isDue || delays.isDue || orphans.isDue) && !context.replica.isCongested
         return hasWork && !context.budget.isSpent(.queues) || log.hasResults && !context.budget.isSpent(.replies)
     }
 
@@ -134,6 +140,7 @@ package final class QueueManager: QueueService {
         if halfMessages.isDue { halfMessages.serve() }
         if checker.isDue { checker.serve() }
         if delays.isDue { delays.serve() }
+        if orphans.isDue { orphans.serve() }
         scheduler.admitBlocked()
         for _ in 0..<scheduler.dueCount {
             guard isOpen, !context.isBudgetSpent, let (queue, isConfirmed) = scheduler.takeDue() else { return }

@@ -192,6 +192,25 @@ struct WaitingTests {
         #expect(try nodes.end(first, .commit) == .ended && nodes.stored() == ["c", "a"])
     }
 
+    @Test func whileDisksAreLowDeletingATopicDropsItsWaitingMessagesAndNoOthers() throws {
+        let nodes = try ProxyCluster { $0.minimumFreeBytes = 1 << 20 }
+        let hub = nodes.hub(try nodes.leader())
+        try nodes.run(try hub.topics.planCreation("kept", partitions: 1, configs: []).command)
+        let kept = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "kept")), partition: 0)
+        let record = NewRecord(value: nil, timestamp: 0)
+        _ = try nodes.ask {
+            hub.delays.append(record, to: kept, due: .after(.days(9)), deadline: .distantFuture, completion: $0)
+        }
+        try nodes.delay(["a", "b"], .after(.days(9)))
+        try nodes.half("c")
+        for member in nodes.cluster.members { member.disk.capacity = member.disk.usedBytes + 1 << 19 }
+        nodes.cluster.run(milliseconds: 1_500)
+        #expect(try nodes.counts.delayed == 3 && nodes.counts.open == 1)
+        try nodes.run(.topics(.delete(nodes.key.topic)))
+        nodes.cluster.run(milliseconds: 200)
+        #expect(try nodes.counts.delayed == 1 && nodes.counts.open == 0 && nodes.counts.events.dropped == 3)
+    }
+
     // MARK: Half messages
 
     /// Schedule 4: two ends arrive together, and the leader dies after each number of steps.

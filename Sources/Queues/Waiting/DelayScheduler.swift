@@ -41,6 +41,9 @@ final class DelayScheduler {
 
     func close() { queues = [] }
 
+    /// The messages of each delay queue that `serve` has seen.
+    var messages: [InternalQueue] { queues.map(\.messages) }
+
     /// Moves the messages that are due, as far as the work budget and the log allow.
     func serve() {
         isDue = false

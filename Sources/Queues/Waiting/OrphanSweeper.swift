@@ -1,0 +1,56 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Drops the waiting messages of deleted topics while disks are low on space, so that deleting a topic makes room.
+///
+/// Such a message is otherwise dropped at its next move, but nothing moves while disks are low. A sweep reads all
+/// internal queues, which is too much work for each deletion of a topic.
+final class OrphanSweeper {
+    private let context: QueueContext
+    private let mover: WaitingMover
+    private let delays: DelayScheduler
+    private let store: HalfMessageStore
+    private lazy var reader = InternalReader(context, maximumBytes: 128 << 10) { [unowned self] in isDue = true }
+    /// Queues that the current sweep has not finished. It works on the last one.
+    private var remaining: [InternalQueue] = []
+    /// Next offset to look at in that queue.
+    private var next: Int64 = 0
+    /// Whether a topic may have been deleted since the last sweep began.
+    var needsSweep = true
+    /// Whether the sweep may be able to go on.
+    var isDue = false
+
+    init(_ context: QueueContext, _ mover: WaitingMover, _ delays: DelayScheduler, _ store: HalfMessageStore) {
+        (self.context, self.mover, self.delays, self.store) = (context, mover, delays, store)
+    }
+
+    func serve() {
+        isDue = false
+        if !context.areWritesBlocked {
+            (remaining, next, needsSweep) = ([], 0, true)
+        } else if remaining.isEmpty, needsSweep {
+            needsSweep = false
+            remaining = delays.messages + [InternalQueueName.open, InternalQueueName.parked].compactMap(store.queue)
+        }
+        if remaining.isEmpty { return reader.evict() }
+        mover.beginWork()
+        while let queue = remaining.last {
+            guard mover.mayContinue else { return isDue = true }
+            if next == 0 { queue.refresh(context.broker) }
+            guard let offset = queue.ready.first(from: next) else {
+                remaining.removeLast()
+                next = 0
+                continue
+            }
+            switch reader.lookUp(offset, in: queue) {
+            case .pending: return
+            case .gap, .invalid, .failed: break
+            case .message(let message):
+                if mover.dropIfOrphaned(offset, of: queue, target: message.envelope.target) {
+                    store.recount(message, of: queue)
+                }
+            }
+            next = offset + 1
+        }
+    }
+}
