@@ -179,6 +179,25 @@ struct WaitingTests {
         #expect(try nodes.counts.delayed == 0 && nodes.counts.events.dropped == 2)
     }
 
+    /// A move needs only a majority, even if its target wants all nodes.
+    @Test func aNodeThatMissesAMoveKeepsTheOriginal() throws {
+        let nodes = try ProxyCluster()
+        try nodes.configure("min.insync.replicas", "3")
+        let (leader, follower) = (try nodes.leader(), try nodes.follower())
+        let (hub, record) = (nodes.hub(leader), NewRecord(value: ByteSlice(utf8: "a"), timestamp: 0))
+        _ = try nodes.ask {
+            hub.delays.append(
+                record, to: nodes.key, due: .after(.seconds(1)), deadline: hub.now + .seconds(2), completion: $0)
+        }
+        nodes.cluster.run(milliseconds: 100)
+        for other in nodes.cluster.members where other !== follower {
+            nodes.cluster.network.setLink(follower.id, other.id, up: false)
+        }
+        nodes.cluster.run(milliseconds: 1_500)
+        #expect(try nodes.stored() == ["a"] && nodes.counts.delayed == 0)
+        #expect(nodes.hub(follower).waitingCounts.delayed == 1)
+    }
+
     @Test func nothingMovesWhileDisksAreLow() throws {
         let nodes = try ProxyCluster { $0.minimumFreeBytes = 1 << 20 }
         let (first, second) = (try nodes.half("a"), try nodes.half("b"))
