@@ -119,6 +119,17 @@ struct GroupTests {
         #expect(try [1, 2].map { try client.offset(.queryOffset(partition: $0)) } == [9, 0])
     }
 
+    @Test func fewSearchesByTimeRunAtOnce() throws {
+        let cluster = try RocketMQCluster(count: 1)
+        try cluster.append(kafka: .batch(["a", "b"], timestamp: 1_699_999_999_000))
+        let client = try cluster.connect()
+        let fields: HeaderFields = ["topic": "t", "queueId": 0, "timestamp": 1_699_999_999_001]
+        let requests = (0..<100).map { _ in client.post(RemotingCommand(.searchOffsetByTimestamp, fields: fields)) }
+        // Each search begins with a call, which counts about 512 bytes.
+        #expect(client.gateway.hub.proxy.pendingBytes < 5 * 512)
+        #expect(try requests.allSatisfy { try OffsetResponse(try client.response(to: $0).fields).offset == 1 })
+    }
+
     @Test func aPartitionsOffsetsAreFoundByPositionAndTime() throws {
         let cluster = try RocketMQCluster()
         try cluster.append(kafka: .batch(["a", "b", "c"], timestamp: 1_699_999_999_000))

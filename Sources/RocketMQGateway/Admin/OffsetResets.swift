@@ -6,7 +6,7 @@ import HoldfastPorts
 import HoldfastRocketMQWire
 
 /// Moves a group's offsets in a topic. The leader commits them, and the nodes then tell the running consumers, which
-/// would otherwise overwrite them.
+/// would otherwise overwrite them. This type also finds offsets by time.
 final class OffsetResets {
     /// Time within which the same reset from another node counts as the tool's request to the second broker name.
     private static let repeatTime = Duration.seconds(5)
@@ -62,6 +62,25 @@ final class OffsetResets {
                     next()
                 }
             } then: { [unowned self] in send(reset, job) }
+        }
+    }
+
+    /// Handles the request for the offset at a time (29). After the last message, that is the end of the partition. A
+    /// search may decompress a large batch, so it waits for its turn like an admin request.
+    func search(_ request: Request) throws(RocketMQError) {
+        let header = try SearchOffsetRequest(request.command.fields)
+        let topic = try RocketMQTopic(header.topic)
+        try request.require(.describe, topic)
+        let (partition, isUpper) = (header.partition, header.isUpperBoundary)
+        let timestamp = min(max(header.timestamp, 0), .max - 1) + (isUpper ? 1 : 0)
+        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            let key = try gateway.topics.readableKey(partition, of: topic)
+            // The end comes first. A message that arrives during the search is then not skipped.
+            let end = hub.broker.partition(key)?.lastStableOffset ?? 0
+            findOffset(in: key, at: timestamp, job) { found in
+                let offset = min(found, end)
+                job.respond(fields: OffsetResponse(offset: isUpper ? max(offset - 1, 0) : offset).fields)
+            }
         }
     }
 

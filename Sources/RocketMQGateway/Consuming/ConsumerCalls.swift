@@ -109,7 +109,7 @@ extension CommitOffsetsCall {
 
 /// Call for one offset of a partition. It names the topic, because the calling node may not know the topic yet.
 struct FindOffsetCall: LeaderCall {
-    /// The offset; nil if the group has none, or if no record is as late as the time.
+    /// The offset; nil if the group has none.
     typealias Response = Int64?
     static let id: CallID = 124
 
@@ -119,8 +119,6 @@ struct FindOffsetCall: LeaderCall {
         case stableEnd
         /// The end including open transactions.
         case end
-        /// The first record at or after `timestamp`.
-        case time
         /// The committed offset of `group`.
         case committed
         /// Like `committed`, but the log start if the group must miss none of the partition's records.
@@ -134,16 +132,13 @@ struct FindOffsetCall: LeaderCall {
     let topic: String
     let partition: UInt32
     var group = ""
-    /// Time in milliseconds since 1970.
-    var timestamp: Int64 = 0
 }
 
 extension FindOffsetCall {
-    func encode(into writer: inout ByteWriter) { writer.write(kind, topic, partition, group, timestamp) }
+    func encode(into writer: inout ByteWriter) { writer.write(kind, topic, partition, group) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            kind: try reader.read(), topic: try reader.read(), partition: try reader.read(), group: try reader.read(),
-            timestamp: try reader.read())
+            kind: try reader.read(), topic: try reader.read(), partition: try reader.read(), group: try reader.read())
     }
 }

@@ -85,7 +85,6 @@ final class OffsetKeeper {
         case .logStart: respond(.success(partition.logStartOffset))
         case .stableEnd: respond(.success(partition.lastStableOffset))
         case .end: respond(.success(partition.endOffset))
-        case .time: hub.partitions.findOffset(in: key, at: call.timestamp, completion: respond)
         case .committed: respond(.success(hub.broker.offsets(ofGroup: call.group).offset(of: key)?.offset))
         case .start, .startOrEnd: findStart(call, key, in: topic, respond)
         }

@@ -4,7 +4,7 @@ import HoldfastGatewayCore
 import HoldfastRecords
 import HoldfastRocketMQWire
 
-/// Handles the requests for the offsets of groups (14, 15) and of partitions (29 to 32).
+/// Handles the requests for the offsets of groups (14, 15) and of partitions (30 to 32).
 final class OffsetRequests {
     /// The offset that tells a C++ client to try again at its next rebalance.
     private static let unknownOffset: Int64 = -2
@@ -71,24 +71,10 @@ final class OffsetRequests {
     func bound(_ kind: FindOffsetCall.Kind, _ request: Request) throws(RocketMQError) {
         let header = try PartitionRequest(request.command.fields)
         let responder = request.responder
-        find(try makeCall(kind, header.topic, header.partition, request), responder) {
-            responder.respond(fields: OffsetResponse(offset: $0 ?? 0).fields)
-        }
-    }
-
-    /// Handles the request for the offset at a time (29). After the last message, that is the end of the partition.
-    func search(_ request: Request) throws(RocketMQError) {
-        let header = try SearchOffsetRequest(request.command.fields)
-        let end = try makeCall(.stableEnd, header.topic, header.partition, request)
-        var call = FindOffsetCall(kind: .time, topic: end.topic, partition: end.partition)
-        let isUpper = header.isUpperBoundary
-        call.timestamp = min(max(header.timestamp, 0), .max - 1) + (isUpper ? 1 : 0)
-        let responder = request.responder
-        // The end comes first. A message that arrives between the two calls is then not skipped.
-        find(end, responder) { [unowned self] end in
-            find(call, responder) { found in
-                let offset = min(found ?? .max, end ?? 0)
-                responder.respond(fields: OffsetResponse(offset: isUpper ? max(offset - 1, 0) : offset).fields)
+        hub.proxy.call(try makeCall(kind, header.topic, header.partition, request), deadline: deadline) { result in
+            switch result {
+            case .success(let offset): responder.respond(fields: OffsetResponse(offset: offset ?? 0).fields)
+            case .failure(let error): responder.fail(RocketMQError(error))
             }
         }
     }
@@ -124,14 +110,5 @@ final class OffsetRequests {
         let topic = try RocketMQTopic(name)
         try request.require(.describe, topic)
         return FindOffsetCall(kind: kind, topic: topic.storedName, partition: UInt32(bitPattern: partition))
-    }
-
-    private func find(_ call: FindOffsetCall, _ responder: Responder, _ completion: @escaping (Int64?) -> Void) {
-        hub.proxy.call(call, deadline: deadline) { result in
-            switch result {
-            case .success(let offset): completion(offset)
-            case .failure(let error): responder.fail(RocketMQError(error))
-            }
-        }
     }
 }

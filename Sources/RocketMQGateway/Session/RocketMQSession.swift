@@ -79,7 +79,7 @@ final class RocketMQSession: ClientSession {
         case .checkClientConfig: try gateway.consumers.checkFilter(request)
         case .queryConsumerOffset: try gateway.consumers.offsets.query(request)
         case .updateConsumerOffset: try gateway.consumers.offsets.update(request)
-        case .searchOffsetByTimestamp: try gateway.consumers.offsets.search(request)
+        case .searchOffsetByTimestamp: try gateway.admin.resets.search(request)
         case .getMaxOffset: try gateway.consumers.offsets.bound(.stableEnd, request)
         case .getMinOffset: try gateway.consumers.offsets.bound(.logStart, request)
         case .getEarliestMessageStoreTime: try gateway.consumers.offsets.earliestTime(request)
