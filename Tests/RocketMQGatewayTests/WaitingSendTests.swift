@@ -87,6 +87,17 @@ struct WaitingSendTests {
         #expect(try other.call(.pull(from: 0)).pulled.map { $0.properties["TRAN_MSG"]?.text } == ["true"])
     }
 
+    @Test func theEndsOfOneClientDoNotHoldUpThoseOfAnother() throws {
+        let cluster = try Self.cluster(count: 1)
+        let (busy, other) = (try cluster.connect(), try cluster.connect())
+        let (late, early) = (try prepare("late", busy), try prepare("early", other))
+        for _ in 0..<2 * Transactions.maximumRunningEnds { busy.post(end("wrong", late, .commit)) }
+        let last = busy.post(end("late", late, .commit))
+        #expect(try other.code(end("early", early, .commit)) == .success)
+        #expect(try busy.response(to: last).responseCode == .success && cluster.bodies() == ["early", "late"])
+        #expect(busy.gateway.heldBytes == 0)
+    }
+
     @Test func checksGoToTheSenderFirstAndWaitForAProducer() throws {
         let cluster = try Self.cluster()
         let (older, sender) = (try cluster.connect(), try cluster.connect())

@@ -9,9 +9,16 @@ import HoldfastRocketMQWire
 final class Transactions {
     /// Time that an end waits for a leader. Clients never repeat an end, and the next check may be far away.
     private static let endTimeout = Duration.seconds(10)
+    /// Maximum number of this node's ends on their way to the leader.
+    static let maximumRunningEnds = 256
+    /// Memory that a waiting end counts beside its frame's size, in bytes.
+    private static let endBytes = 1 << 10
 
     let producers: ProducerRegistry
     private unowned let hub: GatewayHub
+    /// Ends by client. The leader reads the whole message for each end, also for a wrong one, and in the order of
+    /// arrival. So one client's ends would hold up all other calls of this node.
+    private let ends = FairQueue(concurrency: Transactions.maximumRunningEnds)
 
     init(_ hub: GatewayHub, _ settings: RocketMQSettings) {
         self.hub = hub
@@ -48,25 +55,34 @@ final class Transactions {
         let header = try EndTransactionRequest(request.command.fields)
         // The producer does not know the outcome yet. The next check follows by itself.
         guard header.outcome == .commit || header.outcome == .rollback else { return request.respond() }
-        let responder = request.responder
-        hub.halfMessages.end(
-            offset: header.offset, producerGroup: header.producerGroup, transactionID: header.messageID,
-            header.outcome == .commit ? .commit : .rollback, rights: request.rights,
-            deadline: hub.now + Self.endTimeout
-        ) { result in
-            switch result {
-            case .success(.ended): responder.respond()
-            // The producer's own end and its response to a check often both arrive.
-            case .success(.notFound) where responder.isOneway: responder.finish()
-            case .success(.notFound):
-                responder.fail(RocketMQError(.systemError, "the half message has ended already, or is parked"))
-            case .success(.mismatch):
-                responder.fail(RocketMQError(.systemError, "the half message has another producer group or id"))
-            case .success(.denied):
-                responder.fail(RocketMQError(.noPermission, "the client may not write to the half message's topic"))
-            case .success(.targetDeleted): responder.fail(RocketMQError(.unknownTopic))
-            case .failure(let error): responder.fail(RocketMQError(error))
+        let responder = try request.responder.holding(Self.endBytes + request.frame.count)
+        let deadline = hub.now + Self.endTimeout
+        ends.add(request.session.link, outlivesLink: true) { [unowned hub] done in
+            let finish: HalfMessages.EndCompletion = {
+                Self.respond($0, to: responder)
+                done()
             }
+            guard hub.now < deadline else { return finish(.failure(.timedOut)) }
+            hub.halfMessages.end(
+                offset: header.offset, producerGroup: header.producerGroup, transactionID: header.messageID,
+                header.outcome == .commit ? .commit : .rollback, rights: responder.rights, deadline: deadline,
+                completion: finish)
+        }
+    }
+
+    private static func respond(_ result: Result<HalfMessageOutcome, OperationError>, to responder: Responder) {
+        switch result {
+        case .success(.ended): responder.respond()
+        // The producer's own end and its response to a check often both arrive.
+        case .success(.notFound) where responder.isOneway: responder.finish()
+        case .success(.notFound):
+            responder.fail(RocketMQError(.systemError, "the half message has ended already, or is parked"))
+        case .success(.mismatch):
+            responder.fail(RocketMQError(.systemError, "the half message has another producer group or id"))
+        case .success(.denied):
+            responder.fail(RocketMQError(.noPermission, "the client may not write to the half message's topic"))
+        case .success(.targetDeleted): responder.fail(RocketMQError(.unknownTopic))
+        case .failure(let error): responder.fail(RocketMQError(error))
         }
     }
 
