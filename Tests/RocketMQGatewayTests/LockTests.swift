@@ -66,6 +66,19 @@ struct LockTests {
         #expect(try b.takeRebalances() == 1)
     }
 
+    @Test func oneUserCannotTakeAllLocks() throws {
+        let cluster = try RocketMQCluster(count: 1) { _ in } rocketMQ: {
+            ($0.consumers.maximumLocks, $0.consumers.lockLifetime) = (4, .seconds(1))
+        }
+        try cluster.apply(try cluster.hub.topics.planPartitions(of: "t", total: 4))
+        let (greedy, other) = (try cluster.connect(user: "greedy"), try cluster.connect(user: "other"))
+        #expect(try greedy.lock("a", [0, 1, 2, 3]) == [0, 1])
+        #expect(try greedy.code(.lock("a2", [2])) == .serviceNotAvailable)
+        #expect(try other.lock("b", [3]) == [3] && greedy.lock("a", [0, 1]) == [0, 1])
+        cluster.run(milliseconds: 1500)
+        #expect(try greedy.lock("a2", [2, 3]) == [2, 3])
+    }
+
     @Test func locksAreBoundedAndARefusalOfCPlusPlusIsHeld() throws {
         let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.maximumLocks = 1 })
         let client = try cluster.connect()

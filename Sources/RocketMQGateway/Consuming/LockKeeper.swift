@@ -14,14 +14,17 @@ struct LockCall: LeaderCall {
     let client: String
     let keys: [PartitionKey]
     let releases: Bool
+    /// The user in whose share the locks count; the group if the client has not logged in.
+    let owner: String
 }
 
 extension LockCall {
-    func encode(into writer: inout ByteWriter) { writer.write(group, client, keys, releases) }
+    func encode(into writer: inout ByteWriter) { writer.write(group, client, keys, releases, owner) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            group: try reader.read(), client: try reader.read(), keys: try reader.read(), releases: try reader.read())
+            group: try reader.read(), client: try reader.read(), keys: try reader.read(), releases: try reader.read(),
+            owner: try reader.read())
     }
 }
 
@@ -40,6 +43,8 @@ final class LockKeeper {
         let end: Instant
         /// The node that has passed on the last renewal; nil if there was none in this term.
         var node: NodeID?
+        /// `LockCall.owner` of the last call.
+        var owner = ""
     }
 
     /// Number of locks from which a tick looks at no further group.
@@ -50,6 +55,8 @@ final class LockKeeper {
     private let members: MemberDirectory
     /// Decisions of this term, also those that are not applied yet. They count before the replicated state.
     private var leases: [Key: Lease] = [:]
+    /// Number of `leases` by owner.
+    private var usage = SharedUsage<String>()
     /// End of the locks that were not renewed in this term.
     private var inheritedEnd = Instant.zero
     private var nextSweep = Instant.zero
@@ -74,15 +81,23 @@ final class LockKeeper {
     private func lock(_ call: LockCall, at node: NodeID, _ respond: @escaping Respond) {
         let logged = hub.broker.locks(ofGroup: call.group)
         var (granted, taken): ([PartitionKey], [PartitionKey]) = ([], [])
+        var lacksRoom = false
         for partition in call.keys {
             let key = Key(group: call.group, partition: partition)
             let holder = lease(key, logged)?.client
-            let hasRoom = hub.broker.lockCount + taken.count < settings.maximumLocks
-                && leases.count < 2 * settings.maximumLocks
-            guard holder == call.client || holder == nil && hasRoom else { continue }
-            leases[key] = Lease(client: call.client, end: hub.now + settings.lockLifetime, node: node)
+            guard holder == nil || holder == call.client else { continue }
+            // An owner may have at most as many locks as stay free, so another owner always finds room.
+            let total = max(hub.broker.lockCount + taken.count, usage.total)
+            if holder == nil, leases[key] == nil, total + usage[call.owner] >= settings.maximumLocks {
+                lacksRoom = true
+                continue
+            }
+            set(Lease(client: call.client, end: hub.now + settings.lockLifetime, node: node, owner: call.owner), key)
             granted.append(partition)
             if holder == nil || logged?.holder(of: partition) != call.client { taken.append(partition) }
+        }
+        if lacksRoom, granted.isEmpty {
+            return respond(.failure(.refused(.tooMany("locks for this user", limit: usage[call.owner]))))
         }
         let confirm = { [unowned hub] in
             let applied = hub.broker.locks(ofGroup: call.group)
@@ -105,10 +120,16 @@ final class LockKeeper {
         }
         if released.isEmpty { return respond(.success([])) }
         for partition in released {
-            leases[Key(group: call.group, partition: partition)] = Lease(
-                client: nil, end: hub.now + settings.lockLifetime)
+            let key = Key(group: call.group, partition: partition)
+            set(Lease(client: nil, end: hub.now + settings.lockLifetime, owner: call.owner), key)
         }
         free(released, group: call.group, client: call.client) { respond($0.map { .failure($0) } ?? .success([])) }
+    }
+
+    private func set(_ lease: Lease?, _ key: Key) {
+        if let old = leases[key] { usage.add(-1, to: old.owner) }
+        if let lease { usage.add(1, to: lease.owner) }
+        leases[key] = lease
     }
 
     private func free(
@@ -124,14 +145,16 @@ final class LockKeeper {
     // MARK: Events
 
     /// A new leader counts all locks as just renewed.
-    func onRoleChange() { (leases, inheritedEnd, unswept) = ([:], hub.now + settings.lockLifetime, 0) }
+    func onRoleChange() {
+        (leases, usage, inheritedEnd, unswept) = ([:], SharedUsage(), hub.now + settings.lockLifetime, 0)
+    }
 
     /// Removes expired locks from the log, so that clients which have died do not use up `maximumLocks`.
     func tick(now: Instant) {
         guard hub.replica.leader != nil else { return }
         if unswept == 0, now >= nextSweep {
             (nextSweep, unswept) = (now + settings.lockLifetime / 6, hub.broker.allLocks.count)
-            leases = leases.filter { $0.value.end > now }
+            for (key, lease) in leases where lease.end <= now { set(nil, key) }
         }
         var count = 0
         while unswept > 0, count < Self.sweptPerTick {

@@ -30,7 +30,7 @@ final class LockRequests {
         let settings = gateway.settings.consumers
         // C++ repeats a refused request at once.
         let due = hub.now + (request.command.language == .cpp ? settings.lockRefusalHold : .zero)
-        let call = LockCall(group: holder.group, client: holder.client, keys: keys.sorted(), releases: false)
+        let call = Self.call(holder, keys.sorted(), releases: false, responder)
         hub.proxy.call(call, deadline: hub.now + settings.lockTimeout) { [unowned self] result in
             var granted: Set<PartitionKey> = []
             if case .success(let keys) = result { granted = Set(keys) }
@@ -50,11 +50,20 @@ final class LockRequests {
         committer.whenStored(group: holder.group) { [unowned self] _ in
             let keys = queues.compactMap { unlocking[holder]?.remove($0.key) }
             if unlocking[holder]?.isEmpty == true { unlocking[holder] = nil }
-            let call = LockCall(group: holder.group, client: holder.client, keys: keys, releases: true)
+            let call = Self.call(holder, keys, releases: true, responder)
             hub.proxy.call(call, deadline: hub.now + gateway.settings.consumers.queryTimeout) {
                 if case .failure(let error) = $0 { responder.fail(RocketMQError(error)) } else { responder.respond() }
             }
         }
+    }
+
+    private static func call(
+        _ holder: Holder, _ keys: [PartitionKey], releases: Bool, _ responder: Responder
+    ) -> LockCall {
+        let client = responder.rights.client
+        return LockCall(
+            group: holder.group, client: holder.client, keys: keys, releases: releases,
+            owner: client.isAnonymous ? "Group:\(holder.group)" : client.principal)
     }
 
     /// Reads a request. It leaves out the partitions that this node does not know, or that the client may not read.
