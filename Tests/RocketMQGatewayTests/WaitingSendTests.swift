@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastRocketMQWire
@@ -168,6 +169,27 @@ struct WaitingSendTests {
         let half = RemotingCommand.send("m", to: "all", ["TRAN_MSG": "true", "UNIQ_KEY": "u"])
         #expect(try client.code(half) == .serviceNotAvailable && cluster.hub.waitingCounts.open == 0)
         #expect(try client.code(.send("m", ["DELAY": "2"])) == .success)
+    }
+
+    @Test(arguments: [true, false]) func aQueueReplacesNoTopicWithAnAcknowledgedWaitingMessage(isRace: Bool) throws {
+        let cluster = try Self.cluster()
+        let (client, hub) = (try cluster.connect(), try cluster.hub)
+        try client.call(.send("makes the delay queue", ["DELAY": "1"]))
+        cluster.run(milliseconds: 1500)
+        try cluster.apply(
+            .topics(.create(name: "auto", id: hub.topics.makeID().automatic, partitionCount: 1, configs: [])))
+        let send = RemotingCommand.send("m", to: "auto", ["DELAY": "1"])
+        if !isRace { #expect(try client.code(send) == .success) }
+        let (queues, tail) = (try #require(hub.replica.leader?.queues), hub.replica.leader?.tailIndex)
+        let queue = QueueDeclaration(
+            name: QueueName(host: "/", name: "auto"), isDurable: true, isAutoDelete: false, arguments: FieldTable())
+        queues.declare(queue, isExclusive: false, by: queues.newClient()) { _ in }
+        while hub.replica.leader?.tailIndex == tail, cluster.nodes.step() {}
+        // The leader has proposed the topic's deletion, and the client's node does not know that yet.
+        if isRace { #expect(try client.code(send) == .topicNotExist) }
+        cluster.run(milliseconds: 1500)
+        #expect(try cluster.bodies("auto") == (isRace ? [] : ["m"]))
+        #expect(hub.broker.isQueue(topic: try cluster.key("auto").topic) == isRace)
     }
 
     @Test func aWholeBatchCannotBeDelayedOrPrepared() throws {

@@ -32,6 +32,18 @@ private struct CopiesCall: LeaderCall {
     func encode(into writer: inout ByteWriter) { writer.write(count, waits) }
 }
 
+/// Call that fails if the leader has applied the deletion of a topic.
+private struct TopicExistsCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 26
+
+    let topic: UInt32
+
+    init(topic: UInt32) { self.topic = topic }
+    init(from reader: inout ByteReader) throws(DecodeError) { topic = try reader.read() }
+    func encode(into writer: inout ByteWriter) { writer.write(topic) }
+}
+
 /// Appends records to internal queues from any node. A queue is created when it is first needed.
 final class InternalAppender {
     private struct Append {
@@ -66,6 +78,9 @@ final class InternalAppender {
                 respond(key.map { .success($0) } ?? .failure(OperationError(outcomes[0]) ?? .notLeader))
             }
         }
+        proxy.serve(TopicExistsCall.self) { [unowned hub] call, _, respond in
+            respond(hub.broker.hasTopic(call.topic) ? .success(EmptyResponse()) : .failure(.unknownTopic))
+        }
         proxy.serve(CopiesCall.self) { [unowned self] call, _, respond in
             let count = Int(call.count)
             guard hub.replica.membership.activeVoterCount >= count else {
@@ -84,6 +99,7 @@ final class InternalAppender {
         _ record: NewRecord, to target: PartitionKey, _ event: WaitingEnvelope.Event, deadline: Instant,
         completion: @escaping WaitingCompletion
     ) {
+        let completion = confirming(target, deadline: deadline, completion)
         let minimum = hub.broker.settings(ofTopic: target.topic).minimumInsyncReplicas
         let copies = deadline == .distantFuture ? 0 : hub.replica.membership.copiesBeyondMajority(minimum)
         if copies == 0 { return store(record, to: target, event, deadline: deadline, completion: completion) }
@@ -113,6 +129,22 @@ final class InternalAppender {
 
     private func release(_ record: NewRecord) {
         hub.proxy.budget.release(record.maximumSize, extra: record.overheadBytes)
+    }
+
+    /// Lets the leader confirm after the append that the target still exists, if a queue may replace the target. A
+    /// queue can do so while the record is on its way, but not once it is stored (`QueueLifecycle.isTakenByTopic`).
+    private func confirming(
+        _ target: PartitionKey, deadline: Instant, _ completion: @escaping WaitingCompletion
+    ) -> WaitingCompletion {
+        guard hub.broker.topicID(ofTopic: target.topic)?.isAutomatic == true,
+            hub.broker.partition(target)?.endOffset == 0
+        else { return completion }
+        return { [unowned hub] stored in
+            guard case .success = stored else { return completion(stored) }
+            hub.proxy.call(TopicExistsCall(topic: target.topic), deadline: deadline) { exists in
+                completion(exists.flatMap { _ in stored })
+            }
+        }
     }
 
     private func store(

@@ -52,15 +52,24 @@ final class QueueLifecycle {
     }
 
     /// Whether a topic blocks this name for a new queue. An auto-created topic without settings that never had a record
-    /// does not block it, because any consumer may have caused such a topic.
+    /// does not block it, because any consumer may have caused such a topic. While delayed or half messages wait, every
+    /// topic blocks its name: the leader does not know their targets, and they would be dropped with the topic.
     func isTakenByTopic(_ name: QueueName) -> Bool {
         guard let number = context.broker.topicNumber(named: name.topicName),
             let topic = context.broker.topic(number: number)
         else { return false }
-        guard topic.id.isAutomatic, topic.overrides.isEmpty else { return true }
+        guard topic.id.isAutomatic, topic.overrides.isEmpty, !hasWaitingMessages else { return true }
         context.charge(topic.partitions.count)
         return topic.partitions.indices.contains {
             context.proposedEndOffset(of: PartitionKey(topic: number, partition: UInt32($0))) != 0
+        }
+    }
+
+    /// Whether an internal queue has a message, or gets one by an entry that is not applied yet.
+    private var hasWaitingMessages: Bool {
+        context.charge(context.broker.internalQueues.count)
+        return context.broker.internalQueues.lazy.map(PartitionKey.init(queue:)).contains { [context] key in
+            context.proposedEndOffset(of: key) != context.broker.partition(key)?.logStartOffset
         }
     }
 
