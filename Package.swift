@@ -66,7 +66,7 @@ let package = Package(
         .testTarget(name: "AMQPWireTests", dependencies: ["AMQPWire", "Records", "Bytes", "TestSupport"]),
         .testTarget(name: "AMQPGatewayTests", dependencies: ["AMQPGateway", "AMQPWire", "GatewayCore", "Node", "Simulator", "Broker", "Records", "Digests", "Bytes", "TestSupport"]),
         .testTarget(name: "RocketMQWireTests", dependencies: ["RocketMQWire", "Digests", "Bytes"]),
-        .testTarget(name: "RocketMQGatewayTests", dependencies: ["RocketMQGateway", "RocketMQWire", "GatewayCore", "Node", "Simulator", "Broker", "Records", "Compression", "Digests", "Bytes", "TestSupport"]),
+        .testTarget(name: "RocketMQGatewayTests", dependencies: ["RocketMQGateway", "RocketMQWire", "GatewayCore", "Node", "Simulator", "SimulatedIO", "Broker", "Records", "Compression", "Digests", "Bytes", "TestSupport"]),
         .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "Bytes", "Ports", "TestSupport"]),
         .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "KafkaWire", "Records", "Compression", "Digests", "SystemIO", "Bytes", "TestSupport"]),
         .testTarget(name: "CLITests", dependencies: ["CLI", "CLICore", "Server", "HoldfastClient", "SystemIO", "Bytes"]),

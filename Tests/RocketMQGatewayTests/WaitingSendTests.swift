@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastRocketMQWire
+import HoldfastSimulatedIO
 import HoldfastSimulator
 import Testing
 
@@ -116,6 +117,23 @@ struct WaitingSendTests {
         cluster.run(milliseconds: 4000)
         #expect(try checks(restarted) == ["m p 3"] && checks(older).isEmpty)
         #expect(try cluster.bodies("TRANS_CHECK_MAX_TIME_TOPIC") == ["m"] && cluster.bodies().isEmpty)
+    }
+
+    @Test func commitsThatALowDiskRefusesUseUpNoChecks() throws {
+        let cluster = try RocketMQCluster(count: 1) { $0.minimumFreeBytes = 1 << 20 } rocketMQ: {
+            ($0.halfMessages.checkInterval, $0.halfMessages.maximumChecks) = (.seconds(1), 2)
+        }
+        let (client, disk) = (try cluster.connect(), cluster.leader.disk)
+        let offset = try prepare("m", client, immunity: "2")
+        disk.capacity = disk.usedBytes + 1 << 19
+        cluster.run(milliseconds: 1500)
+        for _ in 0..<4 {
+            cluster.run(milliseconds: 1050)
+            #expect(try checks(client) == ["m p 1"] && client.code(end("m", offset, .commit)) == .serviceNotAvailable)
+        }
+        disk.capacity = 1 << 40
+        cluster.run(milliseconds: 1500)
+        #expect(try client.code(end("m", offset, .commit)) == .success && cluster.bodies() == ["m"])
     }
 
     @Test func onlyAWriterOfTheTopicSeesOrEndsAHalfMessage() throws {

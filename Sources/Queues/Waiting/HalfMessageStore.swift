@@ -32,7 +32,8 @@ package final class HalfMessageStore {
     private var counted = OffsetRanges()
     /// Whether a request may be able to go on.
     var isDue = false
-    /// Open messages whose last check has reached no producer, by offset, each with the node that got the check.
+    /// Open messages whose last check does not count, by offset, each with the node that got the check. The check has
+    /// reached no producer, or the commit was refused.
     var undelivered: [Int64: UInt32] = [:]
 
     init(_ context: QueueContext, _ log: QueueLog, _ mover: WaitingMover) {
@@ -157,7 +158,11 @@ package final class HalfMessageStore {
             mover.settle(end.offset, of: queue)
             context.environment.waitingEvents.rolledBack += 1
         case .commit:
-            if context.areWritesBlocked { return .failure(.lowDisk) }
+            if context.areWritesBlocked {
+                // The producer has decided. Its message must not be parked because the checks are used up.
+                undelivered[end.offset] = origin.node
+                return .failure(.lowDisk)
+            }
             if mover.release(message, of: queue) == .waiting { return nil }
             context.environment.waitingEvents.committed += 1
         }
