@@ -70,6 +70,24 @@ struct TopicTests {
         #expect(try member.code(.send("m", to: "newer")) == .topicNotExist)
     }
 
+    @Test func kafkaClientsDoNotAutoCreateTheTopicsThatNeedTheirOwnSettings() throws {
+        let cluster = try RocketMQCluster(count: 1)
+        let (hub, names) = (try cluster.hub, [".DLQ.g", ".RETRY.g", "TRANS_CHECK_MAX_TIME_TOPIC", "plain"])
+        let kafka = try #require(hub.gateways.first { $0.protocolID != .rocketMQ })
+        let client = RocketMQClient(cluster, try #require(cluster.leader.rocketMQ), host: "127.0.0.1")
+        client.link = hub.open(client, by: ClientListener(name: "", usesTLS: false, needsLogin: false), of: kafka)
+        // A Metadata request of version 1, without a client id.
+        var request = ByteWriter()
+        for value: Int16 in [3, 1, 0, 0, -1, 0, Int16(names.count)] { request.int16(value) }
+        for name in names {
+            request.int16(Int16(name.utf8.count))
+            request.text(name)
+        }
+        client.deliver(request.finish())
+        cluster.settle()
+        #expect(names.filter { hub.broker.topicNumber(named: $0) != nil } == ["plain"])
+    }
+
     @Test func withoutAutoCreationOnlyAMessageCreatesARetryTopicAndNoSimilarNameBlocksIt() throws {
         let cluster = try RocketMQCluster(count: 1, rocketMQ: { $0.autoCreateTopics = false })
         let client = try cluster.connect()

@@ -98,6 +98,8 @@ extension KafkaSession {
             guard rights.allow(.describe, .topic, name) else { continue }
             // The leader is about to create this topic itself.
             if name == OffsetsPublisher.topic, gateway.settings.publishesOffsets { continue }
+            // Another protocol creates this topic with its own settings. With the defaults, dead letters would expire.
+            if gateway.hub.gateways.contains(where: { $0.owner(ofTopic: name) != nil }) { continue }
             if let refusal = InternalTopics.contains(name) ? .invalidTopicException : rights.creationRefusal(name) {
                 refused[name] = refusal
                 continue
