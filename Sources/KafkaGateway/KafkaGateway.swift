@@ -76,6 +76,11 @@ package final class KafkaGateway: Gateway {
         coordinator.refusal == nil && coordinator.findAny(name)?.hasMembers == true
     }
 
+    /// Whether the group has members of another protocol.
+    func hasForeignMembers(inGroup name: String) -> Bool {
+        hub.gateways.contains { $0 !== self && $0.hasMembers(inGroup: name) }
+    }
+
     package func onGroupDeleted(_ name: String) { coordinator.onDeleted(name) }
 
     // MARK: Leadership transfers

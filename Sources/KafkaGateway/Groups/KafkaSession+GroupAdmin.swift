@@ -67,7 +67,7 @@ extension KafkaSession {
             if let refusal = rights.refusal(.delete, .group, name) { return refusal }
             if name.isEmpty { return .invalidGroupId }
             guard let group = gateway.coordinator.findAny(name) else { return .groupIdNotFound }
-            return group.hasMembers ? .nonEmptyGroup : .none
+            return group.hasMembers || gateway.hasForeignMembers(inGroup: name) ? .nonEmptyGroup : .none
         }
         let deleted = zip(names, codes).filter { $0.1 == .none }.map(\.0)
         gateway.hub.offsets.deleteEmptyGroups(deleted, deadline: call.deadline) { errors in

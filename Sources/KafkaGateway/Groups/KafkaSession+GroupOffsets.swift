@@ -64,7 +64,7 @@ extension KafkaSession {
         let generation = request.generationIdOrMemberEpoch
         // Members of another protocol would overwrite the offsets that a tool resets.
         let name = request.groupId
-        if generation < 0, !gateway.hasMembers(inGroup: name), gateway.hub.offsets.hasMembers(name) {
+        if generation < 0, !gateway.hasMembers(inGroup: name), gateway.hasForeignMembers(inGroup: name) {
             return .unknownMemberId
         }
         guard let group = gateway.coordinator.findAny(request.groupId) else {
@@ -107,7 +107,9 @@ extension KafkaSession {
         guard let group = gateway.coordinator.findAny(request.groupId) else {
             return call.respond(OffsetDeleteResponse(errorCode: .groupIdNotFound, topics: []))
         }
-        guard let subscribed = group.subscribedTopics.map(Set.init) else {
+        guard !gateway.hasForeignMembers(inGroup: request.groupId),
+            let subscribed = group.subscribedTopics.map(Set.init)
+        else {
             return call.respond(OffsetDeleteResponse(errorCode: .nonEmptyGroup, topics: []))
         }
         let unauthorized = Set(request.topics.map(\.name).filter { !rights.allow(.read, .topic, $0) })

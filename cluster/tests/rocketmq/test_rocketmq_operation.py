@@ -1,10 +1,12 @@
 """Monitoring and administration of RocketMQ clients. All requests go to a follower, while a node is down."""
 
 import json
+import struct
 
 import pytest
 
 import remoting
+import wire
 from api_client import Api
 from clusters import QUICK_PARKING, follower
 from commands import holdfast
@@ -14,6 +16,7 @@ from port_blocks import next_offset
 
 # One worker runs all of these tests, so that they share a cluster.
 pytestmark = pytest.mark.xdist_group("rocketmq-operation")
+OFFSET_DELETE, NON_EMPTY_GROUP = 47, 68
 
 
 @pytest.fixture(scope="module")
@@ -88,6 +91,10 @@ def test_a_group_shows_members_locks_and_dead_letters_and_gets_them_again(api, c
     assert dead["rocketmq"]["originalTopic"] == "billed"
     reset = ("group", "reset-offsets", "billing", "--topic", "billed", "--to", "earliest")
     holdfast(api.node.cluster, *reset, "--bootstrap", api.node.cluster.bootstrap, code=1)
+    holdfast(api.node.cluster, "group", "delete", "billing", "--bootstrap", api.node.cluster.bootstrap, code=1)
+    with wire.Connection(api.node.cluster.leader().kafka_port) as kafka:
+        deleted = kafka.ask(OFFSET_DELETE, 0, wire.string("billing") + struct.pack(">i", 0))
+        assert deleted.take("h") == NON_EMPTY_GROUP
 
     assert api("/group/redrive", name="billing", limit=1) == {"moved": 1, "left": 1}
     assert json.loads(tool(api, "group", "redrive", "billing", "--json")) == {"moved": 1, "left": 0}
