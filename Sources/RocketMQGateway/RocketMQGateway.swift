@@ -22,6 +22,8 @@ package final class RocketMQGateway: Gateway {
     var heldBytes = 0
     private var openedSessions: UInt64 = 0
 
+    /// Messages that were stored for this node's producers, and messages that its consumers have pulled.
+    let traffic = TopicTraffic()
     let topics: Topics
     let transactions: Transactions
     private(set) lazy var routes = Routes(self)
@@ -86,6 +88,7 @@ package final class RocketMQGateway: Gateway {
         transactions.producers.tick(now: hub.now)
         admin.cluster.tick(now: hub.now)
         authenticator.tick(now: hub.now)
+        traffic.removeDeleted(in: hub.broker)
     }
 
     package func endTurn() {

@@ -30,7 +30,8 @@ export function remember(overview) {
   for (const one of nodes) if (one.reachable) seen.set(one.id, { ...one, time });
   const latency = history("commit latency");
   latency.divide(time, commits.sumMicroseconds / 1000, commits.count, `${node} ${term}`);
-  const rates = Object.entries(traffic).map(([name, total]) => [name, counter(name, overview, total)]);
+  const { nodes: counted, ...totals } = traffic;
+  const rates = Object.entries(totals).map(([name, total]) => [name, counter(name, overview, total, counted)]);
   return { latency, ...Object.fromEntries(rates) };
 }
 

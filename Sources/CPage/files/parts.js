@@ -87,10 +87,10 @@ export function loaded({ data, problem }, content) {
     content(data)];
 }
 
-/** Rate of a counter in `answer`, as a history. Only a leader counts. */
-export function counter(name, answer, total) {
+/** Rate of a counter in `answer`, as a history. `nodes` names the nodes if `total` is a sum of their counters. */
+export function counter(name, answer, total, nodes = []) {
   const series = history(name);
-  series.count(answer.time, answer.fromLeader ? total : null, `${answer.node} ${answer.term}`);
+  series.count(answer.time, answer.fromLeader ? total : null, `${answer.node} ${answer.term} ${nodes}`);
   return series;
 }
 

@@ -17,7 +17,7 @@ import { link, route } from "./route.js";
 const MAIN_SETTINGS = ["retention.ms", "retention.bytes", "cleanup.policy", "max.message.bytes", "min.insync.replicas"];
 
 const retention = ({ retentionMilliseconds: time }) => (time < 0 ? "no limit" : duration(time));
-const rateOf = (answer, topic, name) => counter(`topic ${topic.id} ${name}`, answer, topic.traffic[name]);
+const rateOf = (answer, { id, traffic }, name) => counter(`topic ${id} ${name}`, answer, traffic[name], traffic.nodes);
 const flowIn = (answer, topic) => flow(rateOf(answer, topic, "messagesIn"), "blue");
 const flowOut = (answer, topic) => flow(rateOf(answer, topic, "messagesOut"), "teal");
 const badges = (topic) => [topic.internal && badge("internal"), topic.compacted && badge("compacted", "violet")];

@@ -154,3 +154,16 @@ struct BatchOrigin {
         if !RecordBatchFields(records).isTransactional { return nil }
     }
 }
+
+extension TopicTraffic {
+    /// Counts the records and bytes that a client has produced. `batches` must be valid record batches.
+    fileprivate func countIn(_ batches: ByteSlice, topic: UInt32) {
+        var (position, count) = (0, Int64(0))
+        while position < batches.count {
+            let batch = RecordBatchFields(batches, at: position)
+            count &+= Int64(batch.recordCount)
+            position += batch.totalLength
+        }
+        countIn(count, bytes: batches.count, topic: topic)
+    }
+}

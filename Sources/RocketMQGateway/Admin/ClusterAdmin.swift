@@ -17,7 +17,7 @@ final class ClusterAdmin {
 
     init(_ gateway: RocketMQGateway) {
         self.gateway = gateway
-        sample = (gateway.hub.now, gateway.metrics.traffic)
+        sample = (gateway.hub.now, gateway.totalTraffic)
     }
 
     /// Address of the leader if that is another node; nil if clients of this listener cannot reach such a node.
@@ -51,7 +51,7 @@ final class ClusterAdmin {
     /// Handles the request for the state of this node (28).
     func describeNode(_ request: Request) throws(RocketMQError) {
         try request.requireDescribingCluster()
-        let (status, traffic) = (hub.node.status, gateway.metrics.traffic)
+        let (status, traffic) = (hub.node.status, gateway.totalTraffic)
         var values: [(String, String)] = [
             ("brokerVersionDesc", "Holdfast"), ("brokerVersion", "\(RemotingCommand.ownVersion)"),
             ("brokerActive", "\(status.leader != nil)"), ("nodeId", "\(status.node)"),
@@ -75,7 +75,7 @@ final class ClusterAdmin {
 
     func tick(now: Instant) {
         guard now - sample.time >= Self.rateInterval else { return }
-        let (traffic, seconds) = (gateway.metrics.traffic, (now - sample.time).fractional(.seconds))
+        let (traffic, seconds) = (gateway.totalTraffic, (now - sample.time).fractional(.seconds))
         rates = (
             Double(traffic.recordsIn - sample.traffic.recordsIn) / seconds,
             Double(traffic.recordsOut - sample.traffic.recordsOut) / seconds

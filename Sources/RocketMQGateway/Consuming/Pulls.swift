@@ -203,8 +203,7 @@ private final class Pull: LongPollRequest {
         let encoder = MessageEncoder(topic, key, session.storeHost)
         var writer = ByteWriter(capacity: records.reduce(0) { $0 + 320 + ($1.value?.count ?? 0) })
         for record in records { encoder.append(record, to: &writer) }
-        session.gateway.metrics.traffic.recordsOut += UInt64(records.count)
-        session.gateway.metrics.traffic.bytesOut += UInt64(writer.count)
+        session.gateway.traffic.countOut(Int64(records.count), bytes: writer.count, topic: key.topic)
         if session.link.hasFetchQuota { _ = session.link.chargeFetch(writer.count) }
         respond(.success, body: writer.finish())
     }

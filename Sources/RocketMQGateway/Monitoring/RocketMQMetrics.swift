@@ -2,8 +2,6 @@ import HoldfastGatewayCore
 
 /// Counters since the process began.
 package struct RocketMQMetrics: Sendable {
-    /// Messages that were stored for this node's producers, and messages that its consumers have pulled.
-    package internal(set) var traffic = Traffic()
     package internal(set) var requests: UInt64 = 0
     /// Requests that have ended with an error.
     package internal(set) var failedRequests: UInt64 = 0
@@ -30,7 +28,8 @@ package struct RocketMQMetrics: Sendable {
 }
 
 extension RocketMQGateway {
-    package var totalTraffic: Traffic { metrics.traffic }
+    package var totalTraffic: Traffic { traffic.total }
+    package func traffic(ofTopic number: UInt32) -> Traffic { traffic[number] }
 
     package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
         page.gauge("holdfast_rocketmq_connections", "open RocketMQ connections to this node", listeners.connections)
@@ -42,10 +41,10 @@ extension RocketMQGateway {
             ("failed_oneway_requests", "oneway requests that ended with an error", metrics.failedOnewayRequests),
             ("malformed_frames", "connections closed because of a malformed frame", metrics.malformedFrames),
             ("refused_signatures", "connections closed for a wrong or missing signature", metrics.refusedSignatures),
-            ("sent", "messages stored for producers", metrics.traffic.recordsIn),
-            ("sent_bytes", "bytes of messages stored for producers", metrics.traffic.bytesIn),
-            ("pulled", "messages sent to consumers", metrics.traffic.recordsOut),
-            ("pulled_bytes", "bytes of messages sent to consumers", metrics.traffic.bytesOut),
+            ("sent", "messages stored for producers", totalTraffic.recordsIn),
+            ("sent_bytes", "bytes of messages stored for producers", totalTraffic.bytesIn),
+            ("pulled", "messages sent to consumers", totalTraffic.recordsOut),
+            ("pulled_bytes", "bytes of messages sent to consumers", totalTraffic.bytesOut),
             ("filter_conflicts", "consumers whose tag filter differed from their group's", metrics.filterConflicts),
             ("protocol_conflicts", "consumers that joined a group with Kafka members", metrics.protocolConflicts),
             ("dropped_offsets", "offsets of consumers that were not stored in time", metrics.droppedOffsets),

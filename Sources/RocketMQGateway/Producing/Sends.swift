@@ -188,8 +188,7 @@ private struct Receipt {
         switch result {
         case .failure(let error): responder.fail(RocketMQError(error))
         case .success(let first):
-            session.gateway.metrics.traffic.recordsIn += UInt64(count)
-            session.gateway.metrics.traffic.bytesIn += UInt64(bytes)
+            session.gateway.traffic.countIn(Int64(count), bytes: bytes, topic: target.topic)
             if responder.isOneway { return responder.finish() }
             let ids = (0..<Int64(count)).map {
                 let locator = Locator(first.key, offset: first.offset &+ $0)

@@ -57,7 +57,8 @@ final class AdminChannel {
     /// Sends the request to all `nodes` in parallel; this node may be among them. `completion` gets one document for
     /// each node, in order, or nil for a node that failed to respond.
     func gather(
-        _ path: String, _ parameters: Document, from nodes: [NodeID], _ completion: @escaping ([JSONValue?]) -> Void
+        _ path: String, _ parameters: Document, from nodes: [NodeID], timeout: Duration = reportTimeout,
+        _ completion: @escaping ([JSONValue?]) -> Void
     ) {
         let body = parameters.response.body
         var documents = [JSONValue?](repeating: nil, count: nodes.count)
@@ -70,7 +71,7 @@ final class AdminChannel {
             }
             if peer == node.identity.node, let handler {
                 handler(path, body, collect)
-            } else if !send(path, body, to: peer, timeout: Self.reportTimeout, collect) {
+            } else if !send(path, body, to: peer, timeout: timeout, collect) {
                 collect(nil)
             }
         }

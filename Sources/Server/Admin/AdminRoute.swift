@@ -49,6 +49,7 @@ struct AdminRoute: Sendable {
 
         "/topics": AdminRoute(.get, .preferLeader, isScan: true) { $0.topics.list },
         "/topic": AdminRoute(.get, .preferLeader, isScan: true) { $0.topics.describe },
+        "/traffic": AdminRoute(.get, .peer) { $0.topics.reportTraffic },
         "/topic/create": AdminRoute(.post, .leaderThenApply) { $0.topics.create },
         "/topic/configure": AdminRoute(.post, .leaderThenApply) { $0.topics.configure },
         "/topic/grow": AdminRoute(.post, .leaderThenApply) { $0.topics.grow },

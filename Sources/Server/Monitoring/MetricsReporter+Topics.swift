@@ -3,14 +3,18 @@ import HoldfastGatewayCore
 import HoldfastNode
 
 extension MetricsReporter {
-    /// Adds the total traffic. The leader also adds series for the first `metrics-max-topics` topics in name order.
+    /// Adds the total traffic, and series for the first `metrics-max-topics` topics in name order. A follower adds only
+    /// the traffic of the topics that its clients have used.
     func addTopicMetrics(to page: inout MetricsPage) {
         page.add(traffic: [("", totalTraffic)], prefix: "holdfast")
-        guard replica.isLeader else { return }
         let broker = broker
         let topics = firstTopics(limit: context.configuration.topicsInMetrics).map {
             (labels: "topic=\"\(broker.name(ofTopic: $0) ?? "")\"", number: $0, size: broker.size(ofTopic: $0))
         }
+        let counted = topics.map { (labels: $0.labels, counts: traffic(ofTopic: $0.number)) }
+            .filter { replica.isLeader || $0.counts.recordsIn > 0 || $0.counts.recordsOut > 0 }
+        page.add(traffic: counted, prefix: "holdfast_topic")
+        guard replica.isLeader else { return }
         for (labels, number, _) in topics {
             let count = broker.partitionCount(ofTopic: number) ?? 0
             page.gauge("holdfast_topic_partitions", "partitions of a topic", count, labels: labels)
@@ -21,7 +25,6 @@ extension MetricsReporter {
         for (labels, _, size) in topics {
             page.gauge("holdfast_topic_bytes", "stored size of a topic", size.bytes, labels: labels)
         }
-        page.add(traffic: topics.map { ($0.labels, traffic(ofTopic: $0.number)) }, prefix: "holdfast_topic")
     }
 }
 

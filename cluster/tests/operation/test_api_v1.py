@@ -159,7 +159,8 @@ def test_the_overview_shows_all_nodes_and_counts_traffic(api, cluster, topic, to
                       and answer["traffic"]["messagesIn"] >= first["traffic"]["messagesIn"] + 3, "/overview")
     assert later["commits"]["count"] > first["commits"]["count"]
     size = len(batch([b"1", b"2", b"3"]))
-    assert api("/topic", name=name)["traffic"] == {"messagesIn": 3, "bytesIn": size, "messagesOut": 2, "bytesOut": size}
+    counts = {"messagesIn": 3, "bytesIn": size, "messagesOut": 2, "bytesOut": size}
+    assert counts.items() <= api("/topic", name=name)["traffic"].items()
     metrics = cluster.leader().get("/metrics", 30)[1].decode()
     for metric, value in (("records", 3), ("bytes", size), ("in_records_total", 3), ("out_records_total", 2)):
         assert f'\nholdfast_topic_{metric}{{topic="{name}"}} {value}\n' in metrics

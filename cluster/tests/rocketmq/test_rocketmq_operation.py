@@ -68,6 +68,22 @@ def test_messages_are_found_by_each_key_and_by_both_ids(api, client):
     api("/messages", 404, id="ID1")
 
 
+def test_traffic_at_a_follower_counts_for_its_topic_and_for_the_cluster(api, client):
+    for name in ("counted-a", "counted-b", "counted-b"):
+        client.send(name, b"x", 0).ok()
+    client.read("counted-a", 1)
+
+    def counts(traffic):
+        return traffic["messagesIn"], traffic["messagesOut"]
+
+    api.until(lambda listed: [counts(row["traffic"]) for row in listed["topics"]] == [(1, 1), (2, 0)], "/topics",
+              search="counted-")
+    traffic = api.until(lambda topic: counts(topic["traffic"]) == (1, 1), "/topic", name="counted-a")["traffic"]
+    assert traffic["nodes"] == sorted([api.node.number, api.node.cluster.leader().number])
+    api.until(lambda overview: overview["traffic"]["messagesIn"] >= 3, "/overview")
+    assert 'holdfast_topic_in_records_total{topic="counted-b"} 2\n' in api.node.get("/metrics", 30)[1].decode()
+
+
 def test_a_group_shows_members_locks_and_dead_letters_and_gets_them_again(api, client):
     for body in (b"a", b"b", b"c"):
         client.send("billed", body, 1, {"UNIQ_KEY": "ID-" + body.decode()}).ok()

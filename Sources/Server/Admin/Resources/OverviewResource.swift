@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
@@ -73,7 +74,8 @@ final class OverviewResource: AdminHandler {
             let rest: Document = [
                 "cluster": "\(node.identity.cluster)", "servedBy": localID, "leader": leaderID,
                 "leaderSince": leaderID == nil ? JSONValue.null : best["since"], "nodes": members.map(row),
-                "counts": Document(best["counts"]) + ["connections": connections], "traffic": best["traffic"],
+                "counts": Document(best["counts"]) + ["connections": connections],
+                "traffic": Traffic.sum(documents.map { $0?["traffic"] }, of: nodes),
                 "commits": best["commits"], "waiting": best["waiting"],
             ]
             respond((Document(best["source"]) + health.document + rest).response)

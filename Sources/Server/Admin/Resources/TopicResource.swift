@@ -2,10 +2,13 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastPorts
 
 /// Requests about topics.
 final class TopicResource: AdminHandler {
     private static let partitionCounts = 1...1_000_000
+    /// Maximum time to wait for the counters of another node. A stalled node must not hold up the list of topics.
+    private static let trafficTimeout = Duration.milliseconds(250)
 
     let context: AdminContext
 
@@ -19,6 +22,7 @@ final class TopicResource: AdminHandler {
         try parameters.finish()
         let numbers = broker.topicCount > broker.queueCount ? broker.topicNumbers : []
         var (records, bytes): (Int64, Int64) = (0, 0)
+        var listed: [UInt32] = []
         makePage(numbers.count, paging) { [self] position in
             let (broker, number) = (broker, numbers[position])
             guard broker.isQueue(topic: number) == false, search.matches(broker.name(ofTopic: number) ?? "") else {
@@ -30,10 +34,13 @@ final class TopicResource: AdminHandler {
             return order == "name" ? 0 : order == "bytes" ? size.bytes : size.records
         } row: { [self] position in
             guard let topic = broker.topic(number: numbers[position]) else { return nil }
+            listed.append(topic.number)
             let isInternal = firstReport { $0.details(of: topic) }?.isInternal ?? false
             return summary(of: topic) + ["internal": isInternal, "partitions": topic.partitions.count]
         } then: { [self] total, rows in
-            send(["total": total, "records": records, "bytes": bytes, "topics": rows], respond)
+            addTraffic(of: listed, to: rows) { [self] in
+                send(["total": total, "records": records, "bytes": bytes, "topics": $0], respond)
+            }
         }
     }
 
@@ -60,7 +67,25 @@ final class TopicResource: AdminHandler {
             "total": topic.partitions.count, "partitions": partitions,
             "settings": Document(topic.overrides.map { ($0.name, .string($0.value)) }), "allSettings": all,
         ]
-        send(summary(of: topic) + rest, respond)
+        addTraffic(of: [topic.number], to: [summary(of: topic) + rest]) { [self] in send($0[0], respond) }
+    }
+
+    /// Responds to another node with this node's traffic of some topics. `topics` has their numbers, with commas.
+    func reportTraffic(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let numbers = try parameters.required("topics").split(separator: ",").compactMap { UInt32($0) }
+        send(["topics": numbers.map(traffic(ofTopic:))], respond)
+    }
+
+    /// Adds the traffic at all nodes to the row of each topic. Some protocols count at the client's node.
+    private func addTraffic(of numbers: [UInt32], to rows: [Document], _ completion: @escaping ([Document]) -> Void) {
+        if rows.isEmpty { return completion([]) }
+        let (nodes, list) = (nodes, numbers.map(String.init).joined(separator: ","))
+        context.channel.gather("/traffic", ["topics": list], from: nodes, timeout: Self.trafficTimeout) { documents in
+            let reports = documents.map { $0?["topics"]?.elements ?? [] }
+            completion(rows.enumerated().map { index, row in
+                row + ["traffic": Traffic.sum(reports.map { $0.dropFirst(index).first }, of: nodes)]
+            })
+        }
     }
 
     private func summary(of topic: Topic) -> Document {
@@ -70,7 +95,6 @@ final class TopicResource: AdminHandler {
             "name": topic.name, "id": id, "records": size.records, "bytes": size.bytes,
             "copies": requiredCopies(of: topic), "compacted": topic.settings.compacts,
             "retentionMilliseconds": topic.settings.deletesOldRecords ? topic.settings.retentionMilliseconds : -1,
-            "traffic": traffic(ofTopic: topic.number),
         ]
     }
 
@@ -123,5 +147,13 @@ extension Traffic: JSONConvertible {
             "messagesIn": recordsIn, "bytesIn": bytesIn, "messagesOut": recordsOut, "bytesOut": bytesOut,
         ]
         return counts.jsonValue
+    }
+
+    /// Adds up one report for each of `nodes`, and names the nodes whose report is not nil.
+    static func sum(_ reports: [JSONValue?], of nodes: [NodeID]) -> Document {
+        let sums = Document(Traffic().jsonValue).members.map { name, _ in
+            (name, reports.reduce(Int64.zero) { $0 &+ ($1?[name]?.int ?? 0) }.jsonValue)
+        }
+        return Document(sums) + ["nodes": zip(nodes, reports).filter { $0.1 != nil }.map(\.0)]
     }
 }
