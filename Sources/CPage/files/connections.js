@@ -8,7 +8,9 @@ import { badge, empty, flow, heading, listing, loaded, muted, notice, pageOfRows
 
 const keyOf = (row) => JSON.stringify([row.node, row.protocol, row.listener, row.tls, row.client, row.user, row.host]);
 
-const protocol = (row) => (row.protocol === "amqp" ? badge("AMQP", "violet") : badge("Kafka", "blue"));
+// Name and tone of each protocol.
+const PROTOCOLS = { kafka: ["Kafka", "blue"], amqp: ["AMQP", "violet"], rocketmq: ["RocketMQ", "teal"] };
+const protocol = (row) => PROTOCOLS[row.protocol] ?? [row.protocol, "blue"];
 
 function columns({ time, connections }) {
   const traffic = (name, tone) => (row) => {
@@ -20,11 +22,11 @@ function columns({ time, connections }) {
     const name = row.client || "no name";
     const isRepeated = connections[index - 1]?.client === row.client;
     return [isRepeated ? h("span.muted.repeated", name) : h("strong", name),
-      h("p.muted.narrow-only", `${row.protocol === "amqp" ? "AMQP" : "Kafka"} · node ${row.node}`)];
+      h("p.muted.narrow-only", `${protocol(row)[0]} · node ${row.node}`)];
   };
   return [
     { title: "Client", sort: "name", look: "name", cell: client },
-    { title: "Protocol", wide: true, cell: protocol },
+    { title: "Protocol", wide: true, cell: (row) => badge(...protocol(row)) },
     { title: "User", wide: true, cell: ({ user }) => (user === "ANONYMOUS" ? muted("no login") : user) },
     { title: "Host", wide: true, cell: (row) => [row.host, " ", row.tls ? badge("TLS", "ok") : muted("· no TLS")] },
     { title: "Node", wide: true, cell: (row) => `Node ${row.node}` },

@@ -81,6 +81,7 @@ final class ClientRegistry {
     func heartbeat(_ request: Request) throws(RocketMQError) {
         var heartbeat = try Heartbeat(body: request.command.body)
         try Self.check(clientID: heartbeat.clientID)
+        request.session.link.summary.setName(Array(heartbeat.clientID.utf8))
         var refusal: RocketMQError?
         heartbeat.consumers.removeAll { consumer in
             do throws(RocketMQError) {

@@ -517,6 +517,8 @@ def test_an_operator_finds_a_rocketmq_message_redrives_it_and_commits_a_parked_o
         tab.open(node, "topic?name=.DLQ.billing")
         tab.find("Id", "ID1")
         tab.shows_offsets([0])
+        tab.open(node, "connections")
+        tab.sees("tr", client.client_id, "RocketMQ")
         tab.open(node, "group?name=billing&tab=consumers")
         tab.sees("tr", client.client_id, "x || y")
         tab.press("Move dead letters back")
