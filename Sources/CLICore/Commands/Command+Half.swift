@@ -7,7 +7,11 @@ extension Command {
             Flag(switch: "parked", "list those that no producer has decided in time, instead of the open ones"),
             Flag("limit", "N", "list at most this many", default: "1000"), .json,
         ] + Flag.adminCluster,
-        details: "AGE counts from the send of an open message, and from the parking of a parked one."
+        details: """
+            AGE counts from the send of an open message, and from the parking of a parked one.
+
+            To see the keys and the body of a parked message: holdfast find TRANS_CHECK_MAX_TIME_TOPIC --id TRANSACTION
+            """
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let limit = try arguments.integer("limit", in: 1...Int.max)
@@ -19,13 +23,15 @@ extension Command {
             messages += page["messages"]?.elements ?? []
             (next, now) = (page["next"]?.int, page["time"]?.int ?? 0)
         }
+        let columns = [
+            ("OFFSET", "offset"), ("TRANSACTION", "transactionId"), ("PRODUCER GROUP", "producerGroup"),
+            ("TOPIC", "topic"), ("PARTITION", "partition"),
+        ] + (state == "open" ? [("CHECKS", "checks")] : [])
         let rows = messages.map { message in
             let age = Duration.milliseconds(max(now &- (message["time"]?.int ?? now), 0))
-            return ["offset", "transactionId", "producerGroup", "topic", "partition", "checks"].map {
-                QueueText.cell(message[$0])
-            } + ["\(age.wholeSeconds) s"]
+            return columns.map { QueueText.cell(message[$0.1]) } + ["\(age.wholeSeconds) s"]
         }
-        let titles = ["OFFSET", "TRANSACTION", "PRODUCER GROUP", "TOPIC", "PARTITION", "CHECKS", "AGE"]
+        let titles = columns.map(\.0) + ["AGE"]
         let text = TextTable(rows: [titles] + rows).text + (next == nil ? "" : "There are more; raise --limit.\n")
         return try admin.print(.array(messages), or: text)
     }
@@ -40,7 +46,7 @@ extension Command {
                 Flag("offset", "OFFSET", "offset in 'holdfast half list --parked'", need: .required, isOperand: true),
                 Flag("transaction", "ID", "transaction id in the same row", need: .required), .json,
             ] + Flag.adminCluster,
-            details: "This cannot be undone. Look up first what has become of the producer's own transaction."
+            details: "This cannot be undone. First look the transaction up in the producer's database."
         ) { arguments throws(CommandError) in
             var admin = try QueueAdmin(arguments)
             let (offset, id) = (try arguments.integer("offset", in: 0...Int.max), try arguments.text("transaction"))

@@ -25,6 +25,9 @@ export function waitingView(overview) {
   ];
 }
 
+// The topic that has a copy of each parked message.
+const PARKED_TOPIC = "TRANS_CHECK_MAX_TIME_TOPIC";
+
 const NONE = {
   parked: ["No half message is parked", "A half message is parked if no producer commits it or rolls it back in time."],
   open: ["No half message is open", "Consumers get a half message only after its producer has committed it."],
@@ -36,6 +39,8 @@ function halfMessages(state) {
   const isParked = state === "parked";
   const target = ({ topic, partition }) => (topic === null ? muted("deleted")
     : [h("a", { href: link("topic", { name: topic }) }, topic), " ", muted(partition)]);
+  const transaction = ({ transactionId: id }) => h("code", isParked
+    ? h("a", { href: link("topic", { name: PARKED_TOPIC, by: "id", find: id }) }, printable(id)) : printable(id));
   // The rows of the other tab are shown until the response arrives. They must not get buttons.
   const decide = (row) => !answer.isLoading && h("div.row",
     button("Commit", () => commitParked(row), { look: "small" }),
@@ -43,7 +48,7 @@ function halfMessages(state) {
   return loaded(answer, ({ messages, next, time }) => h("section.card",
     messages.length ? table([
       { title: "Offset", wide: true, cell: (row) => row.offset },
-      { title: "Transaction", look: "name", cell: (row) => h("code", printable(row.transactionId)) },
+      { title: "Transaction", look: "name", cell: transaction },
       { title: "Producer group", look: "name", wide: true, cell: (row) => printable(row.producerGroup) },
       { title: "Topic", look: "name", cell: target },
       { title: isParked ? "Parked for" : "Age", look: "number", wide: true, cell: (row) => age(time - row.time) },
