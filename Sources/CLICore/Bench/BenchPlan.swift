@@ -26,7 +26,7 @@ struct BenchPlan {
 
     init(_ arguments: Arguments) throws(CommandError) {
         mode = try arguments.choice("mode", Mode.self)
-        topic = try arguments.text("topic")
+        topic = try arguments.topic()
         partitions = Int32(try arguments.integer("partitions", in: 1...10_000))
         records = try arguments.integer("records", in: 1...1_000_000_000_000)
         size = try arguments.integer("size", in: 0...(64 << 20))

@@ -73,6 +73,9 @@ package struct Arguments: Sendable {
         return value
     }
 
+    /// Value of `--topic`. A '%' stands for a '.', so RocketMQ's names work, too: `%DLQ%g` is `.DLQ.g`.
+    func topic() throws(CommandError) -> String { String(try text("topic").map { $0 == "%" ? "." : $0 }) }
+
     package func integer(_ name: String, in range: ClosedRange<Int>) throws(CommandError) -> Int {
         let value = try text(name)
         guard let number = Int(value), range.contains(number) else {

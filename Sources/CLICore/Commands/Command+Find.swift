@@ -12,15 +12,18 @@ extension Command {
         ] + Flag.adminCluster,
         details: """
             There is no index: one node reads the topic from its end, until it has found enough. Consumers notice
-            nothing. The exit code is 1 if no message is found.
+            nothing. The exit code is 1 if no message is found. A delayed or half message is found only after it has
+            reached its topic.
 
             Example: holdfast find orders --key 4711
             """
     ) { arguments throws(CommandError) in
         guard arguments.has("key") || arguments.has("id") else { throw .usage("give --key or --id") }
+        guard arguments.has("topic") || arguments.has("id") else { throw .usage("name the topic to search") }
         var admin = try QueueAdmin(arguments)
         let limit = try arguments.integer("limit", in: 1...Int.max)
-        let filter = ["topic", "key", "id", "partition"].compactMap { name in arguments.given(name).map { (name, $0) } }
+        var filter = ["key", "id", "partition"].compactMap { name in arguments.given(name).map { (name, $0) } }
+        if arguments.has("topic") { filter.append(("topic", try arguments.topic())) }
         var (messages, page) = ([JSONValue](), JSONValue.null)
         repeat {
             let cursor = page["from"]?.text.map { [("before", $0)] } ?? []

@@ -80,7 +80,7 @@ extension Command {
         details: "Stop all consumers of the group first. When they start again, they read from the new offsets."
     ) { arguments throws(CommandError) in
         let name = try groupName(arguments)
-        let topic = try arguments.text("topic")
+        let topic = try arguments.topic()
         let target = try OffsetTarget(arguments.text("to"))
         let only = arguments.has("partition") ? try arguments.integer("partition", in: 0...1_000_000) : nil
         let admin = try KafkaCluster(arguments).admin()

@@ -40,7 +40,7 @@ private struct OutcomeQuery {
 
     init(_ arguments: Arguments) throws(CommandError) {
         nodes = try AdminNodes(arguments)
-        let topic = try arguments.text("topic")
+        let topic = try arguments.topic()
         path = "/outcome?producer-id=\(try arguments.integer("producer-id", in: 0...Int.max))"
             + "&epoch=\(try arguments.integer("epoch", in: 0...Int(Int16.max)))"
             + "&sequence=\(try arguments.integer("sequence", in: 0...Int(Int32.max)))"

@@ -16,7 +16,7 @@ extension Command {
             Prints the number of delivered records on standard error. The exit code is 1 if a record was not delivered.
             """
     ) { arguments throws(CommandError) in
-        let topic = try arguments.text("topic")
+        let topic = try arguments.topic()
         let separator = arguments.has("key-separator") ? Array(try arguments.text("key-separator").utf8) : []
         let partition = arguments.has("partition") ? Int32(try arguments.integer("partition", in: 0...1_000_000)) : nil
         let cluster = try KafkaCluster(arguments)

@@ -13,7 +13,7 @@ extension Command {
             Flag("config", "NAME=VALUE", "setting of the topic, such as retention.ms=60000", need: .repeated),
         ] + Flag.kafkaCluster
     ) { arguments throws(CommandError) in
-        let name = try arguments.text("topic")
+        let name = try arguments.topic()
         let count = arguments.has("partitions") ? try arguments.integer("partitions", in: 1...1_000_000) : nil
         let partitions = count.map { Int32($0) }
         let configs = try arguments.all("config").map { text throws(CommandError) in
@@ -31,7 +31,7 @@ extension Command {
     static let topicDelete = Command(
         "topic delete", "delete a topic and its records", flags: [topicFlag] + Flag.kafkaCluster
     ) { arguments throws(CommandError) in
-        let name = try arguments.text("topic")
+        let name = try arguments.topic()
         let admin = try KafkaCluster(arguments).admin()
         try withProgress { () throws(HoldfastError) in try admin.deleteTopic(name) }
         try Output.printAll("deleted topic '\(name)'\n")
@@ -49,7 +49,7 @@ extension Command {
             Example: holdfast topic configure orders retention.ms=60000 --delete max.message.bytes
             """
     ) { arguments throws(CommandError) in
-        let name = try arguments.text("topic")
+        let name = try arguments.topic()
         var changes: [(name: String, value: String?)] = []
         for text in arguments.operands {
             guard let config = setting(text) else { throw .usage("'\(text)' is not SETTING=VALUE") }
@@ -83,7 +83,7 @@ extension Command {
         "topic describe", "show a topic's partitions, leaders, offsets and changed settings",
         flags: [topicFlag, .json] + Flag.kafkaCluster
     ) { arguments throws(CommandError) in
-        let name = try arguments.text("topic")
+        let name = try arguments.topic()
         let admin = try KafkaCluster(arguments).admin()
         let topic = try withProgress { () throws(HoldfastError) in try admin.describeTopic(name) }
         let ranges = try withProgress { () throws(HoldfastError) in try admin.offsets(of: name) }

@@ -12,7 +12,7 @@ struct ConsumeRun {
     private let printsOffset: Bool
 
     init(_ arguments: Arguments) throws(CommandError) {
-        let topic = try arguments.text("topic")
+        let topic = try arguments.topic()
         let partition = try Self.partition(arguments)
         let start = try Self.start(arguments)
         count = arguments.has("count") ? try arguments.integer("count", in: 0...Int.max) : Int.max

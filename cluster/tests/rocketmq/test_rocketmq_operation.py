@@ -65,6 +65,7 @@ def test_messages_are_found_by_each_key_and_by_both_ids(api, client):
     assert (message["topic"], message["partition"], message["offset"]) == ("found", 2, 0)
     assert "wanted" in tool(api, "find", "found", "--key", "ann")
     tool(api, "find", "found", "--key", "order", code=1)
+    tool(api, "find", "--key", "ann", code=2)
     api("/messages", 404, id="ID1")
 
 
@@ -105,6 +106,7 @@ def test_a_group_shows_members_locks_and_dead_letters_and_gets_them_again(api, c
         assert f"holdfast_group_{line}\n" in metrics(api)
     [dead] = api("/messages", topic=group["deadLetterTopic"], id="ID-b")["messages"]
     assert dead["rocketmq"]["originalTopic"] == "billed"
+    assert "ID-b" in tool(api, "find", "%DLQ%billing", "--id", "ID-b")
     reset = ("group", "reset-offsets", "billing", "--topic", "billed", "--to", "earliest")
     holdfast(api.node.cluster, *reset, "--bootstrap", api.node.cluster.bootstrap, code=1)
     holdfast(api.node.cluster, "group", "delete", "billing", "--bootstrap", api.node.cluster.bootstrap, code=1)

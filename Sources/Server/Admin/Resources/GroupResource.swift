@@ -181,7 +181,7 @@ final class GroupResource: AdminHandler {
         try beginChange(of: name, parameters)
         guard let group = group(named: name) else { throw AdminError(404, "not-found", "there is no group '\(name)'") }
         guard let gateway = group.unlogged?.gateway else {
-            throw .badRequest("the protocol of group '\(name)' has no dead letters")
+            throw .badRequest("group '\(name)' is not a RocketMQ group, so it has no dead letters")
         }
         gateway.redrive(group: name, limit: limit) { result in
             switch result {

@@ -65,7 +65,7 @@ final class MessageResource: AdminHandler {
         if name.isEmpty {
             throw query.id == nil
                 ? .badRequest("'topic' is missing")
-                : AdminError(404, "not-found", "the id names no place in a topic; name a topic to search for the id")
+                : AdminError(404, "not-found", "name the topic: the id is no offset message id of a stored message")
         }
         let topic = try topic(named: name)
         query.topic = name
