@@ -37,6 +37,15 @@ struct SignatureTests {
         try cluster.connect(from: host, needsLogin: true)
     }
 
+    @Test func theLogNamesTheReasonOfARefusal() throws {
+        var log = ""
+        let gateway = try #require(cluster.hub.gateways.compactMap { $0 as? RocketMQGateway }.first)
+        gateway.onWarning = { _, fields in log += fields.map(\.1).joined(separator: " ") }
+        try connect().call(.send("a").signed("bob"))
+        try connect().call(.send("b"))
+        #expect(Set(log.split(separator: " ")).isSuperset(of: ["User:bob", "'write'", "signed"]))
+    }
+
     @Test func eachRequestRunsAsTheUserWhoHasSignedIt() throws {
         let client = try connect()
         #expect(try client.code(.send("a").signed()) == .success)

@@ -53,7 +53,7 @@ final class BrokerConnection {
     private func addingLikelyCause(_ lost: ConnectionError) -> ConnectionError {
         switch lost.kind {
         case .broken: ConnectionError(lost.reason + "; it may be no Kafka port")
-        case .closed where settings.tls == nil: ConnectionError(lost.reason + "; it may want TLS")
+        case .closed where settings.tls == nil: ConnectionError(lost.reason + "; it may want TLS, or is no Kafka port")
         case .closed, .untrusted, .tlsMismatch, .notKafka: lost
         }
     }

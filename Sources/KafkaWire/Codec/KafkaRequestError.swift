@@ -16,7 +16,7 @@ package enum KafkaRequestError: Error, Equatable, Sendable {
 extension KafkaRequestError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .malformedHeader(let error): "malformed request header: \(error)"
+        case .malformedHeader(let error): "malformed request header; this may not be a Kafka client: \(error)"
         case .unknownApi(let key, let version, _): "unknown API key \(key) (version \(version))"
         case .unsupportedVersion(let header): "\(header.apiKey) version \(header.apiVersion) is not served"
         case .malformedBody(let header, let error):

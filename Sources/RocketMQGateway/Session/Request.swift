@@ -82,10 +82,11 @@ struct Responder {
     func fail(_ error: RocketMQError) {
         let gateway = session.gateway
         gateway.metrics.failedRequests += 1
-        if isOneway {
-            gateway.metrics.failedOnewayRequests += 1
+        if isOneway { gateway.metrics.failedOnewayRequests += 1 }
+        // C++ and Python producers report each refusal as "No route info of this topic", so the log names the reason.
+        if isOneway || error.code == .noPermission || error.code == .messageIllegal {
             gateway.onWarning?(
-                "a oneway request of a RocketMQ client has failed",
+                isOneway ? "a oneway request of a RocketMQ client has failed" : "a RocketMQ request was refused",
                 [("host", session.link.client.host), ("reason", error.description)])
         }
         end(with: RemotingCommand(response: error.code, opaque: opaque, format: format, remark: error.remark))
