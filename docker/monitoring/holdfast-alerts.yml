@@ -135,7 +135,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
-          description: "'holdfast group describe' shows its members. Start more of them, or delete an unused group."
+          description: "'holdfast group status' shows its members. Start more of them, or delete an unused group."
 
       - alert: HoldfastQueueWithoutConsumer
         expr: |
@@ -192,6 +192,13 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} makes dead letters"
           description: "Its consumers have failed on all retries. Remove the cause, and run 'holdfast group redrive'."
+
+      - alert: HoldfastOnewayRequestsFail
+        expr: sum by (job) (increase(holdfast_rocketmq_failed_oneway_requests_total[15m])) > 0
+        labels: {severity: info}
+        annotations:
+          summary: "Oneway requests of RocketMQ clients fail in cluster {{ $labels.job }}"
+          description: "The clients are not told, so their messages may be lost. The nodes' logs name the reason."
 
       - alert: HoldfastMessagesDropped
         expr: sum by (job, reason) (increase(holdfast_queues_drops_total{reason!~"purged|deleted"}[15m])) > 0
