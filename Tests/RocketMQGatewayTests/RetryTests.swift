@@ -85,18 +85,6 @@ struct RetryTests {
         #expect(try client.response(to: again).code == 0 && cluster.bodies(".DLQ.g") == ["ahead"])
     }
 
-    @Test func aSendBackOfCPlusPlusWaitsUntilItsTargetCanBeCreated() throws {
-        let locator = try sendOriginal().locator
-        for name in [".RETRY.g", ".DLQ.g"] { try cluster.declareQueue(name) }
-        #expect(try client.code(.sendBack(locator)) == .topicNotExist)
-        let waiting = (0..<3).map { _ in client.post(RemotingCommand.sendBack(locator).speaking(.cpp)) }
-        #expect(try client.response(to: client.post(.commit(1)), withinMilliseconds: 7000).code == 14)
-        #expect(try cluster.committedOffset == nil)
-        try cluster.apply(.topics(.delete(try cluster.key(".RETRY.g").topic)))
-        #expect(try waiting.map { try client.response(to: $0).code } == [0, 0, 0])
-        #expect(client.gateway.metrics.retries == 3)
-    }
-
     @Test func aFloodOfTheLargestMessageTakesLimitedMemory() throws {
         try cluster.createTopic("large", ["max.message.bytes": "5242880"])
         let body = ByteSlice([UInt8](repeating: 7, count: 4 << 20))

@@ -19,6 +19,8 @@ package struct ConsumerSettings: Sendable {
     package var maximumWaitingOffsets = 100_000
     /// Size in bytes below which a new group reads a partition from its beginning, if no record was deleted.
     package var youngPartitionBytes: Int64 = 1 << 30
+    /// Time for which a pull waits before it is rewound to a message whose send-back has failed.
+    package var rewindPause = Duration.seconds(10)
 
     /// Maximum number of pulls without a response on a node. One connection may have a tenth.
     package var maximumPulls = 100_000

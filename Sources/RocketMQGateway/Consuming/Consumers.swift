@@ -12,6 +12,7 @@ final class Consumers {
     let offsets: OffsetRequests
     let reader: RecordReader
     let committer: OffsetCommitter
+    let rewinds: Rewinds
     /// The members of all groups. It is empty unless this node leads.
     let members: MemberDirectory
     let locks: LockRequests
@@ -27,7 +28,8 @@ final class Consumers {
         clients = ClientRegistry(gateway)
         reader = RecordReader(hub, cacheBytes: settings.cursorCacheBytes)
         committer = OffsetCommitter(gateway)
-        pulls = Pulls(gateway, reader, committer)
+        rewinds = Rewinds(gateway, committer)
+        pulls = Pulls(gateway, reader, committer, rewinds)
         offsets = OffsetRequests(gateway, reader, committer)
         keeper = OffsetKeeper(hub, settings)
         members = MemberDirectory(hub, settings) { [unowned gateway] conflict, text in
@@ -62,6 +64,7 @@ final class Consumers {
     func onEnd(_ session: RocketMQSession) {
         clients.onEnd(session)
         pulls.onEnd(session)
+        rewinds.forget(session)
     }
 
     func onRoleChange() {
@@ -73,6 +76,7 @@ final class Consumers {
         locks.tick(now: now)
         lockKeeper.tick(now: now)
         sendBacks.tick()
+        rewinds.tick(now: now)
         clients.tick(now: now)
         members.tick(now: now)
         reader.tick(now: now)
@@ -91,5 +95,6 @@ final class Consumers {
         members.abandon()
         locks.abandon()
         sendBacks.abandon()
+        rewinds.abandon()
     }
 }

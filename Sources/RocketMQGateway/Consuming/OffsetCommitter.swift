@@ -8,7 +8,7 @@ final class OffsetCommitter {
     typealias Completion = (OperationError?) -> Void
 
     private struct Offset {
-        let value: CommitOffsetsCall.Offset
+        var value: CommitOffsetsCall.Offset
         /// Time after which the offset is dropped, because another node may have committed a newer one.
         let deadline: Instant
     }
@@ -95,6 +95,14 @@ final class OffsetCommitter {
         return { [unowned self] in
             batch.holds -= 1
             if batch === group.sealed { sendSealed(of: group) } else { removeIfIdle(group) }
+        }
+    }
+
+    /// Lowers the waiting offsets of a partition that are beyond `ceiling`.
+    func lower(_ key: PartitionKey, group name: String, to ceiling: Int64) {
+        for case let batch? in [groups[name]?.open, groups[name]?.sealed] {
+            guard let offset = batch.offsets[key]?.value.offset, offset > ceiling else { continue }
+            batch.offsets[key]?.value = .init(key: key, offset: ceiling, mayDecrease: false)
         }
     }
 

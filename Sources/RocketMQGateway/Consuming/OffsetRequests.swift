@@ -24,6 +24,7 @@ final class OffsetRequests {
     ///
     /// Java 4 and C++ take any error for "no offset", and then skip to the end of the partition. C++ does so after a
     /// timeout, too. So if the leader cannot be reached, C++ gets a negative offset, and other clients get no response.
+    /// If this node hangs, `Rewinds` brings the C++ consumer back.
     func query(_ request: Request) throws(RocketMQError) {
         let header = try QueryOffsetRequest(request.command.fields)
         let group = try GroupName.parse(header.group)
@@ -37,6 +38,11 @@ final class OffsetRequests {
         var call = try makeCall(kind, header.topic, header.partition, request)
         call.group = group
         let (responder, language) = (request.responder, request.command.language)
+        if let key = gateway.topics.find(try RocketMQTopic(header.topic))?.key(header.partition),
+            let readers = Rewinds.key(key, group: group, of: request)
+        {
+            gateway.consumers.rewinds.onQuery(readers)
+        }
         committer.flush(group: group)
         hub.proxy.call(call, deadline: deadline) { result in
             switch result {
@@ -58,6 +64,12 @@ final class OffsetRequests {
         let (key, responder) = (try gateway.topics.readableKey(header.partition, of: topic), request.responder)
         // Clients commit a negative offset for a partition whose offset they do not know.
         if header.offset < 0 { return request.respond() }
+        if let readers = Rewinds.key(key, group: group, of: request),
+            !gateway.consumers.rewinds.allowsCommit(of: header.offset, readers, by: request.session)
+        {
+            if responder.isOneway { return responder.finish() }
+            throw .unavailable("offset \(header.offset) may be beyond a message that the group must read again")
+        }
         guard committer.commit(header.offset, of: key, group: group, isExplicit: true) else {
             throw RocketMQError(.refused(.entryFull))
         }

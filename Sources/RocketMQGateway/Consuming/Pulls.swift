@@ -24,11 +24,12 @@ final class Pulls {
     private unowned let gateway: RocketMQGateway
     fileprivate let reader: RecordReader
     private let offsets: OffsetCommitter
+    fileprivate let rewinds: Rewinds
     /// Sum of `Pull.weight` over all sessions.
     fileprivate(set) var weight = 0
 
-    init(_ gateway: RocketMQGateway, _ reader: RecordReader, _ offsets: OffsetCommitter) {
-        (self.gateway, self.reader, self.offsets) = (gateway, reader, offsets)
+    init(_ gateway: RocketMQGateway, _ reader: RecordReader, _ offsets: OffsetCommitter, _ rewinds: Rewinds) {
+        (self.gateway, self.reader, self.offsets, self.rewinds) = (gateway, reader, offsets, rewinds)
     }
 
     func pull(_ request: Request) throws(RocketMQError) {
@@ -39,7 +40,10 @@ final class Pulls {
         let key = try gateway.topics.readableKey(header.partition, of: topic)
         let pull = Pull(self, request.responder, header, topic, key, try Self.ownFilter(of: header))
         _ = try pull.filter()
-        if header.flags.contains(.commitsOffset), header.commitOffset >= 0 {
+        let readers = Rewinds.key(key, group: group, of: request)
+        if header.flags.contains(.commitsOffset), header.commitOffset >= 0,
+            readers.map({ rewinds.allowsCommit(of: header.commitOffset, $0, by: session) }) != false
+        {
             offsets.commit(header.commitOffset, of: key, group: group, isExplicit: false)
         }
         let limit = gateway.settings.consumers.maximumPulls
@@ -50,7 +54,16 @@ final class Pulls {
         session.pulling.weight += pull.weight
         session.pulling.hasPulled = true
         let wait = header.flags.contains(.suspends) ? min(header.suspendMilliseconds, Self.maximumWaitMilliseconds) : 0
-        pull.start(deadline: gateway.hub.now + .milliseconds(wait))
+        let deadline = gateway.hub.now + .milliseconds(wait)
+        guard let readers else { return pull.start(deadline: deadline) }
+        pull.rewindable = (readers, header.offset)
+        rewinds.check(header, of: topic, readers, by: session) { result in
+            switch result {
+            case .success(nil): pull.start(deadline: deadline)
+            case .success(let offset?): pull.rewind(to: offset)
+            case .failure(let error): pull.fail(RocketMQError(error))
+            }
+        }
     }
 
     /// The filter that the pull itself brings; nil if the subscription of the heartbeat counts.
@@ -72,6 +85,8 @@ final class Pulls {
 private final class Pull: LongPollRequest {
     /// Share of `ConsumerSettings.maximumPulls`: 1, and more for a long filter.
     let weight: Int
+    /// The partition's readers and the pull's first offset, if `Rewinds` follows the consumer.
+    var rewindable: (readers: Rewinds.Key, start: Int64)?
 
     private let pulls: Pulls
     private let responder: Responder
@@ -118,6 +133,12 @@ private final class Pull: LongPollRequest {
         self.deadline = deadline
         if offset < 0 { return findGroupOffset() }
         if offset > hub.broker.partition(key)?.endOffset ?? .max { checkOffset() } else { advance() }
+    }
+
+    func rewind(to earlier: Int64) {
+        session.gateway.metrics.rewinds += 1
+        offset = earlier
+        respond(.pullRetryImmediately)
     }
 
     /// A Java orderly consumer pulls at -1 after its query for the offset has failed. Code 21 would make it commit the
@@ -218,10 +239,11 @@ private final class Pull: LongPollRequest {
         let header = PullResponse(
             nextOffset: offset, minOffset: partition?.logStartOffset ?? 0,
             maxOffset: max(partition?.lastStableOffset ?? 0, offset))
+        if let (readers, start) = rewindable { pulls.rewinds.onServed(readers, to: session, from: start, next: offset) }
         if end() { responder.respond(code, fields: header.fields, body: body) }
     }
 
-    private func fail(_ error: RocketMQError) { if end() { responder.fail(error) } }
+    func fail(_ error: RocketMQError) { if end() { responder.fail(error) } }
 
     /// Returns false if the connection has ended, which has ended its pulls.
     private func end() -> Bool {

@@ -8,7 +8,7 @@ import HoldfastRocketMQWire
 /// delay, or to its dead letters.
 ///
 /// The node never gives up a send-back, even if the connection ends, and holds back the group's later offsets. C++
-/// clients commit past a message whose send-back has failed or timed out.
+/// clients commit past a message whose send-back has failed or timed out; see `Rewinds`.
 final class SendBacks {
     private final class SendBack {
         let header: SendBackRequest
@@ -21,10 +21,8 @@ final class SendBacks {
         var hasCaughtUp = false
         /// Whether the retry topic has refused the copy.
         var mustDeadLetter = false
-        /// Whether the client commits past the message even if the send-back fails.
-        var isLastChance = false
-        /// Whether this send-back tries again for all blocked ones of its group.
-        var isProbe = false
+        /// The partition's readers, if the client commits past the message even after an error.
+        var readers: Rewinds.Key?
 
         init(_ header: SendBackRequest, _ locator: Locator, _ responder: Responder, release: @escaping () -> Void) {
             (self.header, self.locator, self.responder) = (header, locator, responder)
@@ -39,10 +37,6 @@ final class SendBacks {
     /// Size of the copies on their way to the leader from which no further original is read, in bytes.
     private static let maximumCopyBytes = 16 << 20
     private static let resumedPerTick = 1000
-    /// Maximum number of blocked send-backs of one group.
-    private static let maximumBlocked = 1000
-    /// Maximum number of groups with blocked send-backs.
-    private static let maximumBlockedGroups = 16
 
     private unowned let gateway: RocketMQGateway
     private unowned let hub: GatewayHub
@@ -53,9 +47,6 @@ final class SendBacks {
     private var copyBytes = 0
     /// Send-backs that begin again at a later tick.
     private var paused = Deque<SendBack>()
-    /// Send-backs for which no target can be created, by group. One of each group tries again every second.
-    private var blocked: [String: [SendBack]] = [:]
-    private var nextProbe = Instant.zero
 
     init(_ gateway: RocketMQGateway, _ reader: RecordReader, _ committer: OffsetCommitter) {
         (self.gateway, hub, self.reader, self.committer) = (gateway, gateway.hub, reader, committer)
@@ -64,12 +55,20 @@ final class SendBacks {
     func sendBack(_ request: Request) throws(RocketMQError) {
         var header = try SendBackRequest(request.command.fields)
         (header.originMessageID, header.originTopic) = (nil, nil)
-        try request.require(.read, group: try GroupName.parse(header.group))
-        guard let locator = Locator(rawValue: header.locator) else { throw Self.missing }
-        let responder = try request.responder.holding(Self.requestBytes)
+        let group = try GroupName.parse(header.group)
+        guard let locator = Locator(rawValue: header.locator) else { throw .missingOriginal }
+        let readers = Rewinds.key(locator.key, group: group, of: request)
+        let responder: Responder
+        do throws(RocketMQError) {
+            try request.require(.read, group: group)
+            responder = try request.responder.holding(Self.requestBytes)
+        } catch {
+            onFailed(locator, group: group, readers, error)
+            throw error
+        }
         count += 1
-        let sendBack = SendBack(header, locator, responder, release: committer.hold(group: header.group))
-        sendBack.isLastChance = request.command.language == .cpp
+        let sendBack = SendBack(header, locator, responder, release: committer.hold(group: group))
+        sendBack.readers = readers
         begin(sendBack)
     }
 
@@ -86,7 +85,10 @@ final class SendBacks {
         requested.flatMap { $0 < 0 ? nil : $0 } ?? defaultRetries
     }
 
-    private static let missing = RocketMQError(.systemError, "the message does not exist, or has been deleted")
+    private func offset(at locator: Locator, group: String) -> Int64 {
+        let committed = hub.broker.offsets(ofGroup: group).offset(of: locator.key)?.offset
+        return locator.offset(near: committed ?? hub.broker.partition(locator.key)?.endOffset ?? 0)
+    }
 
     // MARK: Reading the original
 
@@ -104,7 +106,7 @@ final class SendBacks {
                 case .success(let (records, _)) where records.first?.offset == offset:
                     store(records[0], of: topic, sendBack)
                 case .failure(.unreadable): paused.append(sendBack)
-                default: end(sendBack, Self.missing)
+                default: end(sendBack, .missingOriginal)
                 }
                 done()
             }
@@ -122,12 +124,11 @@ final class SendBacks {
                 end(sendBack, RocketMQError(.noPermission, "the client may not read the topic of the message"))
                 return nil
             }
-            let committed = hub.broker.offsets(ofGroup: sendBack.header.group).offset(of: key)?.offset
-            let offset = sendBack.locator.offset(near: committed ?? partition.endOffset)
+            let offset = offset(at: sendBack.locator, group: sendBack.header.group)
             if (partition.logStartOffset..<partition.lastStableOffset).contains(offset) { return (topic, offset) }
         }
         if sendBack.hasCaughtUp {
-            end(sendBack, Self.missing)
+            end(sendBack, .missingOriginal)
         } else {
             // The consumer may have pulled the message from a node that is ahead of this one.
             gateway.topics.catchUp(deadline: .distantFuture) { [unowned self] error in
@@ -149,7 +150,6 @@ final class SendBacks {
             // The original is read again afterwards, so that waiting takes little memory.
             return gateway.topics.create(target, deadline: .distantFuture) { [unowned self] result in
                 guard case .failure(let error) = result else { return paused.append(sendBack) }
-                if isDead, sendBack.isLastChance, block(sendBack, error) { return }
                 onRefused(sendBack, isDead: isDead, error)
             }
         }
@@ -200,41 +200,40 @@ final class SendBacks {
         paused.append(sendBack)
     }
 
-    /// Lets a send-back wait until an operator has made room for its target. Returns false if too many wait.
-    private func block(_ sendBack: SendBack, _ error: RocketMQError) -> Bool {
-        let group = sendBack.header.group
-        guard blocked[group].map({ $0.count < Self.maximumBlocked }) ?? (blocked.count < Self.maximumBlockedGroups)
-        else { return false }
-        (sendBack.mustDeadLetter, sendBack.isProbe) = (false, false)
-        blocked[group, default: []].append(sendBack)
-        gateway.consumers.warn("failed messages of group \(group) wait for its topics: \(error.remark)")
-        return true
+    private func end(_ sendBack: SendBack, _ error: RocketMQError?) {
+        count -= 1
+        if let error {
+            let (locator, group) = (sendBack.locator, sendBack.header.group)
+            if let ceiling = onFailed(locator, group: group, sendBack.readers, error) {
+                committer.lower(locator.key, group: group, to: ceiling)
+            }
+        }
+        sendBack.releaseOffsets()
+        if let error { sendBack.responder.fail(error) } else { sendBack.responder.respond() }
     }
 
-    private func end(_ sendBack: SendBack, _ error: RocketMQError?) {
-        if sendBack.isProbe { paused.append(contentsOf: blocked.removeValue(forKey: sendBack.header.group) ?? []) }
-        count -= 1
-        sendBack.releaseOffsets()
-        guard let error else { return sendBack.responder.respond() }
+    /// Reports a failure. Returns the message's offset if the group must read it again there.
+    @discardableResult private func onFailed(
+        _ locator: Locator, group: String, _ readers: Rewinds.Key?, _ error: RocketMQError
+    ) -> Int64? {
         gateway.metrics.failedSendBacks += 1
-        gateway.consumers.warn("a failed message of group \(sendBack.header.group) is not retried: \(error.remark)")
-        sendBack.responder.fail(error)
+        gateway.consumers.warn("a failed message of group \(group) cannot be stored for a retry: \(error.remark)")
+        guard let readers, error != .missingOriginal else { return nil }
+        let offset = offset(at: locator, group: group)
+        gateway.consumers.rewinds.onFailedSendBack(readers, at: offset)
+        return offset
     }
 
     func tick() {
-        if hub.now >= nextProbe {
-            nextProbe = hub.now + .seconds(1)
-            for group in blocked.keys.sorted() {
-                guard let probe = blocked[group]?.popLast() else { continue }
-                probe.isProbe = true
-                paused.append(probe)
-            }
-        }
         guard copyBytes < Self.maximumCopyBytes else { return }
         for _ in 0..<min(paused.count, Self.resumedPerTick) { begin(paused.removeFirst()) }
     }
 
-    func abandon() { (paused, blocked) = ([], [:]) }
+    func abandon() { paused = [] }
+}
+
+extension RocketMQError {
+    static let missingOriginal = RocketMQError(.systemError, "the message does not exist, or has been deleted")
 }
 
 extension NewRecord {

@@ -23,6 +23,8 @@ package struct RocketMQMetrics: Sendable {
     package internal(set) var deadLetters: UInt64 = 0
     /// Send-backs that have ended without a copy.
     package internal(set) var failedSendBacks: UInt64 = 0
+    /// Pulls that were sent back to an earlier offset, because their consumer may have skipped a message.
+    package internal(set) var rewinds: UInt64 = 0
 
     package init() {}
 }
@@ -51,6 +53,7 @@ extension RocketMQGateway {
             ("retries", "send-backs that were stored for a retry", metrics.retries),
             ("dead_letters", "send-backs that were stored as dead letters", metrics.deadLetters),
             ("failed_send_backs", "send-backs that ended without a copy", metrics.failedSendBacks),
+            ("rewinds", "pulls of C++ consumers that were set back to an earlier offset", metrics.rewinds),
         ] {
             page.counter("holdfast_rocketmq_\(name)_total", help, count)
         }

@@ -50,6 +50,9 @@ extension Responder {
 struct Responder {
     let session: RocketMQSession
     let isOneway: Bool
+    /// Whether an error gets no response. Go takes any response to a send-back for success, but keeps the message after
+    /// a timeout.
+    private let hidesErrors: Bool
     private let opaque: Int32
     private let format: RemotingCommand.Format
     private var heldBytes = 0
@@ -59,6 +62,7 @@ struct Responder {
     init(_ session: RocketMQSession, _ command: RemotingCommand) {
         self.session = session
         (isOneway, opaque, format) = (command.isOneway, command.opaque, command.format)
+        hidesErrors = command.language == .go && command.requestCode == .consumerSendMessageBack
         session.openRequests += 1
     }
 
@@ -89,6 +93,7 @@ struct Responder {
                 isOneway ? "a oneway request of a RocketMQ client has failed" : "a RocketMQ request was refused",
                 [("host", session.link.client.host), ("reason", error.description)])
         }
+        if hidesErrors, error != .missingOriginal { return finish() }
         end(with: RemotingCommand(response: error.code, opaque: opaque, format: format, remark: error.remark))
     }
 

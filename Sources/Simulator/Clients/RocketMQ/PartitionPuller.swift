@@ -11,10 +11,10 @@ final class PartitionPuller {
     private unowned let consumer: RocketMQConsumer
     /// Offset of the next pull; nil until the group's offset is known.
     private var next: Int64?
-    /// Offsets of the messages that the application has not finished, in order.
+    /// Offsets of the messages that the application has not finished.
     private var unfinished: [Int64] = []
-    /// Send-backs without a response: the message's offset, and the number of the connection.
-    private var openSendBacks: [(offset: Int64, connection: Int)] = []
+    /// Send-backs without a response: the message's offset, the number of the connection, and the request.
+    private var openSendBacks: [(offset: Int64, connection: Int, record: RocketMQHistory.SendBack)] = []
     private(set) var isDropped = false
 
     init(_ partition: RocketMQPartition, of consumer: RocketMQConsumer) {
@@ -24,7 +24,7 @@ final class PartitionPuller {
     private var simulation: Simulation { consumer.simulation }
     private var history: RocketMQGroupHistory { consumer.groupHistory }
     /// The offset that the consumer may commit.
-    private var position: Int64? { unfinished.first ?? next }
+    private var position: Int64? { next.map { min(unfinished.min() ?? $0, $0) } }
 
     /// Gives the partition up. If the consumer still owns it, the next rebalance begins anew.
     func drop() {
@@ -70,13 +70,14 @@ final class PartitionPuller {
         let commit = history.commit(position, in: partition, machine: broker, at: simulation.now)
         let isOneway = consumer.random.chance(perMille: 600)
         let connection = consumer.connect(to: broker).socket.number
+        let passed = openSendBacks.filter { $0.connection == connection && $0.offset < position }
         consumer.call(
             RemotingCommand(.updateConsumerOffset, isOneway: isOneway, fields: header.fields), at: broker,
             onRead: { [self] in commit.arrivedAt = simulation.now },
             onResponse: { [self] response in
                 guard response.responseCode == .success else { return }
                 commit.acknowledgedAt = simulation.now
-                if let open = openSendBacks.first(where: { $0.connection == connection && $0.offset < position }) {
+                if let open = passed.first(where: { open in openSendBacks.contains { $0.record === open.record } }) {
                     consumer.check(
                         "T6: offset \(position) of \(partition) is stored before the retry of \(open.offset)")
                 }
@@ -94,6 +95,7 @@ final class PartitionPuller {
             $0.suspendMilliseconds = Duration.microseconds(Self.suspension).wholeMilliseconds
         }
         let commit = position > 0 ? history.commit(position, in: partition, machine: broker, at: simulation.now) : nil
+        let query = history.beginQuery(partition)
         consumer.call(
             RemotingCommand(.pullMessage, fields: header.fields), at: broker,
             timeout: Self.suspension + consumer.timeout,
@@ -101,10 +103,10 @@ final class PartitionPuller {
                 commit?.arrivedAt = simulation.now
                 let end = consumer.workload.end(of: partition, at: simulation.machines[broker])
                 if start > end ?? 0 { simulation.coverage[.pulledAhead] += 1 }
-            }, completion: { [self] in try onPulled($0, from: start) })
+            }, completion: { [self] in try onPulled($0, from: start, query) })
     }
 
-    private func onPulled(_ response: RemotingCommand?, from start: Int64) throws {
+    private func onPulled(_ response: RemotingCommand?, from start: Int64, _ query: RocketMQGroupHistory.Query) throws {
         if response?.responseCode == .pullOffsetMoved {
             return consumer.check("T8: the valid offset \(start) of \(partition) is called wrong")
         }
@@ -114,7 +116,12 @@ final class PartitionPuller {
         let (messages, end) = (
             try StoredMessage.list(from: response.body), try PullResponse(response.fields).nextOffset
         )
-        consumer.check(history.pulled(messages.map(\.offset), from: start, next: end, in: partition))
+        if consumer.language == .cpp, end < start, messages.isEmpty {
+            // A rewind does not go behind the group's offset.
+            consumer.check(history.responded(to: query, offset: min(end, history.storedOffset(in: partition) ?? 0)))
+        } else {
+            consumer.check(history.pulled(messages.map(\.offset), from: start, next: end, in: partition))
+        }
         next = end
         for message in messages {
             let id = try consumer.workload.identify(message)
@@ -133,7 +140,9 @@ final class PartitionPuller {
         pull()
     }
 
-    private func finish(_ message: StoredMessage) { unfinished.removeAll { $0 == message.offset } }
+    private func finish(_ message: StoredMessage) {
+        if let position = unfinished.firstIndex(of: message.offset) { unfinished.remove(at: position) }
+    }
 
     // MARK: Send-backs
 
@@ -151,14 +160,13 @@ final class PartitionPuller {
             if consumer.language == .java { $0.originTopic = RocketMQPlan.topic }
         }
         let (record, elections) = (register(message), simulation.observer.elections)
-        let open = (offset: message.offset, connection: consumer.connect(to: broker).socket.number)
-        openSendBacks.append(open)
+        openSendBacks.append((message.offset, consumer.connect(to: broker).socket.number, record))
         consumer.call(
             RemotingCommand(.consumerSendMessageBack, fields: header.fields), at: broker,
             timeout: consumer.random.pick([1, consumer.timeout, consumer.timeout]),
             onRead: { [self] in consumer.workload.onRead(record, by: simulation.machines[broker]) },
             onResponse: { [self] response in
-                openSendBacks.removeAll { $0 == open }
+                openSendBacks.removeAll { $0.record === record }
                 guard response.responseCode == .success else {
                     // A node that has not applied the upgrade yet refuses all requests.
                     if consumer.plan.upgradeTime != nil { return }

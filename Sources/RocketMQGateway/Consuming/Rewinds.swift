@@ -1,0 +1,153 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+/// Keeps the consumers of the C++ client from skipping messages. That client commits past a message whose send-back has
+/// failed or has reached no node. It also begins at the partition's end if its query for the offset times out.
+///
+/// A connection's *reach* is the offset up to which it was served without a gap, from the group's offset on. A failed
+/// send-back sets a *ceiling* at its message. The node drops offsets beyond either, and *rewinds* a consumer that pulls
+/// there: the response names an earlier offset. A node that forgets both therefore only repeats messages.
+final class Rewinds {
+    /// A partition as one user reads it. Other users can neither set nor end its ceiling.
+    struct Key: Hashable {
+        let principal: String
+        let group: String
+        let partition: PartitionKey
+    }
+
+    private final class Readers {
+        /// Reach of each session, by its number.
+        var reach: [UInt64: Int64] = [:]
+        /// Offset of the first message whose send-back has failed; nil once a consumer reads that message again.
+        var ceiling: Int64?
+    }
+
+    /// Number of partitions that a session keeps even if the node has reached its limit.
+    private static let guaranteedPartitions = 64
+
+    private unowned let gateway: RocketMQGateway
+    private unowned let hub: GatewayHub
+    private let committer: OffsetCommitter
+    private var partitions: [Key: Readers] = [:]
+    /// Partitions in which each session may have a reach.
+    private var keys: [UInt64: Set<Key>] = [:]
+    /// Number of elements in all sets of `keys`.
+    private(set) var count = 0
+    /// Pulls beyond a ceiling, which wait for their rewind.
+    private var paused = Deque<(due: Instant, rewind: () -> Void)>()
+
+    init(_ gateway: RocketMQGateway, _ committer: OffsetCommitter) {
+        (self.gateway, hub, self.committer) = (gateway, gateway.hub, committer)
+    }
+
+    /// Key for a request; nil if its client needs no rewinds.
+    static func key(_ partition: PartitionKey, group: String, of request: Request) -> Key? {
+        guard request.command.language == .cpp else { return nil }
+        return Key(principal: request.rights.client.principal, group: group, partition: partition)
+    }
+
+    /// Whether the group's offset may move to `offset`. Orderly consumers and pull consumers make no send-backs.
+    func allowsCommit(of offset: Int64, _ key: Key, by session: RocketMQSession) -> Bool {
+        if isLocked(key) || session.registration?.groups[key.group]?.consumer.kind == .pull { return true }
+        // A stopping node accepts no connection, so it may miss a send-back.
+        return !gateway.isStopping && offset <= min(reach(key, of: session), partitions[key]?.ceiling ?? .max)
+    }
+
+    /// Decides whether a pull is served. `completion` gets nil if so, and otherwise the offset of the rewind.
+    func check(
+        _ pull: PullRequest, of topic: RocketMQTopic, _ key: Key, by session: RocketMQSession,
+        completion: @escaping (Result<Int64?, OperationError>) -> Void
+    ) {
+        let (offset, commits) = (pull.offset, pull.flags.contains(.commitsOffset))
+        if let readers = partitions[key], let ceiling = readers.ceiling {
+            if offset <= ceiling {
+                readers.reach = readers.reach.mapValues { min($0, offset) }
+                readers.ceiling = nil
+            } else if commits {
+                // The next send-back may fail, too. Without a pause, the messages would repeat at full speed.
+                let due = hub.now + gateway.settings.consumers.rewindPause
+                return paused.append((due, { completion(.success(ceiling)) }))
+            }
+        }
+        // A consumer whose pull has an offset to commit has read before. Under a lock, it has lost nothing on its way.
+        let isLocked = isLocked(key)
+        if offset <= reach(key, of: session) || isLocked && commits {
+            extend(key, of: session, to: offset)
+            return completion(.success(nil))
+        }
+        // Pull consumers and broadcasting consumers may read anywhere.
+        guard commits || isLocked else { return completion(.success(nil)) }
+        findStart(key, of: topic) { [unowned self] result in
+            guard case .success(let found) = result else { return completion(result) }
+            let start = min(max(found ?? offset, partitions[key]?.reach[session.number] ?? 0), offset)
+            extend(key, of: session, to: start)
+            completion(.success(start < offset ? start : nil))
+        }
+    }
+
+    /// Finds the group's offset after this node's waiting offsets are stored, so that few messages repeat.
+    private func findStart(
+        _ key: Key, of topic: RocketMQTopic, _ completion: @escaping (Result<Int64?, OperationError>) -> Void
+    ) {
+        let call = FindOffsetCall(
+            kind: .start, topic: topic.storedName, partition: key.partition.partition, group: key.group)
+        committer.whenStored(group: key.group) { [unowned self] error in
+            if let error { return completion(.failure(error)) }
+            hub.proxy.call(call, deadline: hub.now + gateway.settings.consumers.queryTimeout, completion: completion)
+        }
+    }
+
+    private func isLocked(_ key: Key) -> Bool { hub.broker.locks(ofGroup: key.group)?.holder(of: key.partition) != nil }
+
+    private func reach(_ key: Key, of session: RocketMQSession) -> Int64 {
+        let stored = hub.broker.offsets(ofGroup: key.group).offset(of: key.partition)?.offset
+        let start = stored ?? hub.broker.partition(key.partition)?.logStartOffset ?? 0
+        return max(partitions[key]?.reach[session.number] ?? 0, start)
+    }
+
+    private func extend(_ key: Key, of session: RocketMQSession, to offset: Int64) {
+        if session.link.isClosed { return }
+        if keys[session.number]?.contains(key) != true {
+            let (own, limit) = (keys[session.number]?.count ?? 0, gateway.settings.consumers.maximumPulls)
+            if own >= limit / 10 || count >= limit && own >= Self.guaranteedPartitions { forget(session) }
+            keys[session.number, default: []].insert(key)
+            count += 1
+        }
+        let readers = partitions[key] ?? Readers()
+        readers.reach[session.number] = max(readers.reach[session.number] ?? 0, offset)
+        partitions[key] = readers
+    }
+
+    // MARK: Events
+
+    /// Called for the response to a pull at `start`, which lets the consumer go on at `next`.
+    func onServed(_ key: Key, to session: RocketMQSession, from start: Int64, next: Int64) {
+        guard let readers = partitions[key], let reach = readers.reach[session.number], start <= reach else { return }
+        readers.reach[session.number] = max(reach, next)
+    }
+
+    /// Sets the ceiling. A partition without readers needs none, because each new connection begins without a reach.
+    func onFailedSendBack(_ key: Key, at offset: Int64) {
+        guard let readers = partitions[key] else { return }
+        readers.ceiling = min(readers.ceiling ?? .max, offset)
+    }
+
+    /// Called when a consumer begins again at the group's offset. Other nodes may have served the group meanwhile.
+    func onQuery(_ key: Key) { if partitions[key]?.ceiling != nil { partitions[key] = nil } }
+
+    func forget(_ session: RocketMQSession) {
+        for key in keys.removeValue(forKey: session.number) ?? [] {
+            partitions[key]?.reach[session.number] = nil
+            if partitions[key]?.reach.isEmpty == true { partitions[key] = nil }
+            count -= 1
+        }
+    }
+
+    func tick(now: Instant) {
+        while let first = paused.first, first.due <= now { paused.removeFirst().rewind() }
+    }
+
+    func abandon() { paused = [] }
+}

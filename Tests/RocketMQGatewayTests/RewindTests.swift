@@ -1,0 +1,139 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastRocketMQWire
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastRocketMQGateway
+
+extension RemotingCommand {
+    /// A pull of a C++ push consumer. It has an offset to commit once the consumer has finished a message.
+    fileprivate static func push(from offset: Int64, done: Int64 = 0) -> RemotingCommand {
+        pull(from: offset) { ($0.flags, $0.commitOffset) = (done > 0 ? .commitsOffset : [], done) }.speaking(.cpp)
+    }
+}
+
+struct RewindTests {
+    enum Obstacle: CaseIterable { case noTarget, refusingTarget, noRight, noMemory }
+
+    private let cluster: RocketMQCluster
+
+    init() throws {
+        cluster = try RocketMQCluster(
+            rocketMQ: { ($0.consumers.rewindPause, $0.consumers.maximumPulls) = (.milliseconds(500), 30) },
+            clients: { $0.access.isEnforced = true })
+        try cluster.append(kafka: .batch(["a", "b", "c"]))
+        try cluster.allow("ann", .read, .topic, "t")
+        try cluster.allow("ann", .read, .group, "g")
+    }
+
+    private func connect(to machine: Machine? = nil) throws -> RocketMQClient {
+        try cluster.connect(to: machine, user: "ann")
+    }
+
+    private func sendBack(_ offset: Int64, _ language: Language = .cpp) throws -> RemotingCommand {
+        .sendBack(Locator(try cluster.key(), offset: offset).rawValue, level: -1).speaking(language)
+    }
+
+    /// Makes send-backs fail. The result removes the obstacle.
+    private func set(_ obstacle: Obstacle, at gateway: RocketMQGateway) throws -> () throws -> Void {
+        switch obstacle {
+        case .noTarget:
+            try cluster.declareQueue(".DLQ.g")
+            return { try cluster.apply(.topics(.delete(try cluster.key(".DLQ.g").topic))) }
+        case .refusingTarget:
+            try cluster.createTopic(".DLQ.g", ["max.message.bytes": "70"])
+            return { try cluster.apply(.topics(.delete(try cluster.key(".DLQ.g").topic))) }
+        case .noRight:
+            let rule = AclRule(principal: "User:ann", host: "*", operation: .read, isDenial: false)
+            let binding = AclBinding(resource: AclResource(type: .group, name: "g"), rule: rule)
+            try cluster.apply(.access(.remove([binding])))
+            return { try cluster.allow("ann", .read, .group, "g") }
+        case .noMemory:
+            gateway.heldBytes += 1 << 30
+            return { gateway.heldBytes -= 1 << 30 }
+        }
+    }
+
+    @Test(arguments: Obstacle.allCases) func aMessageComesAgainAfterItsSendBackHasFailed(obstacle: Obstacle) throws {
+        let (client, second) = (try connect(), try connect())
+        #expect(try client.pull(.push(from: 0)) == "0 next 3 a b c")
+        let remove = try set(obstacle, at: client.gateway)
+        let silent = second.post(try sendBack(1, .go))
+        #expect(try second.code(try sendBack(1)) != .success)
+        #expect(try second.take { $0.opaque == silent }.isEmpty)
+        try remove()
+        #expect(try client.code(.commit(3).speaking(.cpp)) == .serviceNotAvailable)
+        let start = client.gateway.hub.now
+        #expect(try client.pull(.push(from: 3, done: 3)) == "20 next 1")
+        #expect(client.gateway.hub.now - start >= .milliseconds(500) && client.gateway.metrics.rewinds == 1)
+        #expect(try client.pull(.push(from: 1, done: 3)) == "0 next 3 b c" && client.offset(.queryOffset()) == 0)
+        #expect(try client.code(.commit(3).speaking(.cpp)) == .success && cluster.committedOffset == 3)
+    }
+
+    @Test func anOffsetThatWaitsBehindAFailingSendBackStopsAtItsMessage() throws {
+        let client = try connect()
+        _ = try set(.refusingTarget, at: client.gateway)
+        for request in [.push(from: 0), try sendBack(1), .commit(3).speaking(.cpp)] { client.post(request) }
+        cluster.run(milliseconds: 300)
+        #expect(try cluster.committedOffset == 1)
+        // A consumer that begins again gets the message anyway, so the ceiling ends.
+        try connect(to: cluster.leader).call(.commit(3))
+        #expect(try client.offset(.queryOffset().speaking(.cpp)) == 3)
+        #expect(try client.pull(.push(from: 3, done: 3)) == "19 next 3")
+    }
+
+    @Test func neitherAStrangerNorAMissingOriginalRewindsAConsumer() throws {
+        let client = try connect()
+        try client.call(.push(from: 0))
+        #expect(try cluster.connect(user: "eve").code(try sendBack(1)) == .noPermission)
+        try cluster.apply(.records(.delete(try cluster.key(), before: 1)))
+        #expect(try [.cpp, .go].map { try client.code(try sendBack(0, $0)) } == [.systemError, .systemError])
+        #expect(try client.pull(.push(from: 3, done: 3)) == "19 next 3")
+    }
+
+    @Test func schedule9AMessageComesAgainIfItsSendBackDiesWithTheNode() throws {
+        let first = try connect()
+        try first.call(.push(from: 0))
+        try first.call(.commit(1).speaking(.cpp))
+        first.post(try sendBack(1))
+        cluster.nodes.crash(cluster.followers[0], losesPower: false)
+        let second = try connect(to: cluster.followers[1])
+        #expect(try second.code(.commit(3).speaking(.cpp)) == .serviceNotAvailable)
+        #expect(try second.pull(.push(from: 3, done: 3)) == "20 next 1")
+        #expect(try second.pull(.push(from: 1, done: 1)) == "0 next 3 b c")
+        #expect(try second.pull(.push(from: 3, done: 3)) == "19 next 3" && second.offset(.queryOffset()) == 3)
+    }
+
+    @Test func schedule10AConsumerThatBeginsAtTheEndGoesBackToTheGroupsOffset() throws {
+        let (client, orderly) = (try connect(), try connect())
+        try client.call(.commit(1))
+        #expect(try client.pull(.push(from: 3)) == "19 next 3")
+        #expect(try client.pull(.push(from: 3, done: 3)) == "20 next 1")
+        try orderly.call(.lock("a"))
+        cluster.settle()
+        #expect(try orderly.pull(.push(from: 3)) == "20 next 1")
+    }
+
+    @Test func orderlyConsumersAndPullConsumersKeepTheirPlace() throws {
+        let (puller, orderly) = (try connect(), try connect())
+        try puller.call(.join("p") { $0.kind = .pull })
+        #expect(try puller.pull(.push(from: 1)) == "0 next 3 b c")
+        #expect(try puller.code(.commit(1).speaking(.cpp)) == .success)
+        try orderly.call(.lock("a"))
+        cluster.settle()
+        #expect(try orderly.pull(.push(from: 2, done: 2)) == "0 next 3 c" && orderly.offset(.queryOffset()) == 2)
+    }
+
+    @Test func theNodeRemembersALimitedNumberOfPartitions() throws {
+        try cluster.allow("ann", .read, .group, "*")
+        let client = try connect()
+        for group in 0..<8 { try client.call(.pull(from: 0) { $0.group = "g\(group)" }.speaking(.cpp)) }
+        #expect((1...3).contains(client.gateway.consumers.rewinds.count))
+        client.disconnect()
+        #expect(client.gateway.consumers.rewinds.count == 0)
+    }
+}
