@@ -112,18 +112,42 @@ struct RetryTests {
         #expect(try client.message(at: 0, of: "%RETRY%g").reconsumeTimes == 2)
     }
 
+    private func redrive(_ limit: Int) -> String {
+        var outcome = "none"
+        cluster.leader.rocketMQ?.consumers.redrives.redrive(group: "g", limit: limit) { result in
+            guard case .success(let (moved, left)) = result else { return outcome = "failed" }
+            outcome = "\(moved) moved, \(left) left"
+        }
+        cluster.run(milliseconds: 300)
+        return outcome
+    }
+
+    @Test func retriesAndRedrivesKeepLargeHeaders() throws {
+        let large = RecordHeader(name: "n", value: ByteSlice([UInt8](repeating: 7, count: 200 << 10)))
+        try cluster.append(kafka: .batch(keyed: [(nil, "m")], headers: [large]))
+        let message = try client.message(at: 0)
+        #expect(message.properties["HOLDFAST_OMITTED"]?.text == "properties")
+        for level: Int32 in [0, -1] { try client.call(.sendBack(message.locator, level: level)) }
+        #expect(try client.message(at: 0, of: "%RETRY%g").reconsumeTimes == 1 && redrive(1) == "1 moved, 0 left")
+        let sizes = try [0, 1].map { try cluster.records(".RETRY.g", from: $0).first?.headers.first?.value?.count }
+        #expect(sizes == [200 << 10, 200 << 10])
+    }
+
+    @Test func aRedriveStopsAtARecordWhoseHeadersAreNotDecoded() throws {
+        try cluster.createTopic(".DLQ.g")
+        let many = Array(repeating: RecordHeader(name: "", value: nil), count: RecordCursor.maximumHeaders + 100)
+        for headers in [[], many] {
+            try cluster.append(kafka: .batch(keyed: [(nil, "m")], headers: headers), to: ".DLQ.g")
+        }
+        #expect(try redrive(9) == "failed" && cluster.bodies(".RETRY.g") == ["m"])
+        // The node cannot know the record's tag, so no filter skips it.
+        let pull = RemotingCommand.pull(from: 1, of: "%DLQ%g") { ($0.flags, $0.subscription) = (.hasSubscription, "x") }
+        #expect(try client.call(pull).pulled.map { $0.properties["HOLDFAST_OMITTED"]?.text } == ["properties"])
+    }
+
     @Test func aRedriveDeletesADeadLetterOnlyAfterItsCopyIsStored() throws {
         let locator = try sendOriginal().locator
         for _ in 0..<3 { try client.call(.sendBack(locator, level: -1)) }
-        let redrive = { (limit: Int) in
-            var outcome = "none"
-            cluster.leader.rocketMQ?.consumers.redrives.redrive(group: "g", limit: limit) { result in
-                guard case .success(let (moved, left)) = result else { return outcome = "failed" }
-                outcome = "\(moved) moved, \(left) left"
-            }
-            cluster.run(milliseconds: 300)
-            return outcome
-        }
         try cluster.createTopic(".RETRY.g", ["max.message.bytes": "70"])
         #expect(redrive(9) == "failed")
         try cluster.apply(.topics(.delete(try cluster.key(".RETRY.g").topic)))

@@ -7,9 +7,10 @@ import HoldfastRocketMQWire
 
 /// Decodes the batches of one read in small steps. It is a value, so a step may run on any thread.
 ///
-/// Stored batches are input: a Kafka client may have written anything into them. A record whose headers cannot be
-/// read comes without them. The rest of a batch that cannot be decoded comes as one *placeholder*: its body is the
-/// stored batch, and it has the header `x-unreadable-batch`. So the consumer neither stalls nor misses it.
+/// Stored batches are input: a Kafka client may have written anything into them. A record whose headers are too many
+/// or cannot be read comes without them, and `lacksHeaders`. The rest of a batch that cannot be decoded comes as one
+/// *placeholder*: its body is the stored batch, and it has the header `x-unreadable-batch`. So the consumer neither
+/// stalls nor misses it.
 struct RecordCursor: Sendable {
     /// The records that one step may take.
     struct Limits: Sendable {
@@ -42,8 +43,10 @@ struct RecordCursor: Sendable {
     private static let maximumWork = 1 << 20
     /// Approximate size of a message without body and properties, in bytes.
     private static let overhead = 128
-    /// Maximum size of the headers that are decoded, in bytes. The largest list of properties fits.
-    private static let maximumHeaderBytes = 128 << 10
+    /// Size of key and headers up to which the headers are decoded without a look at their number, in bytes.
+    private static let smallHeaderBytes = 128 << 10
+    /// Approximate maximum number of headers that are decoded. The longest list of properties fits.
+    static let maximumHeaders = 1 << 15
     /// Size of a batch above which the search for an offset inside it runs on another thread, in bytes.
     private static let maximumSearchedBytes = 128 << 10
 
@@ -78,7 +81,9 @@ struct RecordCursor: Sendable {
                 if batch == nil { openBatch(&step, isOnEventLoop: isOnEventLoop) } else { decodeRecord(&step) }
                 continue
             }
-            if limits.filter.matchesAll || limits.filter.matches(record.headers.last { $0.name == "TAGS" }?.value) {
+            if limits.filter.matchesAll || record.lacksHeaders
+                || limits.filter.matches(record.headers.last { $0.name == "TAGS" }?.value)
+            {
                 guard bytes + size <= (step.records.isEmpty ? limits.firstBytes : limits.bytes) else { break }
                 step.records.append(record)
                 bytes += size
@@ -124,8 +129,8 @@ struct RecordCursor: Sendable {
         do {
             guard let record = try Self.read(&open.records) else { return }
             batch = open
-            let headerBytes = min(open.records.headerBytes, Self.maximumHeaderBytes)
-            step.work += Self.overhead + 8 * headerBytes
+            let headerBytes = min(open.records.headerBytes, Self.smallHeaderBytes)
+            step.work += Self.overhead + 7 * headerBytes + open.records.headerBytes
             next = (record, Self.size(of: record) + headerBytes)
         } catch {
             setPlaceholder(for: open.bytes, open.header)
@@ -135,14 +140,26 @@ struct RecordCursor: Sendable {
     /// Reads a record with its headers, or else without them.
     private static func read(_ records: inout RecordIterator) throws(RecordError) -> Record? {
         let before = records
-        do {
-            records.maximumHeaderBytes = maximumHeaderBytes
-            return try records.next()
-        } catch {
-            records = before
-            records.maximumHeaderBytes = 0
-            return try records.next()
-        }
+        if case .success(let record) = Result(catching: { try readWhole(&records) }), let record { return record }
+        records = before
+        records.maximumHeaderBytes = 0
+        guard var record = try records.next() else { return nil }
+        record.headers = [RecordHeader(name: Record.omissionHeader, value: nil)]
+        return record
+    }
+
+    /// Reads a record with its headers; nil if they are too many, or at the end of the batch.
+    private static func readWhole(_ records: inout RecordIterator) throws(RecordError) -> Record? {
+        let before = records
+        records.maximumHeaderBytes = smallHeaderBytes
+        guard let record = try records.next() else { return nil }
+        if records.headerBytes <= smallHeaderBytes { return record }
+        // `headerBytes` exceeds the stored size by four bytes for each header.
+        let count = (records.headerBytes + (record.value?.count ?? 0) - records.extent.count) / 4
+        guard count <= maximumHeaders else { return nil }
+        records = before
+        records.maximumHeaderBytes = .max
+        return try records.next()
     }
 
     private static func size(of record: Record) -> Int {
@@ -157,6 +174,13 @@ struct RecordCursor: Sendable {
             offset: header.lastOffset, timestamp: header.maxTimestamp, key: nil, value: bytes, headers: [mark])
         next = (record, Self.size(of: record))
     }
+}
+
+extension Record {
+    fileprivate static let omissionHeader = MessageEnvelope.reservedPrefix + "omitted"
+
+    /// Whether a `RecordCursor` has left out the headers of the stored record.
+    var lacksHeaders: Bool { headers.count == 1 && headers[0].name == Self.omissionHeader }
 }
 
 /// Cursors between two pulls, so that each batch is read and decompressed once. The cache has two generations. It

@@ -38,7 +38,8 @@ final class Redrives {
     }
 
     /// Moves at most `limit` dead letters. They begin with a retry count of 0. The error is `unknownTopic` if the group
-    /// never had any, and `refused(.entryFull)` while another redrive of the group is under way.
+    /// never had any, and `refused(.entryFull)` while another redrive of the group is under way. A redrive stops with
+    /// `refused(.unreadableRecords)` at a record whose copy would lack its headers.
     func redrive(group: String, limit: Int, completion: @escaping Completion) {
         guard hub.replica.leader != nil else { return completion(.failure(.notLeader)) }
         let (topic, retries) = (RocketMQTopic(deadLettersOf: group), RocketMQTopic(retriesOf: group))
@@ -72,7 +73,12 @@ final class Redrives {
         reader.read(redrive.source, from: start, .init(count: count, bytes: Self.bytesPerStep), connection: 0) {
             [unowned self] result in
             switch result {
-            case .success(let (records, next)): move(records, before: next, redrive)
+            case .success(let (records, next)):
+                guard let first = records.firstIndex(where: \.lacksHeaders) else {
+                    return move(records, before: next, redrive)
+                }
+                if first == 0 { return redrive.completion(.failure(.refused(.unreadableRecords))) }
+                move(Array(records[..<first]), before: records[first].offset, redrive)
             case .failure(let error): redrive.completion(.failure(error))
             }
         }

@@ -173,7 +173,9 @@ final class SendBacks {
             copyBytes -= bytes
             onStored(sendBack, isDead: isDead, error)
         }
-        if isDead { return hub.proxy.append([copy], to: key, deadline: .distantFuture) { finish($0.error) } }
+        if isDead || !copy.fitsDelayQueue {
+            return hub.proxy.append([copy], to: key, deadline: .distantFuture) { finish($0.error) }
+        }
         let level = header.delayLevel > 0 ? Int(header.delayLevel) : 3 + Int(retries)
         let due = DelayOperations.Due.after(gateway.settings.delay(ofLevel: level))
         hub.delays.append(copy, to: key, due: due, deadline: .distantFuture) { finish($0.error) }
@@ -237,12 +239,21 @@ extension RocketMQError {
 }
 
 extension NewRecord {
+    /// Whether a queue accepts the key and the headers, with room for the header that a delay adds.
+    fileprivate var fitsDelayQueue: Bool {
+        let bytes = headers.reduce(256 + (key?.count ?? 0)) { $0 + 8 + $1.name.utf8.count + ($1.value?.count ?? 0) }
+        return bytes <= QueueMessage.maximumHeaderBytes
+    }
+
     /// Copies a record for a topic of a group. The copy has its own memory, and does not grow when it is copied again.
     init(copying record: Record, of topic: RocketMQTopic, retryCount: Int32, at timestamp: Int64) {
         let old = MessageEnvelope(of: record, in: topic)
         let envelope = MessageEnvelope(
             flag: old.flag, bornTimestamp: old.bornTimestamp, bornAddress: old.bornAddress, retryCount: retryCount)
-        let headers = record.headers.filter { !$0.name.utf8.starts(with: MessageEnvelope.reservedPrefix.utf8) }
+        var headers = record.headers.filter { !$0.name.utf8.starts(with: MessageEnvelope.reservedPrefix.utf8) }
+        if record.lacksHeaders {
+            headers = [RecordHeader(name: MessageEncoder.omissionProperty, value: ByteSlice(utf8: "properties"))]
+        }
         self.init(
             key: record.key?.detached(), value: record.value?.detached(),
             headers: headers.map { RecordHeader(name: $0.name, value: $0.value?.detached()) } + [envelope.header],

@@ -12,6 +12,7 @@ import HoldfastRocketMQWire
 struct MessageEncoder {
     /// Maximum size of a body, in bytes. Java clients close the connection at a frame of 16 MiB.
     static let maximumBodyBytes = 15 << 20
+    static let omissionProperty = "HOLDFAST_OMITTED"
     /// Properties that clients need for their own work. They come first, so that they always fit.
     private static let essentials = ["TAGS", "UNIQ_KEY", "RETRY_TOPIC", "ORIGIN_MESSAGE_ID", "PGROUP"]
 
@@ -44,13 +45,17 @@ struct MessageEncoder {
     }
 
     private static func properties(of record: Record, omitted: String?) -> (list: PropertyList, isComplete: Bool) {
-        var (writer, isComplete) = (PropertyWriter(), true)
+        var (writer, isComplete) = (PropertyWriter(), !record.lacksHeaders)
+        // A record may have megabytes of headers, and each attempt costs time.
+        var budget = 8 * PropertyList.maximumBytes
         func add(_ name: String, _ value: ByteSlice) {
-            let isAdded = value.count <= PropertyList.maximumBytes
-                && (isText(value) ? writer.add(name, value) : writer.add(name + ".base64", Base64.encode(value)))
+            let size = name.utf8.count + value.count
+            guard size <= min(budget, PropertyList.maximumBytes) else { return isComplete = false }
+            budget -= size
+            let isAdded = isText(value) ? writer.add(name, value) : writer.add(name + ".base64", Base64.encode(value))
             if !isAdded { isComplete = false }
         }
-        if let omitted { writer.add("HOLDFAST_OMITTED", omitted) }
+        if let omitted { writer.add(omissionProperty, omitted) }
         // Clients take the last of several properties with one name.
         for name in essentials {
             if let header = record.headers.last(where: { $0.name == name }) { add(name, header.value ?? .empty) }

@@ -87,11 +87,11 @@ final class RocketMQCluster {
     }
 
     /// The records of a partition, as a Kafka client reads them.
-    func records(_ topic: String = "t", _ partition: UInt32 = 0) throws -> [Record] {
+    func records(_ topic: String = "t", _ partition: UInt32 = 0, from offset: Int64 = 0) throws -> [Record] {
         var fetched: Result<FetchedRecords, OperationError>?
         try hub.partitions.read(
-            try key(topic, partition), from: 0, maximumBytes: 64 << 20, isolation: .readCommitted, waitingUntil: .zero,
-            in: WatchSet()
+            try key(topic, partition), from: offset, maximumBytes: 64 << 20, isolation: .readCommitted,
+            waitingUntil: .zero, in: WatchSet()
         ) { fetched = $0 }
         nodes.settle()
         guard let batches = try fetched?.get().batches else { throw TestError("the read did not end") }

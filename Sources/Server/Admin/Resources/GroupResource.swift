@@ -189,6 +189,9 @@ final class GroupResource: AdminHandler {
             case .failure(.refused(.entryFull)):
                 let message = "another redrive of the group is under way, or the leader is overloaded"
                 respond(AdminError(409, "conflict", message).response)
+            case .failure(.refused(.unreadableRecords)):
+                let message = "the oldest dead letter has invalid or too many headers; save it and delete its record"
+                respond(AdminError(409, "conflict", message).response)
             case .failure(let error): respond(AdminError(error).response)
             }
         }
