@@ -71,7 +71,10 @@ package final class RocketMQGateway: Gateway {
         return RocketMQTopic(storedName: name)?.group.map { AclResource(type: .group, name: $0) }
     }
 
-    package func onStopping() { isStopping = true }
+    package func onStopping() {
+        isStopping = true
+        consumers.committer.flushAll()
+    }
 
     package func onRoleChange() { consumers.onRoleChange() }
     package func onProxyConnected() { consumers.clients.onProxyConnected() }

@@ -93,6 +93,23 @@ struct GroupTests {
         #expect(try cluster.hub.replica.appliedIndex == index && client.offset(.queryOffset()) == 2)
     }
 
+    @Test func aStoppingNodePassesOnItsOffsetsAndServesNoMoreMessages() throws {
+        let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.offsetInterval = .seconds(3600) })
+        try cluster.append(kafka: .batch(["a", "b", "c"]))
+        let client = try cluster.connect()
+        let pull = { (offset: Int64) in
+            RemotingCommand.pull(from: offset) { ($0.flags, $0.commitOffset) = (.commitsOffset, offset) }
+        }
+        try client.call(pull(1))
+        client.gateway.onStopping()
+        #expect(client.gateway.hub.proxy.pendingBytes > 0)
+        cluster.settle()
+        #expect(try cluster.committedOffset == 1)
+        client.post(pull(2))
+        cluster.settle()
+        #expect(try cluster.committedOffset == 2 && client.take(where: \.isResponse).isEmpty)
+    }
+
     @Test func schedule4ANodeThatReturnsHasDroppedItsOldOffset() throws {
         let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.offsetLifetime = .seconds(1) })
         let client = try cluster.connect()

@@ -67,7 +67,7 @@ final class OffsetCommitter {
         group.open.offsets[key] = Offset(
             value: .init(key: key, offset: offset, mayDecrease: isExplicit || earlier?.mayDecrease == true),
             deadline: hub.now + settings.offsetLifetime)
-        if isExplicit { hurry(group) }
+        if isExplicit || gateway.isStopping { hurry(group) }
         return true
     }
 
@@ -112,6 +112,14 @@ final class OffsetCommitter {
 
     /// Sends the group's offsets now, unless a call is under way. A later call of this node then finds them.
     func flush(group name: String) { if let group = groups[name] { send(group) } }
+
+    /// Sends the offsets of all groups without waiting for the interval.
+    func flushAll() {
+        for group in groups.values.sorted(by: { $0.name < $1.name }) {
+            group.isUrgent = true
+            send(group)
+        }
+    }
 
     private func group(named name: String) -> Group {
         if let group = groups[name] { return group }

@@ -171,8 +171,9 @@ private final class Pull: LongPollRequest {
     /// Whether the partition exists, and has nothing to read at `offset`.
     private var isAtEnd: Bool { hub.broker.partition(key).map { offset >= $0.lastStableOffset } ?? false }
 
+    /// A stopping node leaves the pull without a response. More messages would bring offsets that it cannot pass on.
     private func advance() {
-        if session.link.isClosed { return }
+        if session.link.isClosed || session.gateway.isStopping { return }
         guard isAtEnd else { return pulls.reader.schedule(for: session.link) { [self] in read(done: $0) } }
         guard hub.now < deadline else { return respond(hasSkipped ? .pullRetryImmediately : .pullNotFound) }
         let query = PollQuery([.init(key, offset: offset)], isReadCommitted: true)
