@@ -24,6 +24,7 @@ package final class RocketMQGateway: Gateway {
 
     /// Messages that were stored for this node's producers, and messages that its consumers have pulled.
     let traffic = TopicTraffic()
+    let bodies = BodyBudget()
     let topics: Topics
     let transactions: Transactions
     private(set) lazy var routes = Routes(self)
@@ -87,6 +88,7 @@ package final class RocketMQGateway: Gateway {
     }
 
     package func tick() {
+        bodies.tick()
         consumers.tick(now: hub.now)
         transactions.producers.tick(now: hub.now)
         admin.cluster.tick(now: hub.now)
@@ -99,7 +101,10 @@ package final class RocketMQGateway: Gateway {
         consumers.endTurn()
     }
 
-    package func abandon() { consumers.abandon() }
+    package func abandon() {
+        bodies.abandon()
+        consumers.abandon()
+    }
 
     /// Whether the cluster level allows RocketMQ clients.
     var hasLevel: Bool { hub.replica.level >= .delayedMessages }

@@ -75,6 +75,21 @@ struct GroupTests {
         #expect(try client.take(where: \.isResponse).isEmpty)
     }
 
+    @Test func largeBodiesTakeTurnsAndDelayNoSmallOne() throws {
+        let cluster = try RocketMQCluster(count: 1)
+        let filter = String(repeating: "x", count: BodyBudget.bytesPerTick)
+        let (a, b, gone) = (try cluster.connect(), try cluster.connect(), try cluster.connect())
+        let leave = RemotingCommand(.unregisterClient, fields: ["clientID": "a", "producerGroup": "none"])
+        for request in [.join("a", filter: filter), leave] { a.post(request) }
+        for client in [gone, b] { client.post(.lock(filter)) }
+        gone.disconnect()
+        #expect(try [a, b].map(\.isReading) == [false, false] && cluster.connect().code(.join("c")) == .success)
+        #expect(try a.take(where: \.isResponse).count == 1 && b.take().isEmpty)
+        cluster.run(milliseconds: 300)
+        #expect(try [a, b].map { try $0.take(where: \.isResponse).count } == [1, 1])
+        #expect(a.isReading && b.isReading && a.gateway.heldBytes == 0)
+    }
+
     // MARK: Offsets
 
     @Test func offsetsInPullsOnlyRiseAndRepeatsAreNotLogged() throws {

@@ -14,7 +14,7 @@ struct Registration {
     let client: ClientDescription
     let groups: [String: Group]
     /// Size of the heartbeat, in bytes.
-    fileprivate let bytes: Int
+    let bytes: Int
     fileprivate var expiry: Instant
 
     fileprivate var heartbeat: Heartbeat {

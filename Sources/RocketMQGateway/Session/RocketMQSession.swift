@@ -18,6 +18,7 @@ final class RocketMQSession: ClientSession {
     let storeHost: MessageHost
     var sending: SendState
     var pulling = PullState()
+    var allowance = BodyBudget.Allowance()
     /// The client's groups; nil if it has sent no heartbeat lately.
     var registration: Registration?
     /// Number of requests that have not ended yet.
@@ -65,6 +66,7 @@ final class RocketMQSession: ClientSession {
                 "RocketMQ clients need cluster level \(ClusterLevel.delayedMessages), and the cluster has level "
                     + "\(link.replica.level); run `holdfast cluster upgrade`")
         }
+        guard try gateway.bodies.admit(request) else { return }
         if let spool = gateway.spool, try spool.handle(request) { return }
         switch request.command.requestCode {
         case .sendMessage, .sendMessageV2, .sendBatchMessage: try gateway.sends.send(request)
