@@ -155,6 +155,22 @@ struct WaitingTests {
         #expect(try nodes.stored().sorted() == ["after", "at", "later"])
     }
 
+    /// With a node down, the slow clock is the time of the majority. It must not choose the message's next queue.
+    @Test func aSlowClockMakesNoMessageLateAfterAllNodesAreBack() throws {
+        let nodes = try ProxyCluster()
+        let (leader, absent) = (try nodes.leader(), try nodes.follower())
+        nodes.cluster.crash(absent, losesPower: false)
+        leader.clock.wallOffsetMilliseconds -= 3_600_000
+        nodes.cluster.run(milliseconds: 11_000)
+        try nodes.delay(["far"], .at(absent.clock.wallMilliseconds + 1_800_000))
+        try nodes.delay(["near"], .at(absent.clock.wallMilliseconds + 2_000))
+        nodes.cluster.run(milliseconds: 4_000)
+        #expect(try nodes.stored() == [])
+        try nodes.restart(absent)
+        nodes.cluster.run(milliseconds: 4_000)
+        #expect(try nodes.stored() == ["near"])
+    }
+
     /// Schedule 3.
     @Test func aRefusingTargetLosesNothingAndADeletedOneDrops() throws {
         let nodes = try ProxyCluster()

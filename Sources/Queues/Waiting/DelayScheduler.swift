@@ -106,6 +106,11 @@ final class DelayScheduler {
         guard left <= 0 || age >= queue.wait else { return false }
         return read(offset, of: queue) { message in
             guard left > 0 else { return release(message, of: queue.messages) }
+            // While some clocks are unknown, `time` may be that of a slow clock. A long queue would then make the
+            // message late. If it may be due already, it waits for as long as it may be overdue: each wait doubles.
+            if case .time(let due) = event, let latest = context.replica.clusterClock.latestMilliseconds {
+                left = min(left, abs(due - latest))
+            }
             return mover.dropIfOrphaned(offset, of: queue.messages, target: message.envelope.target)
                 || mover.requeue(message, of: queue.messages, to: InternalQueueName.delay(within: left), event)
         }
