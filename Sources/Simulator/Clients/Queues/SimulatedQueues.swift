@@ -11,6 +11,10 @@ final class SimulatedQueues {
     static let fanOut: [QueuePlan.Queue] = [.work, .more, .passing, .own]
     /// Size of the bodies that `fillLog` publishes, in bytes.
     private static let fillingBytes = 4_000
+    /// Size of a log segment without entries, in bytes. This is half of the smallest simulated segment.
+    private static let segmentHeaderBytes = 8_192
+    /// Share of messages that a rewritten log reaches, in percent. Its tiny entries need the rest for their headers.
+    private static let densestPercent = 70
 
     unowned let simulation: Simulation
     let plan: QueuePlan
@@ -162,15 +166,18 @@ final class SimulatedQueues {
         guard let leader else { return "I17: no node leads" }
         let (broker, settings) = (leader.broker, simulation.plan.settings)
         var topicBytes: [Int64] = [0]
-        for topic in broker.topicNumbers where broker.queue(ofTopic: topic) == nil {
+        // Parked half messages stay for ever. The other internal queues are empty by now.
+        let parked = broker.internalQueue(named: "parked").map { [$0.topic] } ?? []
+        for topic in broker.topicNumbers.filter({ broker.queue(ofTopic: $0) == nil }) + parked {
             let partitions = 0..<(broker.partitionCount(ofTopic: topic) ?? 0)
             _ = broker.addLiveBytes(ofTopic: topic, partitions, by: [.max], to: &topicBytes)
         }
         let first = broker.lowestLiveIndex ?? .max
         let needed = leader.log.sealedSegments(through: leader.appliedIndex).filter { $0.last >= first }
         return QueueHistory.checkSpace(
-            needed: needed.reduce(0) { $0 + Int($1.bytes) },
+            needed: needed.reduce(0) { $0 + Int($1.bytes) - Self.segmentHeaderBytes },
             left: Int(topicBytes[0]) + held * (max(plan.maximumBodyBytes, Self.fillingBytes) + 200),
-            livePercent: settings.rewriteLivePercent, segmentBytes: Int(settings.log.segmentBytes))
+            livePercent: min(settings.rewriteLivePercent, Self.densestPercent),
+            segmentBytes: Int(settings.log.segmentBytes))
     }
 }
