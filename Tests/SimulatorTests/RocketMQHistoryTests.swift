@@ -88,6 +88,14 @@ struct RocketMQGroupHistoryTests {
         expect(history.observe(9, in: orders), "T8: g has the offset 9")
     }
 
+    @Test(arguments: [1, 2]) func aCommitEndsWithTheResponseToALaterOneOfItsNode(machine: Int) {
+        history.commit(3, in: orders, machine: 1, at: 0).arrivedAt = 0
+        let later = history.commit(5, in: orders, machine: machine, at: 1)
+        (later.arrivedAt, later.acknowledgedAt) = (1, 2)
+        #expect(store(7, at: 10) == nil)
+        #expect(history.observe(3, in: orders)?.prefix(2) == (machine == 1 ? "T8" : nil))
+    }
+
     @Test func aQueryGetsTheStoredOffset() {
         let first = history.beginQuery(orders)
         #expect(store(5) == nil)

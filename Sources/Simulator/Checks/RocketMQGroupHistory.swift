@@ -65,17 +65,20 @@ final class RocketMQGroupHistory {
             return "T8: \(group.name) has the offset \(offset) in \(partition), which nobody has committed"
         }
         guard let before, offset < before, let newer = all.first(where: { $0.offset == before }) else { return nil }
-        guard all.contains(where: { $0.offset == offset && end(of: $0) >= newer.sentAt }) else {
+        guard all.contains(where: { $0.offset == offset && end(of: $0, in: all) >= newer.sentAt }) else {
             return "T8: an old commit sets \(group.name) back from \(before) to \(offset) in \(partition)"
         }
         rewinds += 1
         return nil
     }
 
-    /// Time by which a commit is in some log, or is lost.
-    private func end(of commit: Commit) -> UInt64 {
+    /// Time by which a commit is in some log, or is lost. A node passes a partition's commits on in order, so the
+    /// response to a later one counts, too.
+    private func end(of commit: Commit, in all: [Commit]) -> UInt64 {
         guard let arrivedAt = commit.arrivedAt else { return 0 }
-        return commit.acknowledgedAt ?? messages.isolations.first(of: commit.machine, from: arrivedAt + offsetLifetime)
+        let later = all.filter { $0 === commit || $0.machine == commit.machine && $0.arrivedAt ?? 0 > arrivedAt }
+        let isolation = messages.isolations.first(of: commit.machine, from: arrivedAt + offsetLifetime)
+        return later.compactMap(\.acknowledgedAt).reduce(isolation, min)
     }
 
     func beginQuery(_ partition: RocketMQPartition) -> Query {

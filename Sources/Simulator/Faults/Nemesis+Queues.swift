@@ -4,7 +4,7 @@ import HoldfastSimulatedIO
 enum QueueCrashPoint: CaseIterable {
     case confirmed, acksCommitted
     /// A burst of new messages has arrived. So the leader has probably just raised `QueueState.deliveredLimit`, which
-    /// decides after a failover which messages are flagged as redelivered.
+    /// decides after a failover which messages are flagged as redelivered. Or a retry has left its delay queue.
     case flooded
     /// The entries of a publish or a transaction are being written to the disks.
     case storing
@@ -25,6 +25,8 @@ extension Nemesis {
     /// Pauses the leader until it is deposed, and then gives it a new client. For three nodes, with leader 1:
     /// 1. Node 1 is cut off and paused. Node 2 is elected, and its clients take and ack messages.
     /// 2. Node 1 resumes, and believes that it still leads. It must not give these messages to a new client.
+    ///
+    /// A RocketMQ consumer that holds a lock sleeps for as long. Node 1 must not renew that lock afterwards.
     func freezeLeader(in simulation: Simulation) {
         guard let leader = simulation.machines.first(where: { $0.isLeader && !$0.isPaused }) else { return }
         let (duration, incarnation) = (random.between(800_000...2_000_000), leader.incarnation)
@@ -33,7 +35,9 @@ extension Nemesis {
         leader.pause(until: simulation.now + duration)
         // Break the leader's client connections: their requests would add uncommitted entries that block new clients.
         for socket in simulation.sockets where socket.machine == leader.number { socket.isBroken = true }
+        let lockHolder = simulation.workload.rocketMQ?.suspendLockHolder()
         scheduleHeal(after: duration, in: simulation) {
+            defer { lockHolder?.resume(at: leader.number) }
             guard leader.incarnation == incarnation else { return }
             simulation.resume(leader)
             simulation.workload.queues?.connectConsumer(to: leader.number)

@@ -512,11 +512,15 @@ extension Nemesis {
         if fault == .clockJump {
             // Clocks jump on a minority of the voters. In runs with membership changes, that is limited to one machine.
             let most = plan.spares == 0 ? (plan.machines - 1) / 2 : 1
-            if clockJumpMachines.count < most { clockJumpMachines.append(random.pick(simulation.machines)) }
+            let isAhead = plan.rocketMQ?.hasOnlyFastClocks == true
+            if clockJumpMachines.count < most {
+                let leader = isAhead ? simulation.machines.first(where: \.isLeader) : nil
+                clockJumpMachines.append(leader ?? random.pick(simulation.machines))
+            }
             let machine = random.pick(clockJumpMachines)
             // Some jumps are longer than the time for which a broker remembers an idempotent producer.
             let reach = random.chance(perMille: 300) ? 360_000_000 : 3_600_000
-            let jump = Int64(random.below(2 * reach) - reach)
+            let jump = Int64(isAhead ? random.below(reach) : random.below(2 * reach) - reach)
             recordFault(fault, in: simulation, "node \(machine.id) by \(jump) ms")
             machine.clock.wallOffsetMilliseconds += jump
         } else {
@@ -537,6 +541,9 @@ extension Nemesis {
         let target = random.pick(others)
         if replica.transferLeadership(to: NodeID(target)) == .started {
             recordFault(.transferToMember, in: simulation, "from node \(leader.id) to \(target)")
+            if plan.rocketMQ?.hasOnlyTransfers == true, let late = others.first(where: { $0 != target }) {
+                simulation.workload.rocketMQ?.weather.delayFrames(from: Int(late) - 1, to: Int(target) - 1)
+            }
         }
         simulation.finishTurn(leader)
     }

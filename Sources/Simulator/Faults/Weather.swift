@@ -5,12 +5,16 @@ import HoldfastPorts
 final class Weather {
     /// Time between two looks at the cluster, in microseconds.
     private static let interval: UInt64 = 50_000
+    /// Time for which `delayFrames` holds frames back, in microseconds.
+    private static let shortDelay: UInt64 = 100_000
 
     private unowned let simulation: Simulation
     private let history: RocketMQHistory
     /// Number of faults and process starts at the last look. It shows what has come and gone between two looks.
     private var disturbances = 0
     private var calmStart: UInt64?
+    /// Time until which `delayFrames` holds frames back.
+    private var delayEnd: UInt64 = 0
 
     init(simulation: Simulation, history: RocketMQHistory) { (self.simulation, self.history) = (simulation, history) }
 
@@ -32,6 +36,15 @@ final class Weather {
         return 20_000 + 2 * drifted.magnitude.converted(from: .milliseconds, to: .microseconds)
     }
 
+    /// Holds the frames from one machine to another back for a moment, so that a new leader hears of that node late.
+    /// The nodes still count as well, because the delay is short and rare.
+    func delayFrames(from: Int, to: Int) {
+        guard simulation.now > delayEnd + 5 * Self.shortDelay else { return }
+        delayEnd = simulation.now + Self.shortDelay
+        let link = simulation.pairs[simulation.pair(from, to)]
+        link.lastArrival[link.direction(from: from)] = delayEnd
+    }
+
     /// Time since which all nodes run and are connected, without any lasting fault; nil if that is not so now.
     var calmSince: UInt64? {
         update()
@@ -41,7 +54,7 @@ final class Weather {
     private func update() {
         let (now, nemesis) = (simulation.now, simulation.nemesis)
         let count = simulation.machines.reduce(nemesis.faultCount) { $0 + $1.incarnation }
-        let latest = now + simulation.plan.latency.upperBound
+        let latest = max(now + simulation.plan.latency.upperBound, delayEnd)
         let isCalm =
             count == disturbances && nemesis.isIdle && simulation.plan.spares == 0
             && simulation.machines.allSatisfy { $0.isUp && !$0.isPaused }

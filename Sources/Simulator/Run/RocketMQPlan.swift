@@ -51,6 +51,8 @@ struct RocketMQPlan: Sendable {
     /// Time when the topic gets another partition; nil if it gets none.
     var growthTime: UInt64?
     var hasIntruders: Bool
+    /// Whether clocks only jump ahead, first that of a leader. After a jump back, the checks must accept early times.
+    var hasOnlyFastClocks = false
     var settings = RocketMQSettings()
     var gateways = GatewaySettings()
 
@@ -78,6 +80,8 @@ struct RocketMQPlan: Sendable {
             if random.chance(perMille: 600) { groups.removeFirst() }
         }
         shortenLimits(&random)
+        hasOnlyFastClocks = random.chance(perMille: 600)
+        if groups.contains(where: \.isOrderly), random.chance(perMille: 250) { fault = .leaderFrozen }
     }
 
     private mutating func shortenLimits(_ random: inout SimulationRandom) {

@@ -80,6 +80,7 @@ class RocketMQClient {
 
     var topics: [String] { [RocketMQPlan.topic] }
     var heartbeat: Heartbeat { Heartbeat(clientID: name) }
+    func sendsHeartbeats(to machine: Int) -> Bool { addresses.values.contains(machine) }
     /// Called for a request of the broker.
     func onRequest(_ request: RemotingCommand, from machine: Int) throws {
         throw ViolationError("unexpected request \(request.code)")
@@ -136,7 +137,7 @@ class RocketMQClient {
     }
 
     private func sendHeartbeats() {
-        for machine in connections.indices where addresses.values.contains(machine) {
+        for machine in connections.indices where sendsHeartbeats(to: machine) {
             let connection = connect(to: machine)
             call(RemotingCommand(.heartbeat, body: heartbeat.body), at: machine) { [unowned self, unowned connection] in
                 if $0?.responseCode == .success { connection.registeredAt = connection.registeredAt ?? simulation.now }

@@ -16,6 +16,8 @@ final class RocketMQConsumer: RocketMQClient {
     private var unlocks = 0
     /// Whether an orderly consumer wants all partitions, like one with an outdated list of the members.
     private lazy var isGreedy = group.isOrderly && random.chance(perMille: 400)
+    /// Whether the consumer's heartbeats reach only the node that it reads from.
+    private lazy var reachesOneNode = random.chance(perMille: 500)
 
     init(name: String, workload: SimulatedRocketMQ, random: SimulationRandom, group: Int) {
         (self.group, groupHistory) = (workload.plan.groups[group], workload.groupHistories[group])
@@ -26,7 +28,13 @@ final class RocketMQConsumer: RocketMQClient {
     var broker: Int? { brokerName.flatMap { addresses[$0] } }
     var brokerName: String? { routes[RocketMQPlan.topic]?.first { $0.permission.contains(.read) }?.name }
 
+    var trustsLock: Bool { trusted.values.contains { $0 > simulation.now } }
+
     override var topics: [String] { group.topics }
+
+    override func sendsHeartbeats(to machine: Int) -> Bool {
+        reachesOneNode ? machine == broker : super.sendsHeartbeats(to: machine)
+    }
 
     override var heartbeat: Heartbeat {
         let subscriptions = topics.map {
@@ -39,7 +47,7 @@ final class RocketMQConsumer: RocketMQClient {
         super.begin()
         every(min(plan.routeInterval, 1_000_000)) { [unowned self] in rebalance() }
         every(400_000) { [unowned self] in for puller in pullers { puller.commit() } }
-        if group.isOrderly { every(RocketMQPlan.lockLifetime / 4) { [unowned self] in lock() } }
+        if group.isOrderly { every(RocketMQPlan.lockLifetime / 4) { [unowned self] in lock(at: broker) } }
     }
 
     override func onRequest(_ request: RemotingCommand, from machine: Int) throws {
@@ -108,8 +116,14 @@ final class RocketMQConsumer: RocketMQClient {
         return LockRequest(group: group.name, clientID: name, queues: queues).body
     }
 
+    /// Ends a time away, and renews the locks at this machine first.
+    func resume(at machine: Int) {
+        isAway = false
+        if !isStopped { lock(at: machine) }
+    }
+
     /// Takes and renews locks. Like a real client, the consumer trusts a lock for half of its lifetime.
-    private func lock() {
+    private func lock(at broker: Int?) {
         guard let broker, !share.isEmpty else { return }
         let (wanted, before, lifetime) = (share, unlocks, RocketMQPlan.lockLifetime)
         call(

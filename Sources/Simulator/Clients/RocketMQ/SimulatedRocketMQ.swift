@@ -31,6 +31,8 @@ final class SimulatedRocketMQ {
     private(set) var partitions: [RocketMQPartition] = []
     /// Log index of the newest replicated state that any node has had.
     private var observedIndex: UInt64 = 0
+    /// Number of retries in that state.
+    private var retryCount: Int64 = 0
     private(set) var isClosing = false
 
     init(simulation: Simulation, plan: RocketMQPlan) {
@@ -93,6 +95,14 @@ final class SimulatedRocketMQ {
             if random.chance(perMille: 500) { consumer.stop() } else { consumer.shutDown() }
             addConsumer(to: group)
         }
+    }
+
+    /// Makes a consumer that holds a lock fall silent, and returns it; nil if there is none.
+    func suspendLockHolder() -> RocketMQConsumer? {
+        let holder = consumers.first { $0.trustsLock && !$0.isAway && !$0.isStopped }
+        holder?.isAway = true
+        holder?.closeAll()
+        return holder
     }
 
     func keep(_ connection: RocketMQClient.Connection) { connections.append(connection) }
@@ -191,11 +201,22 @@ final class SimulatedRocketMQ {
                 }
             }
         }
+        let retries = plan.groups.compactMap { end(of: .init(topic: $0.retryTopic), at: machine) }.reduce(0, +)
+        if retries > retryCount { simulation.nemesis.onCrashPoint(.flooded, in: simulation) }
+        retryCount = retries
     }
 
     // MARK: End of the run
 
     func close() { isClosing = true }
+
+    /// Sets slow clocks right if a node is lost. Otherwise the clocks of a majority could not reach a due time.
+    private func correctClocks() {
+        guard simulation.machines.contains(where: \.health.isKeptDown) else { return }
+        for clock in simulation.machines.map(\.clock) where clock.wallOffsetMilliseconds < 0 {
+            clock.wallOffsetMilliseconds = 0
+        }
+    }
 
     /// Waits until the groups have consumed everything. Then reads all topics again, and checks the histories.
     func audit() {
@@ -233,6 +254,7 @@ final class SimulatedRocketMQ {
 
     /// Describes work that the cluster or the consumers have not finished; nil if there is none.
     private func backlog() -> String? {
+        correctClocks()
         for (group, history) in zip(plan.groups, groupHistories) {
             for partition in partitions where group.topics.contains(partition.topic) {
                 if history.storedOffset(in: partition) ?? 0 == leaderEnd(of: partition) { continue }
