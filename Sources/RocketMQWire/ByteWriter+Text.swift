@@ -1,55 +1,87 @@
 import HoldfastBytes
 
-/// Writes the parts of a header without making a `String`.
+/// Writes the parts of a header without making a `String`. A header has many parts of a few bytes, so a call or a
+/// check of the capacity for each byte would take most of the time.
 extension ByteWriter {
-    mutating func literal(_ text: StaticString) {
-        bytes(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    /// Passes `limit` free bytes to `fill`, which returns how many of them it has written.
+    @inline(__always) mutating func append(atMost limit: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Int) {
+        reserve(limit)
+        count += fill(UnsafeMutableRawBufferPointer(start: storage.base + count, count: limit))
+    }
+
+    /// Writes the bytes of `body` behind their number, which it returns. The caller checks that the number fits.
+    @inline(__always) @discardableResult mutating func counted<Length: FixedWidthInteger, Failure>(
+        by: Length.Type, _ body: (inout ByteWriter) throws(Failure) -> Void
+    ) throws(Failure) -> Int {
+        let width = MemoryLayout<Length>.size
+        append(atMost: width) { _ in width }
+        let start = count
+        try body(&self)
+        let length = Length(truncatingIfNeeded: count - start)
+        (storage.base + start - width).storeBytes(of: length.bigEndian, as: Length.self)
+        return count - start
+    }
+
+    @inline(__always) mutating func literal(_ text: StaticString) {
+        append(atMost: text.utf8CodeUnitCount) { free in
+            free.copyMemory(from: UnsafeRawBufferPointer(start: text.utf8Start, count: free.count))
+            return free.count
+        }
     }
 
     mutating func decimal(_ value: Int64) {
-        if value < 0 { uint8(UInt8(ascii: "-")) }
-        withUnsafeTemporaryAllocation(byteCount: 20, alignment: 1) { digits in
-            var (rest, start) = (value.magnitude, digits.count)
-            repeat {
-                start -= 1
-                digits[start] = UInt8(ascii: "0") + UInt8(rest % 10)
+        if value < 0 { literal("-") }
+        var (rest, length) = (value.magnitude, 1)
+        while rest >= 10 { (rest, length) = (rest / 10, length + 1) }
+        append(atMost: length) { digits in
+            rest = value.magnitude
+            for position in digits.indices.reversed() {
+                digits[position] = UInt8(ascii: "0") + UInt8(rest % 10)
                 rest /= 10
-            } while rest > 0
-            bytes(UnsafeRawBufferPointer(rebasing: digits[start...]))
+            }
+            return length
         }
     }
 
     /// Writes `value` with upper-case hexadecimal digits, two for each of its bytes.
     mutating func hexadecimal(_ value: some FixedWidthInteger & UnsignedInteger) {
-        var shift = value.bitWidth
-        while shift > 0 {
-            shift -= 4
-            let digit = UInt8(truncatingIfNeeded: value >> shift) & 15
-            uint8(digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "A") - 10))
+        append(atMost: value.bitWidth / 4) { digits in
+            var rest = value
+            for position in digits.indices.reversed() {
+                let digit = UInt8(truncatingIfNeeded: rest) & 15
+                digits[position] = digit &+ (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "A") - 10)
+                rest &>>= 4
+            }
+            return digits.count
         }
     }
 
     /// Writes a JSON string.
-    mutating func quoted(_ text: UnsafeRawBufferPointer) {
-        uint8(UInt8(ascii: "\""))
-        var (start, position) = (0, 0)
-        while position < text.count {
-            let byte = text[position]
-            if byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") {
-                bytes(UnsafeRawBufferPointer(rebasing: text[start..<position]))
-                literal("\\u00")
-                hexadecimal(byte)
-                start = position + 1
+    @inline(__always) mutating func quoted(_ text: UnsafeRawBufferPointer) {
+        literal("\"")
+        var position = 0
+        while true {
+            append(atMost: text.count - position) { free in
+                var length = 0
+                while length < free.count {
+                    let byte = text[position &+ length]
+                    if byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") { break }
+                    free[length] = byte
+                    length += 1
+                }
+                position += length
+                return length
             }
+            if position == text.count { return literal("\"") }
+            literal("\\u00")
+            hexadecimal(text[position])
             position += 1
         }
-        bytes(UnsafeRawBufferPointer(rebasing: text[start...]))
-        uint8(UInt8(ascii: "\""))
     }
 }
 
 extension UnsafeRawBufferPointer {
-    func equals(_ text: StaticString) -> Bool {
+    @inlinable @inline(__always) package func equals(_ text: StaticString) -> Bool {
         guard count == text.utf8CodeUnitCount else { return false }
         var position = 0
         while position < count, self[position] == text.utf8Start[position] { position += 1 }
@@ -76,8 +108,10 @@ extension UnsafeRawBufferPointer {
 
 extension ByteSlice {
     /// True if the bytes are those of `text`.
-    package func equals(_ text: StaticString) -> Bool { withUnsafeBytes { $0.equals(text) } }
+    @inlinable @inline(__always) package func equals(_ text: StaticString) -> Bool {
+        count == text.utf8CodeUnitCount && withUnsafeBytes { $0.equals(text) }
+    }
 
     /// The bytes as a decimal integer; nil if they are something else, or if the number does not fit.
-    package var decimal: Int64? { withUnsafeBytes { $0.decimal } }
+    @inline(__always) package var decimal: Int64? { withUnsafeBytes { $0.decimal } }
 }

@@ -3,7 +3,7 @@ import HoldfastBytes
 /// The named values of a header, which RocketMQ calls `extFields`. Each value is text. If a name occurs twice, its
 /// first value counts. A literal makes fields: `["topic": name, "queueId": 3]`.
 package struct HeaderFields: Equatable, Sendable, ExpressibleByDictionaryLiteral {
-    /// Maximum number of fields in a received header. A lookup reads all fields before the one that it finds.
+    /// Maximum number of fields in a received header. A lookup may read all fields before the one that it finds.
     static let maximumCount = 128
 
     /// The fields in the layout of the binary header: name length (u16), name, value length (u32), value.
@@ -38,6 +38,7 @@ package struct HeaderFields: Equatable, Sendable, ExpressibleByDictionaryLiteral
     }
 
     /// Positions of the name and the value of the field that begins at `position`.
+    @inline(__always)
     static func field(at position: Int, in bytes: UnsafeRawBufferPointer) -> (name: Range<Int>, value: Range<Int>) {
         let nameEnd = position + 2 + Int(bytes.loadUnaligned(fromByteOffset: position, as: UInt16.self).bigEndian)
         let valueEnd = nameEnd + 4 + Int(bytes.loadUnaligned(fromByteOffset: nameEnd, as: UInt32.self).bigEndian)
@@ -46,14 +47,16 @@ package struct HeaderFields: Equatable, Sendable, ExpressibleByDictionaryLiteral
 
     /// The raw value of a field; nil if the header has no such field.
     package subscript(name: StaticString) -> ByteSlice? {
-        let buffer = bytes.unsafeBytes
-        defer { withExtendedLifetime(bytes) {} }
-        var position = 0
-        while position < buffer.count {
-            let (key, value) = Self.field(at: position, in: buffer)
-            if UnsafeRawBufferPointer(rebasing: buffer[key]).equals(name) {
-                return bytes.slice(value.lowerBound, value.count)
-            }
+        bytes.withUnsafeBytes { Self.value(of: name, in: $0, from: 0) }.map { bytes.slice($0.lowerBound, $0.count) }
+    }
+
+    /// Position of the value of the first field with this name that begins at `start` or later.
+    @inline(__always)
+    static func value(of name: StaticString, in bytes: UnsafeRawBufferPointer, from start: Int) -> Range<Int>? {
+        var position = start
+        while position < bytes.count {
+            let (key, value) = field(at: position, in: bytes)
+            if UnsafeRawBufferPointer(rebasing: bytes[key]).equals(name) { return value }
             position = value.upperBound
         }
         return nil
@@ -76,18 +79,14 @@ package struct HeaderFields: Equatable, Sendable, ExpressibleByDictionaryLiteral
     package func optional<Value: FieldValue>(
         _ name: StaticString, as type: Value.Type = Value.self
     ) throws(RocketMQError) -> Value? {
-        guard let raw = self[name] else { return nil }
-        if let value = Value(field: raw) { return value }
-        // Some clients send an empty text where they have no value.
-        if raw.isEmpty { return nil }
-        throw .malformed("the header field \(name) cannot be \"\(raw.slice(0, min(raw.count, 40)).text)\"")
+        try Value.read(self[name], of: name)
     }
 
     /// The value of a field. Throws if the header has no such field, or if the value is not a `Value`.
     package func required<Value: FieldValue>(
         _ name: StaticString, as type: Value.Type = Value.self
     ) throws(RocketMQError) -> Value {
-        guard let value: Value = try optional(name) else { throw .malformed("the header field \(name) is missing") }
+        guard let value: Value = try optional(name) else { throw .missing(field: name) }
         return value
     }
 }
@@ -97,6 +96,27 @@ package protocol FieldValue {
     /// Reads the text of a field; nil if the text is not a value of this type.
     init?(field: ByteSlice)
     func writeField(into writer: inout ByteWriter)
+}
+
+extension FieldValue {
+    /// Reads the raw value of the field `name`; nil if the header has none.
+    @inline(__always) static func read(_ raw: ByteSlice?, of name: StaticString) throws(RocketMQError) -> Self? {
+        guard let raw else { return nil }
+        if let value = Self(field: raw) { return value }
+        // Some clients send an empty text where they have no value.
+        if raw.isEmpty { return nil }
+        throw .invalid(field: name, raw)
+    }
+}
+
+extension RocketMQError {
+    @inline(never) static func missing(field name: StaticString) -> Self {
+        .malformed("the header field \(name) is missing")
+    }
+
+    @inline(never) fileprivate static func invalid(field name: StaticString, _ raw: ByteSlice) -> Self {
+        .malformed("the header field \(name) cannot be \"\(raw.slice(0, min(raw.count, 40)).text)\"")
+    }
 }
 
 extension FieldValue where Self: FixedWidthInteger & SignedInteger {
@@ -139,11 +159,7 @@ extension ByteSlice: FieldValue {
 
 extension ByteWriter {
     mutating func field(_ name: StaticString, _ value: some FieldValue) {
-        uint16(UInt16(name.utf8CodeUnitCount))
-        literal(name)
-        uint32(0)
-        let start = count
-        value.writeField(into: &self)
-        patch(UInt32(count - start), at: start - 4)
+        counted(by: UInt16.self) { $0.literal(name) }
+        counted(by: UInt32.self) { value.writeField(into: &$0) }
     }
 }

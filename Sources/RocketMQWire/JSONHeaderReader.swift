@@ -49,50 +49,42 @@ struct JSONHeaderReader {
             count += 1
             guard count <= HeaderFields.maximumCount else { throw error("at most \(HeaderFields.maximumCount) fields") }
             let start = writer.count
-            writer.uint16(0)
-            try string(into: &writer)
-            guard let length = UInt16(exactly: writer.count - start - 2) else { throw error("a shorter name") }
-            writer.patch(length, at: start)
+            let length = try writer.counted(by: UInt16.self) { name throws(RocketMQError) in try string(into: &name) }
+            guard length <= UInt16.max else { throw error("a shorter name") }
             try expect(":")
-            writer.uint32(0)
-            let valueStart = writer.count
-            if isAt("\"") {
-                try string(into: &writer)
-            } else {
-                let word = try word()
-                if word.equals("null") {
-                    writer.count = start
-                    continue
-                }
-                writer.bytes(word)
+            let word = isAt("\"") ? nil : try word()
+            try writer.counted(by: UInt32.self) { value throws(RocketMQError) in
+                if let word { value.bytes(word) } else { try string(into: &value) }
             }
-            writer.patch(UInt32(writer.count - valueStart), at: valueStart - 4)
+            if word?.equals("null") == true { writer.count = start }
         } while take(",")
         try expect("}")
         return HeaderFields(bytes: writer.finish())
     }
 
-    private func error(_ expected: String) -> RocketMQError {
+    @inline(never) private func error(_ expected: String) -> RocketMQError {
         .malformed("JSON header: expected \(expected) at byte \(position)")
     }
 
-    private mutating func skipSpace() {
+    @inline(never) private func error(mark: Unicode.Scalar) -> RocketMQError { error("'\(mark)'") }
+
+    @inline(__always) private mutating func skipSpace() {
         while position < bytes.count, bytes[position] <= UInt8(ascii: " ") { position += 1 }
     }
 
-    private mutating func isAt(_ mark: Unicode.Scalar) -> Bool {
+    @inline(__always) private mutating func isAt(_ mark: Unicode.Scalar) -> Bool {
         skipSpace()
         return position < bytes.count && bytes[position] == UInt8(ascii: mark)
     }
 
-    private mutating func take(_ mark: Unicode.Scalar) -> Bool {
+    @inline(__always) private mutating func take(_ mark: Unicode.Scalar) -> Bool {
         guard isAt(mark) else { return false }
         position += 1
         return true
     }
 
-    private mutating func expect(_ mark: Unicode.Scalar) throws(RocketMQError) {
-        guard take(mark) else { throw error("'\(mark)'") }
+    @inline(__always) private mutating func expect(_ mark: Unicode.Scalar) throws(RocketMQError) {
+        guard take(mark) else { throw error(mark: mark) }
     }
 
     /// Reads a number, `true`, `false` or `null`.
@@ -134,29 +126,43 @@ struct JSONHeaderReader {
     private mutating func rawString() throws(RocketMQError) -> UnsafeRawBufferPointer {
         try expect("\"")
         let start = position
-        while try isEscapeNext() { position = min(position + 1, bytes.count) }
+        while try isEscapeNext(passing: { _, _ in }) { position = min(position + 1, bytes.count) }
         return UnsafeRawBufferPointer(rebasing: bytes[start..<(position - 1)])
     }
 
     /// Reads a string, and appends its content. The content need not be UTF-8: C++ clients send any bytes.
-    private mutating func string(into writer: inout ByteWriter) throws(RocketMQError) {
+    @inline(__always) private mutating func string(into writer: inout ByteWriter) throws(RocketMQError) {
         try expect("\"")
         while true {
-            let start = position
-            let isEscape = try isEscapeNext()
-            writer.bytes(UnsafeRawBufferPointer(rebasing: bytes[start..<(position - 1)]))
+            let isEscape = try isEscapeNext { chunk, length in
+                writer.append(atMost: 8) { free in
+                    free.storeBytes(of: chunk.littleEndian, as: UInt64.self)
+                    return length
+                }
+            }
             guard isEscape else { return }
             try escape(into: &writer)
         }
     }
 
-    /// Moves past the next backslash or quotation mark. Returns true for a backslash.
-    private mutating func isEscapeNext() throws(RocketMQError) -> Bool {
-        var next = position
-        while next < bytes.count, bytes[next] != UInt8(ascii: "\""), bytes[next] != UInt8(ascii: "\\") { next += 1 }
-        guard next < bytes.count else { throw error("the end of a string") }
-        position = next + 1
-        return bytes[next] == UInt8(ascii: "\\")
+    /// Moves past the next backslash or quotation mark. Returns true for a backslash. `pass` gets the bytes before the
+    /// mark in chunks of eight, each with the number of its bytes that count.
+    @inline(__always)
+    private mutating func isEscapeNext(passing pass: (UInt64, Int) -> Void) throws(RocketMQError) -> Bool {
+        while position < bytes.count {
+            let chunk =
+                bytes.count - position >= 8
+                ? UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: position, as: UInt64.self))
+                : bytes[position...].reversed().reduce(0) { $0 << 8 | UInt64($1) }
+            let length = min(chunk.firstIndex(of: "\""), chunk.firstIndex(of: "\\"))
+            pass(chunk, length)
+            if length < 8 {
+                position += length + 1
+                return bytes[position - 1] == UInt8(ascii: "\\")
+            }
+            position = min(position + 8, bytes.count)
+        }
+        throw error("the end of a string")
     }
 
     private mutating func escape(into writer: inout ByteWriter) throws(RocketMQError) {
@@ -192,6 +198,16 @@ struct JSONHeaderReader {
             value = value << 4 | UInt32(digit)
         }
         return value
+    }
+}
+
+extension UInt64 {
+    /// Index of the lowest byte that is `mark`; 8 if there is none.
+    @inline(__always) fileprivate func firstIndex(of mark: Unicode.Scalar) -> Int {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        // The mark becomes zero. The subtraction then sets its top bit, and sets that of no lower byte.
+        let others = self ^ (ones &* UInt64(mark.value))
+        return ((others &- ones) & ~others & (ones << 7)).trailingZeroBitCount / 8
     }
 }
 

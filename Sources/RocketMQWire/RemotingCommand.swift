@@ -96,8 +96,8 @@ extension RemotingCommand {
         let length = Int(frame.uint32(at: 0) & 0xff_ffff)
         let limit = min(frame.count - 4, Self.maximumHeaderBytes)
         guard length <= limit else { throw .malformed("header length \(length) is above \(limit)") }
-        self.init(response: .success, opaque: 0, format: format, body: frame.dropFirst(4 + length))
-        (flag, version) = (0, 0)
+        (self.format, code, version, opaque, flag) = (format, 0, 0, 0, 0)
+        (fields, body) = (HeaderFields(bytes: .empty), frame.dropFirst(4 + length))
         let header = frame.slice(4, length)
         switch format {
         case .json:

@@ -33,35 +33,57 @@ extension RemotingHeader {
 
 /// Copies values from header fields to the properties of a `RemotingHeader`, or in the other direction.
 package struct FieldMapper {
-    /// The fields that are read; nil while fields are written.
-    private let source: HeaderFields?
+    private let isReading: Bool
+    /// The fields that are read.
+    private let source: ByteSlice
+    /// Position in `source` of the first field with each hash of a name; its end if there is none. Lookups begin there.
+    private var starts: InlineArray<32, Int32>
     var writer: ByteWriter
     /// The first error of reading.
     private(set) var error: RocketMQError?
 
+    /// Makes a mapper that reads `source`, or that writes fields if `source` is nil.
     init(source: HeaderFields?) {
-        self.source = source
-        writer = ByteWriter(capacity: source == nil ? 192 : 0)
+        isReading = source != nil
+        self.source = source?.bytes ?? .empty
+        writer = ByteWriter(capacity: isReading ? 0 : 192)
+        let bytes = self.source.unsafeBytes
+        starts = InlineArray(repeating: Int32(bytes.count))
+        var position = 0
+        while position < bytes.count {
+            let (name, value) = HeaderFields.field(at: position, in: bytes)
+            let hash = Self.hash(UnsafeRawBufferPointer(rebasing: bytes[name]))
+            starts[hash] = min(starts[hash], Int32(position))
+            position = value.upperBound
+        }
     }
 
-    package mutating func required(_ name: StaticString, _ value: inout some FieldValue) {
-        guard let source else { return writer.field(name, value) }
-        do { value = try source.required(name) } catch { self.error = self.error ?? error }
+    @inline(__always) private static func hash(_ name: UnsafeRawBufferPointer) -> Int {
+        (Int(name.last ?? 0) &+ name.count) & 31
+    }
+
+    package mutating func required<Value: FieldValue>(_ name: StaticString, _ value: inout Value) {
+        guard isReading else { return writer.field(name, value) }
+        if let found: Value = read(name) { value = found } else if error == nil { error = .missing(field: name) }
     }
 
     /// Maps a field that may be missing. Then `value` keeps its default.
     package mutating func optional<Value: FieldValue>(_ name: StaticString, _ value: inout Value) {
-        var found: Value? = source == nil ? value : nil
-        optional(name, &found)
-        if let found { value = found }
+        guard isReading else { return writer.field(name, value) }
+        if let found: Value = read(name) { value = found }
     }
 
     /// Maps a field that is missing if `value` is nil.
     package mutating func optional<Value: FieldValue>(_ name: StaticString, _ value: inout Value?) {
-        guard let source else {
-            if let value { writer.field(name, value) }
-            return
+        if isReading { value = read(name) } else if let value { writer.field(name, value) }
+    }
+
+    @inline(__always) private mutating func read<Value: FieldValue>(_ name: StaticString) -> Value? {
+        let start = starts[Self.hash(UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount))]
+        guard let range = HeaderFields.value(of: name, in: source.unsafeBytes, from: Int(start)) else { return nil }
+        do { return try Value.read(source.slice(range.lowerBound, range.count), of: name) } catch {
+            self.error = self.error ?? error
+            return nil
         }
-        do { value = try source.optional(name, as: Value.self) } catch { self.error = self.error ?? error }
     }
 }

@@ -99,6 +99,22 @@ struct CommandTests {
         #expect(refused > 40)
     }
 
+    /// The reader takes eight bytes at a time. Each mark gets each place in such a chunk, also at the header's end.
+    @Test(arguments: 0..<18) func stringsOfAnyLengthAreRead(length: Int) throws {
+        let text = String(String(repeating: "#]!é[", count: 4).prefix(length))
+        let read = try command(fields: #"{"\#(text)":"","a":"\#(text)\"\\\#(text)","b":"\#(text)"}"#)
+        #expect(read.fields.all.map(\.value.text) == ["", #"\#(text)"\\#(text)"#, text])
+        #expect(read.fields.all.first?.name == ByteString(ByteSlice(utf8: text)))
+        #expect(try RemotingCommand(frame: read.encoded.dropFirst(4)) == read)
+    }
+
+    /// "B" has the same hash as "b". The signature covers only the first value of a name.
+    @Test func aHeaderHasTheFirstValueOfEachName() throws {
+        let fields = #"{"B":"x","e":1,"b":"first","f":0,"g":0,"h":0,"b":"second","e":2,"L":5}"#
+        let send = try SendRequest(command(fields: fields))
+        #expect(send.topic == "first" && send.partition == 1 && send.maxReconsumeTimes == nil)
+    }
+
     @Test func escapesNullsAndUnknownMembersAreRead() throws {
         let fields = #"{ "a" : "\ud83d\ude00\u00E9\/\t\ud83dx", "n":null, "t":true, "a":"2" }, "x":[{"y":"]\""},1]"#
         let read = try command(fields: fields)
