@@ -30,28 +30,30 @@ package struct RecordBatchBuilder {
     package mutating func append(
         key: ByteSlice?, value: ByteSlice?, headers: [RecordHeader] = [], timestamp: Int64
     ) {
-        if recordCount == 0 { baseTimestamp = timestamp }
-        maxTimestamp = recordCount == 0 ? timestamp : max(maxTimestamp, timestamp)
-        let timestampDelta = timestamp &- baseTimestamp
-        let offsetDelta = Int64(recordCount)
-        var size = 1 + varintSize(timestampDelta) + varintSize(offsetDelta) + fieldSize(key) + fieldSize(value)
-        size += varintSize(Int64(headers.count))
+        var size = fieldSize(key) + fieldSize(value) + varintSize(Int64(headers.count))
         for header in headers {
             let nameSize = header.name.utf8.count
             size += varintSize(Int64(nameSize)) + nameSize + fieldSize(header.value)
         }
-        writer.varint(Int64(size))
+        beginRecord(contentSize: size, timestamp: timestamp)
+        writer.recordContent(key: key, value: value, headers: headers)
+    }
+
+    /// Adds a record whose content `ByteWriter.recordContent` has written.
+    package mutating func append(content: ByteSlice, timestamp: Int64) {
+        beginRecord(contentSize: content.count, timestamp: timestamp)
+        writer.bytes(content)
+    }
+
+    private mutating func beginRecord(contentSize: Int, timestamp: Int64) {
+        if recordCount == 0 { baseTimestamp = timestamp }
+        maxTimestamp = recordCount == 0 ? timestamp : max(maxTimestamp, timestamp)
+        let timestampDelta = timestamp &- baseTimestamp
+        let offsetDelta = Int64(recordCount)
+        writer.varint(Int64(1 + varintSize(timestampDelta) + varintSize(offsetDelta) + contentSize))
         writer.int8(0)
         writer.varint(timestampDelta)
         writer.varint(offsetDelta)
-        write(key)
-        write(value)
-        writer.varint(Int64(headers.count))
-        for header in headers {
-            writer.varint(Int64(header.name.utf8.count))
-            writer.text(header.name)
-            write(header.value)
-        }
         recordCount += 1
     }
 
@@ -78,12 +80,6 @@ package struct RecordBatchBuilder {
         return writer.finish()
     }
 
-    private mutating func write(_ field: ByteSlice?) {
-        guard let field else { return writer.varint(-1) }
-        writer.varint(Int64(field.count))
-        writer.bytes(field)
-    }
-
     private func fieldSize(_ field: ByteSlice?) -> Int {
         guard let field else { return 1 }
         return varintSize(Int64(field.count)) + field.count
@@ -93,5 +89,25 @@ package struct RecordBatchBuilder {
     private func varintSize(_ value: Int64) -> Int {
         let zigzag = UInt64(bitPattern: (value << 1) ^ (value >> 63))
         return max((70 - zigzag.leadingZeroBitCount) / 7, 1)
+    }
+}
+
+extension ByteWriter {
+    /// Writes the part of a record that does not depend on its place in a batch.
+    package mutating func recordContent(key: ByteSlice?, value: ByteSlice?, headers: [RecordHeader]) {
+        recordField(key)
+        recordField(value)
+        varint(Int64(headers.count))
+        for header in headers {
+            varint(Int64(header.name.utf8.count))
+            text(header.name)
+            recordField(header.value)
+        }
+    }
+
+    private mutating func recordField(_ field: ByteSlice?) {
+        guard let field else { return varint(-1) }
+        varint(Int64(field.count))
+        bytes(field)
     }
 }

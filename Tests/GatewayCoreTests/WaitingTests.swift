@@ -401,7 +401,9 @@ struct WaitingTests {
             }
         }
         nodes.cluster.run(milliseconds: 200)
-        #expect(buffer == nil && !hasEnded && hub.proxy.pendingBytes > headers * MemoryLayout<RecordHeader>.stride)
+        // An encoded header has two lengths, its name and its value.
+        let headerBytes = place == "batch" || place == "queue" ? 4 : MemoryLayout<RecordHeader>.stride
+        #expect(buffer == nil && !hasEnded && hub.proxy.pendingBytes > headers * headerBytes)
         nodes.cluster.run(milliseconds: 1_000)
         #expect(hasEnded && hub.proxy.pendingBytes < 1_000)
     }

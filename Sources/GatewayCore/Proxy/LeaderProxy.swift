@@ -70,11 +70,8 @@ package final class LeaderProxy {
     ) {
         if records.isEmpty { return completion(.failure(.refused(.unreadableRecords))) }
         let size = records.reduce(0) { $0 + $1.maximumSize }
-        let extra = records.reduce(0) { $0 + $1.overheadBytes }
-        if let error = budget.take(size, extra: extra, mayRefuse: deadline != .distantFuture) {
-            return completion(.failure(error))
-        }
-        writers.add(PendingAppend(records, size: size, extra: extra, deadline: deadline, budget, completion), to: key)
+        if let error = budget.take(size, mayRefuse: deadline != .distantFuture) { return completion(.failure(error)) }
+        writers.add(PendingAppend(records, size: size, deadline: deadline, budget, completion), to: key)
         connect()
     }
 

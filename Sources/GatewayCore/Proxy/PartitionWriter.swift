@@ -1,6 +1,5 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastQueues
 import HoldfastRecords
 
 /// Writes this node's appends to one partition, once and in order, as numbered batches of an idempotent producer.
@@ -73,12 +72,7 @@ final class PartitionWriter {
         if appends.isEmpty { return nil }
         var builder = RecordBatchBuilder(
             producerId: producer.id, producerEpoch: producer.epoch, baseSequence: nextSequence, capacity: size)
-        for append in appends {
-            for record in append.records {
-                builder.append(
-                    key: record.key, value: record.value, headers: record.headers, timestamp: record.timestamp)
-            }
-        }
+        for append in appends { append.records?.append(to: &builder) }
         let id = BatchID(key: key, producer: producer, sequence: nextSequence, recordCount: Int32(builder.recordCount))
         batches.append(Batch(id: id, appends: appends))
         nextSequence += id.recordCount
@@ -120,7 +114,7 @@ final class PartitionWriter {
         case .exceedsShare(let owner):
             requeue(from: position)
             // All waiting appends of the owner fail. Otherwise each would cost the others a round trip.
-            let refused = queue.filter { $0.records.contains { WaitingEnvelope.owner(in: $0.headers) == owner } }
+            let refused = queue.filter { $0.owner == owner }
             for append in refused { append.complete(.failure(.refused(.queueFull))) }
         }
         completeStored()
@@ -168,14 +162,6 @@ final class PartitionWriter {
                 offset &+= Int64(append.recordCount)
                 append.complete(.success(records))
             }
-        }
-    }
-
-    /// Passes a tick to the appends that still need it. These are the newest ones.
-    func tick() {
-        for position in queue.indices.reversed() where !queue[position].tick() { return }
-        for position in batches.indices.reversed() {
-            for append in batches[position].appends.reversed() where !append.tick() { return }
         }
     }
 

@@ -85,7 +85,6 @@ final class PartitionWriters {
     func tick(now: Instant) {
         for writer in all {
             writer.expire(now: now)
-            writer.tick()
             list(writer)
         }
         guard now >= nextSweep else { return }

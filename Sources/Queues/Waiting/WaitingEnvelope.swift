@@ -69,6 +69,7 @@ package struct WaitingEnvelope: Equatable, Sendable {
 
     /// Finds the owner of a half message in its stored headers; nil for any other record.
     package static func owner(in headers: [RecordHeader]) -> String? {
+        guard headers.last?.name == headerName else { return nil }
         var last = Array(headers.suffix(1))
         guard case .end(let origin) = WaitingEnvelope(removingFrom: &last)?.event else { return nil }
         return origin.owner
