@@ -35,10 +35,12 @@ final class Sends {
     private var inlineBytes = 0
     /// Counter that spreads the sends without a partition.
     private var nextPartition: UInt32 = 0
+    /// The last topic that a send of this turn has found. The next send often has the same.
+    private var recent: (name: String, found: Topics.Found)?
 
     init(_ gateway: RocketMQGateway) { (self.gateway, hub) = (gateway, gateway.hub) }
 
-    func endTurn() { inlineBytes = 0 }
+    func endTurn() { (inlineBytes, recent) = (0, nil) }
 
     func send(_ request: Request) throws(RocketMQError) {
         let header = try SendRequest(request.command)
@@ -72,7 +74,7 @@ final class Sends {
             return hub.proxy.append(send.records, to: key, deadline: deadline) { result in
                 // This node has chosen the timestamp, so the fault is in a node's clock, and a retry may succeed.
                 if case .failure(.refused(.timestampOutOfRange)) = result {
-                    return responder.fail(.unavailable("the clocks of the nodes differ"))
+                    return receipt.responder.fail(.unavailable("the clocks of the nodes differ"))
                 }
                 receipt.send(result.map { WaitingPosition(key: key, offset: $0.baseOffset) }, transactionID: nil)
             }
@@ -92,7 +94,9 @@ final class Sends {
 
     /// Key of the partition that a send names; nil if this node does not know it.
     private func partition(_ partition: Int32, of topic: RocketMQTopic) -> PartitionKey? {
+        if let recent, recent.name == topic.name, let key = recent.found.key(partition) { return key }
         guard let found = gateway.topics.find(topic) else { return nil }
+        recent = (topic.name, found)
         // A client that knows only the template's route takes a group's topic to have several partitions.
         if topic.group != nil { return found.key(partition) ?? found.key(0) }
         if partition >= 0 { return found.key(partition) }

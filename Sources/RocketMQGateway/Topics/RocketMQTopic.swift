@@ -43,12 +43,16 @@ package struct RocketMQTopic: Hashable, Sendable {
         storedName = Self.replacing("%", with: ".", in: name)
     }
 
-    package var holdsRetries: Bool { name.utf8.starts(with: Self.retryPrefix.utf8) }
-    package var holdsDeadLetters: Bool { name.utf8.starts(with: Self.deadLetterPrefix.utf8) }
+    package var holdsRetries: Bool { has(prefix: Self.retryPrefix) }
+    package var holdsDeadLetters: Bool { has(prefix: Self.deadLetterPrefix) }
+
+    private func has(prefix: String) -> Bool {
+        name.utf8.first == UInt8(ascii: "%") && name.utf8.starts(with: prefix.utf8)
+    }
 
     /// The group whose retries or dead letters the topic holds; nil for an ordinary topic.
     package var group: String? {
-        guard name.utf8.first == UInt8(ascii: "%"), holdsRetries || holdsDeadLetters else { return nil }
+        guard holdsRetries || holdsDeadLetters else { return nil }
         return String(name.dropFirst(holdsRetries ? Self.retryPrefix.count : Self.deadLetterPrefix.count))
     }
 
