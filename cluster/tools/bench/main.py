@@ -23,6 +23,7 @@ from bench.long_log import LongLog
 from bench.neighbours import Neighbours
 from bench.open_pages import OpenPages
 from bench.outage import Outage
+from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
 from bench.sections import AGAINST, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
 from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as, wait_until
@@ -33,10 +34,6 @@ PROGRAMS = {"floor.c": ["-pthread"], "latency.c": [], "pipeline.c": [], "transac
             "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
             "rocketmq-latency.c": ["-DROCKETMQ"], "rocketmq-pipeline.c": ["-DROCKETMQ"]}
 TOPIC = "bench"
-# Topic setting and variables of the load generator for each level of acknowledgement. The first is the default.
-ACK_LEVELS = {"a majority's disks": ("holdfast.flush=sync", {}), "a majority's memory": ("holdfast.flush=async", {}),
-              "the leader's disk": ("holdfast.acks.leader=allow", {"BENCH_ACKS_LEADER": "1"}),
-              "all three disks": ("min.insync.replicas=3", {})}
 
 
 @dataclass
@@ -66,7 +63,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, Limits, LongLog, Neighbours, OpenPages, Outage, RocketMQ):
+class Bench(Costs, Limits, LongLog, Neighbours, OpenPages, Outage, Remedies, RocketMQ):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -200,39 +197,6 @@ class Bench(Costs, Limits, LongLog, Neighbours, OpenPages, Outage, RocketMQ):
             self.row(f"{label}, 1,000 in flight", f"{ours:,.0f} acks/s", f"≥ {target:,} acks/s", ours >= target,
                      f"{floor:,.0f} fsyncs/s", ours / floor)
             self.row_written(f"pipeline-{size}")
-
-    def section_async_flush(self):
-        with self.new_topic() as target:
-            command = [self.binary, "topic", "configure", TOPIC, "holdfast.flush=async", "--bootstrap",
-                       self.cluster.bootstrap]
-            subprocess.run(list(map(str, command)), check=True, stdout=subprocess.DEVNULL)
-            self.record_runs("async-flush-latency", "latency", *target, 1024, self.scaled(20000, 2000))
-            self.record_runs("async-flush-pipeline", "pipeline", *target, 100, self.scaled(1_000_000, 100_000), 1000)
-
-    def row_async_flush(self):
-        floor, latency = self.floor("1 KB", "median_us"), self.median("async-flush-latency", "median_us")
-        self.row("1 KB, one in flight: median", f"{latency['median_us']:.0f} µs", "", None, f"{floor:.0f} µs",
-                 latency["median_us"] / floor)
-        self.row("    99th percentile", f"{latency['p99_us']:.0f} µs")
-        rate = self.median("async-flush-pipeline", "records_per_s")["records_per_s"]
-        self.row("100 bytes, 1,000 in flight", f"{rate:,.0f} acks/s")
-
-    def section_ack_levels(self):
-        with self.new_topic() as (host, port, _):
-            for number, (setting, _) in enumerate(ACK_LEVELS.values()):
-                subprocess.run([self.binary, "topic", "create", f"level-{number}", "--config", setting, "--bootstrap",
-                                self.cluster.bootstrap], check=True, stdout=subprocess.DEVNULL)
-            # The levels take turns, so that a change of the disk's speed affects all of them.
-            for _ in range(self.arguments.runs):
-                for number, (level, (_, variables)) in enumerate(ACK_LEVELS.items()):
-                    self.raw.setdefault(level, []).append(self.run(
-                        "latency", host, port, f"level-{number}", 1024, self.scaled(20000, 500), variables=variables))
-
-    def row_ack_levels(self):
-        medians = [self.median(level, "median_us")["median_us"] for level in ACK_LEVELS]
-        for level, ours in zip(ACK_LEVELS, medians):
-            self.row(f"1 KB, one in flight, on {level}: median", f"{ours:.0f} µs", "", None, f"{medians[0]:.0f} µs",
-                     ours / medians[0])
 
     def section_consumer(self):
         count = self.scaled(2_000_000, 200_000)

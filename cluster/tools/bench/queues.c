@@ -1,7 +1,10 @@
-// The AMQP client of cluster/bench --against. It runs unchanged against Holdfast and RabbitMQ.
+// The AMQP client of cluster/bench. It runs unchanged against Holdfast and RabbitMQ.
 // Usage: queues declare PORT PREFIX COUNT MILLISECONDS
 //        queues publish PORT QUEUE COUNT MILLISECONDS BYTES UNCONFIRMED
+//        queues send PORT QUEUE COUNT BYTES
+//        queues transact PORT QUEUE COUNT BYTES COMMIT_EVERY
 //        queues consume PORT QUEUE COUNT ACK_EVERY
+//        queues take PORT QUEUE COUNT
 //        queues hold PORT QUEUE COUNT
 // `declare` and `publish` stop after COUNT or after MILLISECONDS, whichever comes first.
 #include "amqp.h"
@@ -98,7 +101,23 @@ static void publish(const char *port, const char *queue, uint64_t count, uint64_
     report(count, began, latency);
 }
 
-static struct client *subscribe(const char *port, const char *queue) {
+/// Publishes without confirms: in transactions of `every` messages, or without any if `every` is 0. The time ends when
+/// the broker has closed the channel.
+static void publish_unconfirmed(const char *port, const char *queue, uint64_t count, size_t size, uint64_t every) {
+    static const uint8_t body[FRAME_BYTES - 8];
+    if (size > sizeof body) fail("BYTES must be at most %zu", sizeof body);
+    struct client *client = open_client(port);
+    if (every) call(client, TX_SELECT, 0);
+    uint64_t began = now_nanoseconds();
+    for (uint64_t number = 1; number <= count; number++) {
+        send_message(client, queue, body, size);
+        if (every && (number % every == 0 || number == count)) call(client, TX_COMMIT, 0);
+    }
+    call(client, CHANNEL_CLOSE, 7);
+    report(count, began, "");
+}
+
+static struct client *subscribe(const char *port, const char *queue, int has_acks) {
     struct client *client = open_client(port);
     begin_method(client, BASIC_QOS);
     put_number(client, PREFETCH, 6);
@@ -108,7 +127,8 @@ static struct client *subscribe(const char *port, const char *queue) {
     begin_method(client, BASIC_CONSUME);
     put_number(client, 0, 2);
     put_text(client, queue, 1);
-    put_number(client, 0, 6);
+    put_number(client, has_acks ? 0 : 2, 2);  // No consumer tag; the flag no-ack
+    put_number(client, 0, 4);
     end_frame(client);
     return client;
 }
@@ -128,18 +148,18 @@ static void receive(struct client *client, uint64_t count, uint64_t every, uint6
     }
 }
 
-/// Consumes and acks. The time ends when the broker has closed the channel.
+/// Consumes and acks, or uses no-ack if `every` is 0. The time ends when the broker has closed the channel.
 static void consume(const char *port, const char *queue, uint64_t count, uint64_t every) {
-    struct client *client = subscribe(port, queue);
+    struct client *client = subscribe(port, queue, every > 0);
     uint64_t began = now_nanoseconds();
-    receive(client, count, every, 0);
+    receive(client, count, every, every ? 0 : count);
     call(client, CHANNEL_CLOSE, 7);
     report(count, began, "");
 }
 
 /// Acks all messages but the first, and holds that one until standard input ends.
 static void hold(const char *port, const char *queue, uint64_t count) {
-    struct client *client = subscribe(port, queue);
+    struct client *client = subscribe(port, queue, 1);
     uint64_t began = now_nanoseconds();
     receive(client, count, 1, 1);
     flush(client);
@@ -156,12 +176,14 @@ int main(int count, char **words) {
         declare(words[2], words[3], numbers[0], numbers[1] * 1000000);
     } else if (count == 8 && !strcmp(words[1], "publish")) {
         publish(words[2], words[3], numbers[0], numbers[1] * 1000000, numbers[2], numbers[3]);
-    } else if (count == 6 && !strcmp(words[1], "consume")) {
+    } else if ((count == 6 && !strcmp(words[1], "send")) || (count == 7 && !strcmp(words[1], "transact"))) {
+        publish_unconfirmed(words[2], words[3], numbers[0], numbers[1], numbers[2]);
+    } else if ((count == 6 && !strcmp(words[1], "consume")) || (count == 5 && !strcmp(words[1], "take"))) {
         consume(words[2], words[3], numbers[0], numbers[1]);
     } else if (count == 5 && !strcmp(words[1], "hold")) {
         hold(words[2], words[3], numbers[0]);
     } else {
-        fail("usage: queues declare|publish|consume|hold PORT QUEUE COUNT ...; see queues.c");
+        fail("usage: queues declare|publish|send|transact|consume|take|hold PORT QUEUE COUNT ...; see queues.c");
     }
     return 0;
 }

@@ -64,12 +64,12 @@ SECTIONS = {
         lambda arguments: stored(all_runs(arguments, 0.62)), floor=True,
         beside=(Figure("100 bytes, 1,000 in flight: acks/s", "pipeline-100", "records_per_s"),
                 Figure("1 KB, 1,000 in flight: acks/s", "pipeline-1024", "records_per_s"))),
-    "async-flush": Section(
-        "latency and pipeline for a topic with holdfast.flush=async, which acknowledges from memory",
-        lambda arguments: stored(all_runs(arguments, 0.26)), floor=True),
     "ack-levels": Section(
-        "latency for each level of acknowledgement: a majority, its memory, the leader alone, all nodes",
-        lambda arguments: stored(all_runs(arguments, 0.12))),
+        "latency and rate for each level of acknowledgement: a majority, its memory, the leader alone, all nodes",
+        lambda arguments: stored(all_runs(arguments, 0.11))),
+    "remedies": Section(
+        "rates with and without acknowledgements, commits of offsets and transactions, in all three protocols",
+        lambda arguments: stored(all_runs(arguments, 0.4))),
     "consumer": Section(
         "librdkafka consumer: throughput from the start of a topic", lambda arguments: stored(one_run(arguments, 2.05)),
         beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),)),
