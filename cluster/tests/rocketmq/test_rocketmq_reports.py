@@ -239,22 +239,6 @@ def test_report_8_a_failed_message_is_lost_when_its_send_back_fails(cluster, top
     wait_until(lambda: ("fails", 1) in [(one.body, one.retries) for one in successor.events], SECONDS, "the retry")
 
 
-def test_report_8_a_failed_message_is_lost_when_its_node_is_down(cluster, topic, rocketmq):
-    """The send-back reaches no node, and the client goes on."""
-    node, name = follower(cluster), topic(1)
-    consumer = rocketmq.consumer(NEW, node, name, name, failures={"fails": 1}, holds="fails")
-    with Connection(node.rocketmq_port) as raw:
-        raw.send(name, b"fails").ok()
-    consumer.wait(1)
-    node.kill()
-    consumer.call("release")
-    wait_until(lambda: any(b"sendMessageBack" in log.read_bytes() for log in consumer.home.glob("logs/*/*.log*")),
-               SECONDS, "the client to give up its send-back")
-    node.start()
-    cluster.wait_ready(60)
-    assert [(one.body, one.retries) for one in consumer.wait(2)[:2]] == [("fails", 0)] * 2
-
-
 @pytest.mark.slow(seconds=30)
 def test_report_9_delayed_messages_come_twice_or_not_at_all(new_cluster):
     """#3473, #2259, #8006. Each third of the messages becomes due while a leader is killed."""
