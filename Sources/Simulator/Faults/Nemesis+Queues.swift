@@ -35,9 +35,9 @@ extension Nemesis {
         leader.pause(until: simulation.now + duration)
         // Break the leader's client connections: their requests would add uncommitted entries that block new clients.
         for socket in simulation.sockets where socket.machine == leader.number { socket.isBroken = true }
-        let lockHolder = simulation.workload.rocketMQ?.suspendLockHolder()
+        let wakeLockHolder = simulation.workload.rocketMQ?.suspendLockHolder(renewingAt: leader.number)
         scheduleHeal(after: duration, in: simulation) {
-            defer { lockHolder?.resume(at: leader.number) }
+            defer { wakeLockHolder?() }
             guard leader.incarnation == incarnation else { return }
             simulation.resume(leader)
             simulation.workload.queues?.connectConsumer(to: leader.number)

@@ -48,6 +48,8 @@ struct RocketMQPlan: Sendable {
     var fault: FaultClass?
     /// Whether all faults of the run are transfers of the leadership. Some rules hold only while all nodes are well.
     var hasOnlyTransfers: Bool
+    /// Whether all faults of the run freeze the leader, and leave consumers time to take their locks in between.
+    var hasOnlyFreezes = false
     /// Time when the topic gets another partition; nil if it gets none.
     var growthTime: UInt64?
     var hasIntruders: Bool
@@ -81,7 +83,7 @@ struct RocketMQPlan: Sendable {
         }
         shortenLimits(&random)
         hasOnlyFastClocks = random.chance(perMille: 600)
-        if groups.contains(where: \.isOrderly), random.chance(perMille: 250) { fault = .leaderFrozen }
+        hasOnlyFreezes = !hasOnlyTransfers && groups.contains(where: \.isOrderly) && random.chance(perMille: 200)
     }
 
     private mutating func shortenLimits(_ random: inout SimulationRandom) {

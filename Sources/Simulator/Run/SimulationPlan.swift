@@ -70,6 +70,7 @@ package struct SimulationPlan: Sendable {
     private mutating func addRocketMQ() {
         var rocketMQ = RocketMQPlan(seed: seed)
         if rocketMQ.hasOnlyTransfers { (faults, rocketMQ.fault) = ([.transferToMember], nil) }
+        if rocketMQ.hasOnlyFreezes { (faults, rocketMQ.fault, faultInterval) = ([.leaderFrozen], nil, 2_500_000) }
         // An upgrade needs all members, so none of them may be missing for good.
         if rocketMQ.upgradeTime != nil {
             faults.removeAll(where: (FaultClass.dataLossFaults + FaultClass.membershipFaults + [.helix]).contains)

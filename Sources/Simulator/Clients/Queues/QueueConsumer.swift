@@ -95,7 +95,7 @@ final class QueueConsumer: AMQPClient {
         check(history.committed(acked))
         // Below the level for delayed messages, a new leader forgets the failures.
         if simulation.plan.rocketMQ?.upgradeTime == nil { history.committed(failures: failed) }
-        if lastAck + 10_000 > simulation.now { notifyNemesis(.acksCommitted) }
+        if lastAck + 10_000 > simulation.now || !failed.isEmpty { notifyNemesis(.acksCommitted) }
     }
 
     private func consume(prefetch: UInt16, _ options: ConsumeOptions = []) {
@@ -188,7 +188,12 @@ final class QueueConsumer: AMQPClient {
 
     private func chooseDisposition(_ delivery: UnackedDelivery) {
         guard unacked.contains(where: { $0.tag == delivery.tag }) else { return }
-        if isPoison(delivery.copy) { return settle(delivery, .fail) }
+        if isPoison(delivery.copy) {
+            settle(delivery, .fail)
+            // Close the channel, so that the next leader must know of the failure.
+            if random.chance(perMille: 300) { closeChannel() }
+            return
+        }
         if random.chance(perMille: queues.plan.refusalPerMille) {
             return settle(delivery, random.pick(delivery.copy.isDead ? [.requeue] : [.requeue, .fail, .reject]))
         }

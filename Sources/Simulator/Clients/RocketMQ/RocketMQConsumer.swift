@@ -28,8 +28,6 @@ final class RocketMQConsumer: RocketMQClient {
     var broker: Int? { brokerName.flatMap { addresses[$0] } }
     var brokerName: String? { routes[RocketMQPlan.topic]?.first { $0.permission.contains(.read) }?.name }
 
-    var trustsLock: Bool { trusted.values.contains { $0 > simulation.now } }
-
     override var topics: [String] { group.topics }
 
     override func sendsHeartbeats(to machine: Int) -> Bool {
@@ -47,7 +45,7 @@ final class RocketMQConsumer: RocketMQClient {
         super.begin()
         every(min(plan.routeInterval, 1_000_000)) { [unowned self] in rebalance() }
         every(400_000) { [unowned self] in for puller in pullers { puller.commit() } }
-        if group.isOrderly { every(RocketMQPlan.lockLifetime / 4) { [unowned self] in lock(at: broker) } }
+        if group.isOrderly { every(RocketMQPlan.lockLifetime / 4) { [unowned self] in lock(share, at: broker) } }
     }
 
     override func onRequest(_ request: RemotingCommand, from machine: Int) throws {
@@ -116,16 +114,22 @@ final class RocketMQConsumer: RocketMQClient {
         return LockRequest(group: group.name, clientID: name, queues: queues).body
     }
 
-    /// Ends a time away, and renews the locks at this machine first.
-    func resume(at machine: Int) {
-        isAway = false
-        if !isStopped { lock(at: machine) }
+    /// Makes the consumer fall silent if it holds locks. The result wakes it, and it renews them at `machine` first.
+    func suspendIfLocking(renewingAt machine: Int) -> (() -> Void)? {
+        let held = share.filter { trusted[$0] ?? 0 > simulation.now }
+        if held.isEmpty || isAway || isStopped { return nil }
+        isAway = true
+        closeAll()
+        return { [unowned self] in
+            isAway = false
+            if !isStopped { lock(held.filter(share.contains), at: machine) }
+        }
     }
 
     /// Takes and renews locks. Like a real client, the consumer trusts a lock for half of its lifetime.
-    private func lock(at broker: Int?) {
-        guard let broker, !share.isEmpty else { return }
-        let (wanted, before, lifetime) = (share, unlocks, RocketMQPlan.lockLifetime)
+    private func lock(_ wanted: [RocketMQPartition], at broker: Int?) {
+        guard let broker, !wanted.isEmpty else { return }
+        let (before, lifetime) = (unlocks, RocketMQPlan.lockLifetime)
         call(
             RemotingCommand(.lockBatch, body: lockBody(wanted)), at: broker, timeout: lifetime / 4,
             completion: { [unowned self] response in

@@ -97,12 +97,10 @@ final class SimulatedRocketMQ {
         }
     }
 
-    /// Makes a consumer that holds a lock fall silent, and returns it; nil if there is none.
-    func suspendLockHolder() -> RocketMQConsumer? {
-        let holder = consumers.first { $0.trustsLock && !$0.isAway && !$0.isStopped }
-        holder?.isAway = true
-        holder?.closeAll()
-        return holder
+    /// Suspends one consumer that holds locks, and returns the call that wakes it; nil if there is none.
+    func suspendLockHolder(renewingAt machine: Int) -> (() -> Void)? {
+        for consumer in consumers { if let wake = consumer.suspendIfLocking(renewingAt: machine) { return wake } }
+        return nil
     }
 
     func keep(_ connection: RocketMQClient.Connection) { connections.append(connection) }
