@@ -6,7 +6,7 @@ import HoldfastRocketMQWire
 
 /// Decides whether a request's sender may use the node at all, and as which user. The handlers check the user's rights.
 final class Authenticator {
-    /// A host that tries a user's name.
+    /// A host and the user name that it signs with.
     private struct Attempt: Hashable {
         let host: String
         let user: String
@@ -20,7 +20,7 @@ final class Authenticator {
     private static let decoy = ByteSlice(utf8: "no such user")
 
     private unowned let gateway: RocketMQGateway
-    /// Sessions that have shown a valid signature, by their numbers, with the secret of each user that they have been.
+    /// Sessions that have shown a valid signature, by their numbers, with the secret of each user who has signed.
     private var signers: [UInt64: (link: ClientLink, secrets: [String: ByteSlice])] = [:]
     /// Attempts in a pause, with the links that wait for its end.
     private var paused: [Attempt: Deque<ClientLink>] = [:]
@@ -113,7 +113,7 @@ final class Authenticator {
 
     // MARK: Events
 
-    /// Ends the pauses that are over. Their links go on in order, until one of them begins the next pause.
+    /// Ends the pauses that are over. The waiting links resume in order, until a wrong signature begins the next pause.
     func tick(now: Instant) {
         while let (attempt, end) = pauseEnds.first, end <= now {
             pauseEnds.removeFirst()

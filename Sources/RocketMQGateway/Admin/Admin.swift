@@ -21,10 +21,10 @@ final class Admin {
     }
 }
 
-/// Runs few admin requests at a time, and lets clients take turns. A request begins when this node has caught up with
-/// the leader, so every node gives the leader's response.
+/// Runs only a few admin requests at a time, and lets clients take turns. A request begins when this node has
+/// caught up with the leader, so every node gives the leader's response.
 final class AdminQueue {
-    /// Memory that a waiting request counts beside its frame's size, in bytes.
+    /// Memory of a waiting request in addition to its frame, in bytes.
     private static let overhead = 1024
 
     private unowned let gateway: RocketMQGateway

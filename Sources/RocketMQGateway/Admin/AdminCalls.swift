@@ -19,7 +19,7 @@ struct AdminChangeCall: LeaderCall {
     let kind: Kind
     /// Name of the group, or stored name of the topic.
     let name: String
-    /// Number of the topic, so that a repeated call does not change a younger topic of the same name.
+    /// Number of the topic, so that a repeated call does not change a newer topic of the same name.
     var topic: UInt32 = 0
     var partitionCount: UInt32 = 0
 }
@@ -58,7 +58,7 @@ extension AdminChangeCall {
     }
 }
 
-/// Call for the clients of a consumer group or a producer group.
+/// Call that lists the clients of a consumer group or a producer group.
 struct ListConnectionsCall: LeaderCall {
     /// The body of the response to the tool; nil if the group has no clients.
     typealias Response = ByteSlice?

@@ -26,8 +26,8 @@ final class ClusterAdmin {
         return hub.replica.membership.advertisement(of: leader).endpoint(of: listener.name)
     }
 
-    /// Handles the request for the brokers of the cluster (106). The leader is the master, and each follower has its
-    /// node id. Nodes that are down are left out, because tools send a change to each node in the list.
+    /// Handles the request for the brokers of the cluster (106). The leader is the master. A follower's broker id is
+    /// its node id. Nodes that are down are left out, because tools send a change to each node in the list.
     func describeCluster(_ request: Request) {
         let (replica, listener) = (hub.replica, request.session.link.client.listener)
         let nodes = replica.membership.announcedVoters.filter(hub.node.connectedPeers.contains)

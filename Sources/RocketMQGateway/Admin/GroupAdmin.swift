@@ -43,7 +43,7 @@ final class GroupAdmin {
         }
     }
 
-    /// Handles the request that deletes a group (207). As in RocketMQ, the offsets go only if the request says so. A
+    /// Handles the request that deletes a group (207). As in RocketMQ, the offsets are deleted only on request. A
     /// group with members is refused, because the tool deletes the group's retries next.
     func delete(_ request: Request) throws(RocketMQError) {
         let fields = request.command.fields
@@ -73,7 +73,7 @@ final class GroupAdmin {
         }
     }
 
-    /// Handles the request for a group's offsets and lag (208), in the named topics or in all that it has offsets in.
+    /// Handles the request for a group's offsets and lag (208). Without named topics, it covers all with an offset.
     func progress(_ request: Request) throws(RocketMQError) {
         let fields = request.command.fields
         let group = try GroupName.parse(try GroupRequest(fields).group)
@@ -104,7 +104,7 @@ final class GroupAdmin {
 
     private static func progress(in partition: PartitionState, _ committed: Int64?) -> JSONValue {
         let (start, end) = (partition.logStartOffset, partition.lastStableOffset)
-        // Deleted records are no lag.
+        // Deleted records do not count as lag.
         let offset = max(committed ?? start, start)
         // The time of the last consumed batch is known only while its part of the index is in memory.
         var time: Int64 = 0

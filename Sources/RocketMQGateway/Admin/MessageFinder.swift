@@ -23,7 +23,7 @@ final class MessageFinder {
     /// Handles the request for the message with a locator (33).
     func view(_ request: Request) throws(RocketMQError) {
         let locator = Locator(rawValue: try request.command.fields.required("offset"))
-        let missing = RocketMQError(.systemError, "no message has this id; a delayed or half message gets a new one")
+        let missing = RocketMQError(.systemError, "no message has this id; find a delayed or half message by its key")
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
             guard let locator, let partition = hub.broker.partition(locator.key),
                 let topic = hub.broker.name(ofTopic: locator.key.topic).flatMap(RocketMQTopic.init(storedName:))
@@ -119,7 +119,7 @@ private final class KeySearch {
         budget = gateway.settings.maximumSearchBytes
     }
 
-    /// Narrows each partition to the query's times. Only the leader's times ascend, so only they give an upper bound.
+    /// Narrows each partition to the query's times. The end time helps only with `LogAppendTime`, whose times ascend.
     func start(in stored: Topic) {
         let hasUpperBound = query.end < .max && hub.broker.settings(ofTopic: stored.number).usesLogAppendTime
         forEachInTurn(Array(stored.partitions.enumerated())[...]) { [self] partition, next in
@@ -153,7 +153,7 @@ private final class KeySearch {
                 let scan = KeyScan(
                     query: query, encoder: MessageEncoder(topic, key, job.responder.session.storeHost), rest: offsets,
                     wanted: query.count - count, budget: budget)
-                // A failed read passes the worker, too, so that a row of failures does not deepen the stack.
+                // A failed read also goes to the worker thread, so that repeated failures do not deepen the stack.
                 hub.replica.compute({ scan.advanced(over: batches, transactions) }, merge)
             }
         }
@@ -210,7 +210,7 @@ private struct KeyScan: Sendable {
             if scan.found.count == wanted || scan.budget <= max(budget - Self.stepBytes, 0) { return scan }
             scan.budget -= bytes.count
             do { if header.isVisible(aborted: aborted) { try scan.take(bytes, header) } } catch {
-                // Decoding may have failed only after megabytes.
+                // A failure costs a whole step, because the decoder may have read megabytes before it.
                 scan.budget -= Self.stepBytes
                 scan.hasUnreadableParts = true
             }
@@ -220,7 +220,7 @@ private struct KeyScan: Sendable {
         return scan
     }
 
-    /// Removes the offsets from `offset` on.
+    /// Marks the offsets from `offset` on as searched.
     private mutating func pass(from offset: Int64) {
         rest = rest.lowerBound..<max(min(rest.upperBound, offset), rest.lowerBound)
     }

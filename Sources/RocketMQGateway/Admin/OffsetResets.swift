@@ -14,7 +14,7 @@ final class OffsetResets {
     private unowned let gateway: RocketMQGateway
     private var hub: GatewayHub { gateway.hub }
     private let queue: AdminQueue
-    /// The reset of which this leader has told the consumers last.
+    /// The last reset that this leader has announced to the consumers.
     private var announced: (reset: OffsetReset, node: NodeID, time: Instant)?
 
     init(_ gateway: RocketMQGateway, _ queue: AdminQueue) {
@@ -140,7 +140,7 @@ final class OffsetResets {
         for session in hub.proxy.sessions { session.notify(reset) }
     }
 
-    /// Sends the offsets to this node's consumers (220). Of a client's two connections, only one pulls.
+    /// Sends the offsets to this node's consumers (220). Only the connection that pulls gets them.
     private func tellConsumers(_ reset: OffsetReset) {
         let sessions = gateway.consumers.clients.sessions(ofConsumerGroup: reset.group).filter(\.pulling.hasPulled)
         guard !sessions.isEmpty, let topic = RocketMQTopic(storedName: reset.topic) else { return }

@@ -5,7 +5,7 @@ import HoldfastRocketMQWire
 
 /// Creates, deletes, lists and describes topics. The topics of queues are left to AMQP and the admin API.
 final class TopicAdmin {
-    /// Attributes that every topic fulfils. A topic takes messages of all types.
+    /// Attributes that need no setting, because every topic takes messages of all types.
     private static let fulfilledAttributes: Set<Substring> = Set(
         ["NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED", "UNSPECIFIED"].map { "+message.type=\($0)"[...] }
             + ["+queue.type=SimpleCQ"])
@@ -74,7 +74,7 @@ final class TopicAdmin {
         }
     }
 
-    /// Handles the request that removes a topic's route (216). In RocketMQ it loses no message, so it deletes nothing.
+    /// Handles the request that removes a topic's route (216). As in RocketMQ, it deletes no message.
     func deleteRoute(_ request: Request) throws(RocketMQError) {
         try run(request, needing: .delete) { [unowned self] topic, job throws(RocketMQError) in
             if gateway.topics.find(topic) == nil { return job.respond() }

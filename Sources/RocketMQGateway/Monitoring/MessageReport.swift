@@ -4,14 +4,14 @@ import HoldfastRocketMQWire
 
 /// RocketMQ's fields of a stored message, for operators.
 package struct MessageReport: Sendable {
-    /// Headers whose content is in the fields.
+    /// Names of the headers that this report shows as fields.
     package static let headerNames = [
         MessageEnvelope.headerName, "TAGS", "UNIQ_KEY", "RETRY_TOPIC", "ORIGIN_MESSAGE_ID",
     ]
 
     package let envelope: MessageEnvelope
     package let tags: String?
-    /// The keys, which the record's key has with spaces between them.
+    /// Keys of the message. The record's key has them with spaces between.
     package let keys: [String]
     /// The id that the producer has made.
     package let id: String?

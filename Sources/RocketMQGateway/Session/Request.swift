@@ -45,7 +45,7 @@ extension Responder {
     }
 }
 
-/// The means to end a request. It does not refer to the frame, so a waiting request keeps no receive buffer in memory.
+/// Handle that ends a request. It does not refer to the frame, so a waiting request keeps no receive buffer in memory.
 /// Responses may leave in any order. A oneway request and a closed connection get none.
 struct Responder {
     let session: RocketMQSession
