@@ -66,6 +66,16 @@ struct LockTests {
         #expect(try b.takeRebalances() == 1)
     }
 
+    @Test func theLargeRequestsOfOthersDoNotFailALock() throws {
+        let cluster = try RocketMQCluster(count: 1) { _ in } rocketMQ: { $0.maximumHeldBytes = 20_000 }
+        let (clients, other) = (try (0..<4).map { _ in try cluster.connect() }, try cluster.connect())
+        let large = RemotingCommand(.getAllTopicList, body: ByteSlice([UInt8](repeating: 0, count: 17_000)))
+        let requests = clients.map { $0.post(large) }
+        #expect(try other.lock("a") == [0])
+        let codes = try zip(clients, requests).map { try $0.response(to: $1).responseCode }
+        #expect(codes == [.success, .success, .success, .serviceNotAvailable])
+    }
+
     @Test func oneUserCannotTakeAllLocks() throws {
         let cluster = try RocketMQCluster(count: 1) { _ in } rocketMQ: {
             ($0.consumers.maximumLocks, $0.consumers.lockLifetime) = (4, .seconds(1))

@@ -48,6 +48,9 @@ extension Responder {
 /// Handle that ends a request. It does not refer to the frame, so a waiting request keeps no receive buffer in memory.
 /// Responses may leave in any order. A oneway request and a closed connection get none.
 struct Responder {
+    /// Size up to which a session holds little, in bytes.
+    private static let littleBytes = 16 << 10
+
     let session: RocketMQSession
     let isOneway: Bool
     /// Whether an error gets no response. Go takes any response to a send-back for success, but keeps the message after
@@ -67,9 +70,12 @@ struct Responder {
     }
 
     /// Returns a responder to use instead of this one. `bytes` count as held until it ends the request. Above
-    /// `maximumHeldBytes`, sessions that hold memory stop reading. Above twice that limit, this method throws.
+    /// `maximumHeldBytes`, sessions that hold memory stop reading. Above twice that limit, this method throws, unless
+    /// the session holds little. So the large requests of some clients do not fail the small requests of others.
     func holding(_ bytes: Int) throws(RocketMQError) -> Responder {
-        guard session.gateway.heldBytes <= 2 * session.gateway.settings.maximumHeldBytes else {
+        // Small requests have a limit, too, because they may outlive their connections.
+        let factor = session.heldBytes + bytes <= Self.littleBytes ? 5 : 2
+        guard session.gateway.heldBytes <= factor * session.gateway.settings.maximumHeldBytes else {
             throw RocketMQError(.refused(.entryFull))
         }
         var responder = self
