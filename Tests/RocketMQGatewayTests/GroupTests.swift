@@ -92,6 +92,15 @@ struct GroupTests {
 
     // MARK: Offsets
 
+    @Test func aQueryDoesNotOvertakeAnOffsetThatWaitsForAnEarlierCall() throws {
+        let cluster = try RocketMQCluster()
+        for machine in [cluster.leader, cluster.followers[0]] {
+            let client = try cluster.connect(to: machine)
+            for request in [.commit(4), .queryOffset(), RemotingCommand.commit(1)] { client.post(request) }
+            #expect(try client.offset(.queryOffset()) == 1)
+        }
+    }
+
     @Test func offsetsInPullsOnlyRiseAndRepeatsAreNotLogged() throws {
         let cluster = try RocketMQCluster()
         let client = try cluster.connect()

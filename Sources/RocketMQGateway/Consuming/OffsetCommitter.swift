@@ -111,7 +111,12 @@ final class OffsetCommitter {
     }
 
     /// Sends the group's offsets now, unless a call is under way. A later call of this node then finds them.
-    func flush(group name: String) { if let group = groups[name] { send(group) } }
+    /// Returns false if offsets still wait for that call.
+    func flush(group name: String) -> Bool {
+        guard let group = groups[name] else { return true }
+        send(group)
+        return group.open.offsets.isEmpty
+    }
 
     /// Sends the offsets of all groups without waiting for the interval.
     func flushAll() {

@@ -43,8 +43,7 @@ final class OffsetRequests {
         {
             gateway.consumers.rewinds.onQuery(readers)
         }
-        committer.flush(group: group)
-        hub.proxy.call(call, deadline: deadline) { result in
+        findAfterCommits(call) { result in
             switch result {
             case .success(let offset?): responder.respond(fields: OffsetResponse(offset: offset).fields)
             case .success(nil), .failure(.unknownTopic): responder.respond(.queryNotFound)
@@ -52,6 +51,19 @@ final class OffsetRequests {
                 responder.respond(fields: OffsetResponse(offset: Self.unknownOffset).fields)
             case .failure: responder.finish()
             }
+        }
+    }
+
+    /// Asks the leader after the offsets that this node has taken. A Java consumer commits a reset without waiting for
+    /// a response, and queries at once. If its offset waits for an earlier call, the leader is asked twice.
+    private func findAfterCommits(
+        _ call: FindOffsetCall, _ completion: @escaping (Result<Int64?, OperationError>) -> Void
+    ) {
+        let (deadline, isFlushed) = (deadline, committer.flush(group: call.group))
+        hub.proxy.call(call, deadline: deadline) { [unowned self] result in
+            guard !isFlushed, case .success = result else { return completion(result) }
+            _ = committer.flush(group: call.group)
+            hub.proxy.call(call, deadline: deadline, completion: completion)
         }
     }
 
