@@ -48,7 +48,7 @@ final class AppendSession: WriteTrackerDelegate {
         var write = Write(.quorum, hub)
         // With `missing`, a batch is never stored without the batch before it.
         switch write.append(batch, to: id.key, rejection: rejection(of: batch, for: id.key), earlier: .missing) {
-        // A batch is sent only once. So a client of another protocol has used this producer id for the other batch.
+        // A node sends a batch only once. So a duplicate means that another client has used this producer id.
         case .success(let records) where records.isDuplicate: report(.notStored(.refused(.duplicateSequence)), id)
         case .success(let records):
             halfMessages?.count(owners, from: records.baseOffset)
@@ -110,7 +110,7 @@ final class AppendSession: WriteTrackerDelegate {
 
     var hasWaitingWrites: Bool { !awaitingCommit.isEmpty || !awaitingCopies.isEmpty }
     var hasWritesAwaitingFlush: Bool { !awaitingCopies.isEmpty }
-    /// The node of each batch watches the deadlines.
+    /// Always nil, because the node that has sent a batch watches its deadline.
     var nextWriteDeadline: Instant? { nil }
 
     func sendReady() {

@@ -3,15 +3,15 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-/// The way from the sessions of any node to the leader. Appends and calls outlive a change of leader, so a session on
-/// the node with the client's socket notices only a pause. The proxy checks no rights and no quotas.
+/// Carries appends and calls from the sessions of any node to the leader. They outlive a change of leader, so a session
+/// notices only a pause. The proxy checks no rights and no quotas.
 ///
 /// A completion is called once, on the event loop. Only a request that is refused at once completes during its call.
 package final class LeaderProxy {
     private struct Connection {
         let calls: ProxyChannel
         let appends: ProxyChannel
-        /// Whether the gateways know of this connection.
+        /// Whether the gateways have got `onProxyConnected` for this connection.
         var isAnnounced = false
     }
 

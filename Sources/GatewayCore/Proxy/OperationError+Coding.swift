@@ -1,7 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// An error travels from the leader to the calling node as a code, two lists of values, and nothing else.
+/// Encodes an error for the calling node: a code, a list of strings, and a list of numbers.
 extension OperationError: BinaryCodable {
     private typealias Parts = (code: UInt8, texts: [String], numbers: [Int64])
 

@@ -9,7 +9,7 @@ import HoldfastRecords
 final class PartitionWriter {
     private struct Batch {
         enum State: Equatable {
-            /// The current connection will bring the outcome.
+            /// The batch is sent, and its outcome will arrive on the current connection.
             case sent
             /// The outcome must be requested.
             case unknown
@@ -33,7 +33,7 @@ final class PartitionWriter {
     var isListed = false
     /// Appends that are in no batch, oldest first.
     private var queue = Deque<PendingAppend>()
-    /// Batches whose appends wait for their result, oldest first. The leader remembers as many as there can be here.
+    /// Batches whose appends wait for their result, oldest first. Their number is at most what a partition remembers.
     private var batches = Deque<Batch>()
     /// Id and epoch for the next batch; nil if it needs a new epoch.
     private var producer: ProducerIdentity?

@@ -41,7 +41,7 @@ final class PendingAppend {
         completion(result)
     }
 
-    /// Reports an error that may go away. An append without a deadline waits for that instead.
+    /// Fails the append with a temporary error. An append without a deadline is retried instead.
     func failUnlessPatient(_ error: OperationError) {
         if deadline != .distantFuture { complete(.failure(error)) }
     }

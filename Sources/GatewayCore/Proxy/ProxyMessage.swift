@@ -9,14 +9,14 @@ struct BatchID: Equatable {
     let recordCount: Int32
 }
 
-/// The leader's verdict on one batch.
+/// Outcome of one batch, as the leader reports it.
 enum BatchOutcome: Equatable {
     case stored(AppendedRecords)
-    /// The batch is not stored, and never will be. Nil if the batch has not reached the log for no fault of its own.
+    /// The batch is not stored, and never will be. The error is nil if the batch was only lost on its way.
     case notStored(OperationError?)
     /// Like `notStored`, because the batch has a half message whose owner has used up its share.
     case exceedsShare(owner: String)
-    /// The batch is in the log, but may not be acknowledged.
+    /// The batch is in the log, but must not be acknowledged.
     case unconfirmed(OperationError)
 }
 

@@ -17,13 +17,13 @@ final class ProxyServer {
 
     var hasSessions: Bool { !sessions.isEmpty || !appendSessions.isEmpty }
 
-    /// Whether sessions may handle their input. It waits while a term begins, and while leadership is transferred.
+    /// Whether sessions may handle their input. False while a term begins, and while leadership is transferred.
     var isReady: Bool {
         guard let leader = hub.replica.leader, leader.acceptsProposals else { return false }
         return leader.queueService != nil || hub.broker.level < .queues
     }
 
-    /// Accepts or refuses a stream from another node. A stream that a later one has overtaken is refused, because
+    /// Accepts or refuses a stream from another node. A stream that arrives after a newer one is refused, because
     /// `AppendSession.find` relies on the end of all earlier streams.
     func accept(_ number: UInt64, term: UInt64, lane: String, over link: RelayLink) {
         guard hub.replica.isLeader, term == hub.replica.term, number > link.lastProxyStream,
