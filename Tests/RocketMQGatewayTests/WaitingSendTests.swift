@@ -208,6 +208,7 @@ struct WaitingSendTests {
         cluster.run(milliseconds: 1500)
         #expect(try cluster.bodies("auto") == (isRace ? [] : ["m"]))
         #expect(hub.broker.isQueue(topic: try cluster.key("auto").topic) == isRace)
+        #expect(try client.code(send) == (isRace ? .messageIllegal : .success))
     }
 
     @Test func aWholeBatchCannotBeDelayedOrPrepared() throws {

@@ -64,6 +64,9 @@ final class Sends {
     private func store(
         _ send: DecodedSend, _ header: SendRequest, to key: PartitionKey, _ responder: Responder
     ) throws(RocketMQError) {
+        if send.isHalf || send.delay != nil, hub.broker.isQueue(topic: key.topic) == true {
+            throw .illegal("the topic is an AMQP queue, which takes no delayed or half messages")
+        }
         let deadline = hub.now + gateway.settings.sendTimeout
         let receipt = Receipt(responder: responder, target: key, count: send.records.count, bytes: send.bytes)
         if send.isHalf {
