@@ -332,6 +332,24 @@ struct WaitingTests {
         #expect(nodes.cluster.run(until: { checks.all.count == 2 }, limit: 3_000))
     }
 
+    /// Seed 4000985 had late reports of the clocks, which look like a slow clock that is then set right.
+    @Test func aClockThatCatchesUpMakesNoCheckEarly() throws {
+        let nodes = try ProxyCluster()
+        nodes.setHalfMessages { $0.firstCheck = .seconds(3) }
+        let (leader, absent) = (try nodes.leader(), try nodes.follower())
+        nodes.cluster.crash(absent, losesPower: false)
+        let slow = try #require(nodes.cluster.members.first { $0 !== leader && $0 !== absent })
+        slow.clock.wallOffsetMilliseconds -= 5_000
+        nodes.cluster.run(milliseconds: 11_000)
+        let checks = addProducer(at: leader, nodes)
+        try nodes.half("a", at: leader)
+        nodes.cluster.run(milliseconds: 500)
+        slow.clock.wallOffsetMilliseconds += 5_000
+        nodes.cluster.run(milliseconds: 2_400)
+        #expect(checks.all.isEmpty)
+        #expect(nodes.cluster.run(until: { checks.all.count == 1 }, limit: 1_000))
+    }
+
     /// Schedule 7.
     @Test func badMessagesStopNoCheckAndOldOnesAreParked() throws {
         let nodes = try ProxyCluster()

@@ -20,6 +20,8 @@ final class HalfMessageChecker {
         var checks: UInt32 = 0
         /// Time at which the message is parked for its age.
         var parkAt = Int64.max
+        /// Earliest time of the first check by the monotonic clock, if `due` may be too early.
+        var notBefore = Instant.zero
 
         static func < (left: Self, right: Self) -> Bool { (left.due, left.offset) < (right.due, right.offset) }
     }
@@ -102,6 +104,10 @@ final class HalfMessageChecker {
 
     /// Handles a timer that is due. Returns false if it must wait for a read, or for a new queue or topic.
     private func advance(_ timer: Timer, of queue: InternalQueue, time: Int64) -> Bool {
+        if context.now < timer.notBefore, time < timer.parkAt {
+            set(timer, due: time + (timer.notBefore - context.now).wholeMilliseconds + 1)
+            return true
+        }
         let parks = timer.checks >= settings.maximumChecks || time >= timer.parkAt
         var send: ((HalfMessageCheck) -> Void)?
         if let group = timer.group {
@@ -141,14 +147,18 @@ final class HalfMessageChecker {
     ) -> Timer {
         if groupNames.count >= Self.maximumGroupNames { groupNames = [] }
         let storedAt = min(max(record.timestamp, 0), mover.plausibleTime)
+        let wait = origin.firstCheck ?? settings.firstCheck.wholeMilliseconds
         var timer = Timer(
-            due: min(storedAt, time) + (origin.firstCheck ?? settings.firstCheck.wholeMilliseconds),
-            offset: record.offset,
+            due: min(storedAt, time) + wait, offset: record.offset,
             group: groupNames.insert(origin.producerGroup).memberAfterInsert, sender: origin.node,
             parkAt: storedAt + settings.maximumAge.wholeMilliseconds)
         if let logged = context.broker.queue(ofTopic: queue.key.topic)?.attempts[record.offset] {
             timer.checks = logged.count
             timer.due = min(logged.due, time + settings.checkInterval.wholeMilliseconds)
+        } else if record.timestamp > time {
+            // `time` lags while the reports of other clocks are late, and then jumps. An early check could make the
+            // producer roll back a transaction that is still running.
+            timer.notBefore = context.now + .milliseconds(min(wait, settings.maximumAge.wholeMilliseconds))
         }
         timer.due = min(timer.due, timer.parkAt)
         return timer
