@@ -146,6 +146,29 @@ extension RemotingCommand {
         writer.patch(UInt32(format.rawValue) << 24 | UInt32(length), at: start + 4)
     }
 
+    /// Appends the whole frame of a JSON `SendResponse` for one message without a transaction id. `encodeHead` writes
+    /// the same bytes, but this most frequent response allocates no memory here.
+    package static func encodeSendResponse(
+        opaque: Int32, id: OffsetMessageID, partition: Int32, offset: Int64, into writer: inout ByteWriter
+    ) {
+        let start = writer.count
+        writer.uint64(0)
+        writer.literal("{\"code\":0,\"flag\":1,\"language\":\"OTHER\",\"opaque\":")
+        writer.decimal(Int64(opaque))
+        writer.literal(",\"version\":")
+        writer.decimal(Int64(ownVersion))
+        writer.literal(",\"extFields\":{\"msgId\":\"")
+        id.writeField(into: &writer)
+        writer.literal("\",\"queueId\":\"")
+        writer.decimal(Int64(partition))
+        writer.literal("\",\"queueOffset\":\"")
+        writer.decimal(offset)
+        writer.literal("\"}}")
+        let length = writer.count - start - 8
+        writer.patch(UInt32(4 + length), at: start)
+        writer.patch(UInt32(Format.json.rawValue) << 24 | UInt32(length), at: start + 4)
+    }
+
     private func writeBinary(into writer: inout ByteWriter) {
         writer.int16(Int16(truncatingIfNeeded: code))
         writer.uint8(language.rawValue)

@@ -141,6 +141,18 @@ struct CommandTests {
         }
     }
 
+    @Test func theShortWayToEncodeASendResponseGivesTheSameBytes() {
+        let id = OffsetMessageID(host: MessageHost(port: 9876), locator: 77)
+        let fields = SendResponse(messageIDs: [id], partition: 3, offset: 1 << 40).fields
+        var (short, general) = (ByteWriter(), ByteWriter())
+        for opaque: Int32 in [-5, 12] {
+            RemotingCommand.encodeSendResponse(opaque: opaque, id: id, partition: 3, offset: 1 << 40, into: &short)
+            RemotingCommand(response: .success, opaque: opaque, format: .json, fields: fields)
+                .encodeHead(into: &general)
+        }
+        #expect(short.finish() == general.finish())
+    }
+
     @Test func sendsRoundTripInBothSpellingsAndHaveLimits() throws {
         for isShort in [false, true] {
             let send = SendRequest.with {

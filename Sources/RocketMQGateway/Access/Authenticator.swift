@@ -33,7 +33,10 @@ final class Authenticator {
     func admit(_ request: Request) -> Bool {
         let link = request.session.link
         if link.client.listener.needsLogin { return admitSigned(request) }
-        if gateway.settings.allowsRemoteGuests || link.client.isOnLoopback || !link.client.isAnonymous { return true }
+        if gateway.settings.allowsRemoteGuests || link.client.isOnLoopback || !link.client.isAnonymous {
+            request.session.needsNoSignature = true
+            return true
+        }
         let reason = "guests may connect only on loopback, not from \(link.client.host); see rocketmq-remote-guests"
         request.fail(RocketMQError(.noPermission, reason))
         link.close(reason: reason)

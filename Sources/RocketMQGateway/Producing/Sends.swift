@@ -37,10 +37,12 @@ final class Sends {
     private var nextPartition: UInt32 = 0
     /// The last topic that a send of this turn has found. The next send often has the same.
     private var recent: (name: String, found: Topics.Found)?
+    /// The leader's time at the first send of this turn, in milliseconds since 1970.
+    private var turnMilliseconds: Int64?
 
     init(_ gateway: RocketMQGateway) { (self.gateway, hub) = (gateway, gateway.hub) }
 
-    func endTurn() { (inlineBytes, recent) = (0, nil) }
+    func endTurn() { (inlineBytes, recent, turnMilliseconds) = (0, nil, nil) }
 
     func send(_ request: Request) throws(RocketMQError) {
         let header = try SendRequest(request.command)
@@ -173,7 +175,9 @@ final class Sends {
     /// Timestamp for a record: the birth time, if the topic keeps the times of producers and accepts this one.
     /// RocketMQ refuses no message because of its producer's clock.
     private func timestamp(_ born: Int64, in key: PartitionKey) -> Int64 {
-        let (now, settings) = (hub.proxy.leaderMilliseconds, hub.broker.settings(ofTopic: key.topic))
+        let now = turnMilliseconds ?? hub.proxy.leaderMilliseconds
+        turnMilliseconds = now
+        let settings = hub.broker.settings(ofTopic: key.topic)
         let isKept = !settings.usesLogAppendTime && born > 0
             && settings.timestampLimits.refusal(of: born, at: now...now) == nil
         return isKept ? born : now
@@ -197,6 +201,12 @@ private struct Receipt {
         case .success(let first):
             session.gateway.traffic.countIn(Int64(count), bytes: bytes, topic: target.topic)
             if responder.isOneway { return responder.finish() }
+            if count == 1, transactionID == nil, responder.format == .json {
+                session.write(
+                    sent: Locator(first.key, offset: first.offset), partition: Int32(target.partition),
+                    offset: first.offset, opaque: responder.opaque)
+                return responder.finish()
+            }
             let ids = (0..<Int64(count)).map {
                 let locator = Locator(first.key, offset: first.offset &+ $0)
                 return OffsetMessageID(host: session.storeHost, locator: locator.rawValue)

@@ -56,8 +56,8 @@ struct Responder {
     /// Whether an error gets no response. Go takes any response to a send-back for success, but keeps the message after
     /// a timeout.
     private let hidesErrors: Bool
-    private let opaque: Int32
-    private let format: RemotingCommand.Format
+    let opaque: Int32
+    let format: RemotingCommand.Format
     private var heldBytes = 0
     /// Rights of a request that waits. A later request on the connection may have another signer.
     private var heldRights: Rights?

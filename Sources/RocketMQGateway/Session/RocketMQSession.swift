@@ -16,6 +16,8 @@ final class RocketMQSession: ClientSession {
     let number: UInt64
     /// This node's address in messages and their ids. C++ clients connect to it for a send-back.
     let storeHost: MessageHost
+    /// Whether the client is admitted on a listener without logins.
+    var needsNoSignature = false
     var sending: SendState
     var pulling = PullState()
     var allowance = BodyBudget.Allowance()
@@ -54,7 +56,7 @@ final class RocketMQSession: ClientSession {
         gateway.metrics.requests += 1
         let request = Request(command: command, frame: frame, responder: Responder(self, command))
         // Below the level, there are no access keys, and `handle` refuses every request.
-        guard !gateway.hasLevel || gateway.authenticator.admit(request) else { return }
+        guard needsNoSignature || !gateway.hasLevel || gateway.authenticator.admit(request) else { return }
         link.beginQuotas(clientID: nil)
         do { try handle(request) } catch { request.fail(error) }
         link.endQuotas()
@@ -138,6 +140,15 @@ final class RocketMQSession: ClientSession {
             pieceBytes += output.count + command.body.count
             pieces += [.memory(output.finish()), .memory(command.body)]
         }
+        link.markDirty()
+    }
+
+    /// Writes the JSON response to the send of one plain message.
+    func write(sent locator: Locator, partition: Int32, offset: Int64, opaque: Int32) {
+        guard link.isOpen else { return }
+        if output.count == 0 { output.reserve(512) }
+        let id = OffsetMessageID(host: storeHost, locator: locator.rawValue)
+        RemotingCommand.encodeSendResponse(opaque: opaque, id: id, partition: partition, offset: offset, into: &output)
         link.markDirty()
     }
 
