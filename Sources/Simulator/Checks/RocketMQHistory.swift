@@ -60,6 +60,8 @@ final class RocketMQHistory {
         /// True once an end was acknowledged. Ends that are sent later have no effect.
         var isEnded = false
         var checks = 0
+        /// Number of commits that were sent. A low disk may refuse each, and the check before it then does not count.
+        var commits = 0
         var parkedOffset: Int64?
     }
 
@@ -137,6 +139,7 @@ final class RocketMQHistory {
 
     func willEnd(_ message: Int, commits: Bool) {
         if messages[message].half.isEnded { return }
+        if commits { messages[message].half.commits += 1 }
         if commits { messages[message].half.may.commit = true } else { messages[message].half.may.rollBack = true }
     }
 
@@ -150,7 +153,8 @@ final class RocketMQHistory {
         }
         messages[message].half.checks += 1
         if time + clockError < first { return "T4: message \(message) is checked \(first - time) µs early" }
-        return checks(of: message) > limit ? "T4: message \(message) is checked more than \(limit) times" : nil
+        let counted = checks(of: message) - messages[message].half.commits
+        return counted > limit ? "T4: message \(message) is checked more than \(limit) times" : nil
     }
 
     // MARK: Send-backs

@@ -43,7 +43,9 @@ class RocketMQProducer: RocketMQClient {
 
     private func pause() {
         let factor: UInt64 = style == .async ? random.pick([2, 2, 2, 10]) : style == .half ? 2 : 1
-        after(about: plan.sendInterval * factor * simulation.slowdown) { [unowned self] in
+        // A longer pause would look like a cluster that does not serve.
+        after(about: min(plan.sendInterval * factor * simulation.slowdown, Simulation.livenessBound / 4)) {
+            [unowned self] in
             guard !workload.isClosing else { return }
             guard style == .async else { return send { [unowned self] in pause() } }
             for _ in 0...random.below(8) { send {} }

@@ -35,7 +35,9 @@ final class RocketMQTopicReader: KafkaClient {
             } catch {
                 return simulation.fail("\(error) (\(name))")
             }
-            simulation.after(random.between(20_000...200_000)) { [unowned self] in step() }
+            // A fetch may bring only one batch, and the last reader must read everything in bounded time.
+            let pause = workload.isClosing ? 5_000 : random.between(20_000...200_000)
+            simulation.after(pause) { [unowned self] in step() }
         }
     }
 

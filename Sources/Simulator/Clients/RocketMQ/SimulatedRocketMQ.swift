@@ -243,7 +243,9 @@ final class SimulatedRocketMQ {
     }
 
     private func unread(by reader: RocketMQTopicReader) -> String? {
-        partitions.first { reader.positions[$0] ?? 0 != leaderEnd(of: $0) }.map { "I17: \($0) cannot be read" }
+        partitions.first { reader.positions[$0] ?? 0 != leaderEnd(of: $0) }.map {
+            "I17: \($0) is read only up to \(reader.positions[$0] ?? 0) of \(leaderEnd(of: $0) ?? -1)"
+        }
     }
 
     private func leaderEnd(of partition: RocketMQPartition) -> Int64? {
