@@ -73,8 +73,13 @@ package struct Arguments: Sendable {
         return value
     }
 
-    /// Value of `--topic`. A '%' stands for a '.', so RocketMQ's names work, too: `%DLQ%g` is `.DLQ.g`.
-    func topic() throws(CommandError) -> String { String(try text("topic").map { $0 == "%" ? "." : $0 }) }
+    /// Value of `--topic`. RocketMQ's names for a group's topics work, too: `%DLQ%g` is `.DLQ.g`. Any other '%' stays,
+    /// because it may begin an escape in the topic of a queue.
+    func topic() throws(CommandError) -> String {
+        let name = try text("topic")
+        guard name.hasPrefix("%DLQ%") || name.hasPrefix("%RETRY%") else { return name }
+        return String(name.map { $0 == "%" ? "." : $0 })
+    }
 
     package func integer(_ name: String, in range: ClosedRange<Int>) throws(CommandError) -> Int {
         let value = try text(name)
