@@ -16,9 +16,11 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let transactionsV2 = ClusterLevel(rawValue: 4)
     /// Adds internal queues, the `AttemptTable` of queues, partition locks, access keys, and offsets that never expire.
     package static let delayedMessages = ClusterLevel(rawValue: 5)
+    /// Adds the sessions of queue clients, exclusive queues in the log, and deduplication by message id.
+    package static let sessions = ClusterLevel(rawValue: 6)
 
     /// Levels that this build reads and writes.
-    package static let supported = first...delayedMessages
+    package static let supported = first...sessions
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { "\(rawValue)" }
