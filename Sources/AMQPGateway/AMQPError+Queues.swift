@@ -4,21 +4,21 @@ import HoldfastBytes
 import HoldfastQueues
 
 extension AMQPError {
-    static let notLeading = AMQPError(.connectionForced, "this node no longer leads the cluster; connect again")
-
-    init(_ error: QueueError) {
-        switch error.kind {
-        case .notFound: self.init(.notFound, Self.text(for: error))
-        case .locked: self.init(.resourceLocked, Self.text(for: error))
-        case .conflict: self.init(.preconditionFailed, Self.text(for: error))
-        case .forbidden: self.init(.accessRefused, Self.text(for: error))
-        case .notLeading: self = .notLeading
+    init(_ refusal: QueueRefusal) {
+        switch refusal.kind {
+        case .notFound: self.init(.notFound, refusal.text)
+        case .locked: self.init(.resourceLocked, refusal.text)
+        case .conflict: self.init(.preconditionFailed, refusal.text)
+        case .forbidden: self.init(.accessRefused, refusal.text)
+        case .notLeading: self.init(.connectionForced, refusal.text)
         }
     }
+}
 
+extension AMQPProperties {
     /// Reply text for `error`. If RabbitMQ has the same error, its wording is used, because some clients compare the
     /// text.
-    private static func text(for error: QueueError) -> String {
+    package static func text(for error: QueueError) -> String {
         func quoted(_ value: String?) -> String { value.map { "'\($0)'" } ?? "none" }
         return switch error {
         case .notFound(let resource): "no \(resource)"

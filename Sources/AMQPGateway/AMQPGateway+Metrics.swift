@@ -11,8 +11,9 @@ extension AMQPGateway {
     package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
         for (name, help, value) in [
             ("connections", "open AMQP connections to this node", listeners.connections),
-            ("relayed_connections", "AMQP connections that this node relays to the leader", hub.relayedCount),
-            ("sessions", "AMQP sessions that this leader serves, for the clients of all nodes", metrics.connections),
+            ("sessions", "AMQP connections to this node that have finished their handshake", metrics.connections),
+            ("detached_sessions", "AMQP sessions that wait for a leader", hub.proxy.queues.detachedCount),
+            ("pending_bytes", "memory of published messages that wait for their commit", hub.proxy.queues.pendingBytes),
             ("channels", "open channels of the AMQP sessions", metrics.channels),
             ("held_bytes", "memory used by the AMQP sessions", metrics.heldBytes),
         ] {
@@ -23,6 +24,9 @@ extension AMQPGateway {
             ("published_bytes", "bytes of messages received", metrics.publishedBytes),
             ("unroutable", "messages that reached no queue", metrics.unroutable),
             ("refused", "messages that a full queue refused", metrics.refused),
+            ("abandoned", "messages whose outcome stayed unknown because this node had no leader", metrics.abandoned),
+            ("lost_sessions", "connections closed because this node had no leader", metrics.lostSessions),
+            ("expired_sessions", "sessions of silent nodes that this leader has ended", hub.metrics.expiredSessions),
             ("delivered", "messages sent", metrics.delivered),
             ("delivered_bytes", "bytes of messages sent", metrics.deliveredBytes),
             ("channel_errors", "channels closed because of a client error", metrics.channelErrors),

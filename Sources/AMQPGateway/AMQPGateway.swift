@@ -14,20 +14,20 @@ package final class AMQPGateway: Gateway {
     private static let overLimitTimeout = 5000
     /// Maximum number of sessions, channels and consumers whose access rights are rechecked in one event loop turn.
     private static let checksPerTurn = 200
-    /// Processing time for all sessions together in one event loop turn. This limit also covers work that does not
-    /// count against the queue manager's own budget.
-    private static let timeSlice = Duration.milliseconds(20)
+    /// Processing time for all sessions together in one event loop turn.
+    private static let timeSlice = Duration.milliseconds(10)
 
     package unowned let hub: GatewayHub
     package let settings: AMQPSettings
     let replica: Replica
+    let maximumBodyBytes: Int
     package internal(set) var metrics = AMQPMetrics()
-    /// Called when a connection is closed because of its client, for the operator's log.
+    /// Called when a connection is closed because of its client or for lack of a leader, for the operator's log.
     package var onWarning: ((_ host: String, _ reason: String) -> Void)?
 
     /// All sessions, oldest first. Ended sessions stay here until `tick` removes them.
     private var sessions: [AMQPSession] = []
-    /// Sessions whose next frame must wait, for example until the log has capacity.
+    /// Sessions whose next frame must wait, for example until memory is free.
     private var stalled: [AMQPSession] = []
     /// Sessions that ran out of processing budget, in the order in which later event loop turns resume them.
     private var awaitingBudget = Deque<AMQPSession>()
@@ -39,10 +39,8 @@ package final class AMQPGateway: Gateway {
     private var uncheckedChannels = Deque<Channel>()
     /// Whether the access rules have changed since the last check of all consumers began.
     private var areRulesNew = false
-    /// Queue manager that the open sessions use.
-    private var manager: QueueManager?
-    /// Consumers of direct replies, by the routing key that reaches them.
-    var replyConsumers: [ByteString: Consumer] = [:]
+    /// Value of `isOutputMemoryLow` at the end of the last turn of the event loop.
+    private var wasOutputMemoryLow = false
     private var lastSweep: Instant
     /// Time for which clients have held too much memory, in milliseconds.
     private var overLimitMilliseconds = 0
@@ -51,13 +49,14 @@ package final class AMQPGateway: Gateway {
         self.hub = hub
         self.settings = settings
         replica = hub.replica
+        maximumBodyBytes = replica.settings.maximumBodyBytes
         lastSweep = hub.now
         hub.add(self)
     }
 
     package var descriptor: GatewayDescriptor {
         GatewayDescriptor(
-            name: "amqp", displayName: "AMQP", framing: .stream, placement: .leader, shutdown: .closeSessions)
+            name: "amqp", displayName: "AMQP", framing: .stream, hasCertificateLogin: true, shutdown: .closeSessions)
     }
 
     package var protocolID: ProtocolID { .amqp }
@@ -76,10 +75,9 @@ package final class AMQPGateway: Gateway {
         if changes.parts.contains(.access), hub.settings.access.isEnforced { areRulesNew = true }
     }
 
-    package func onRoleChange() {}
-
     package func endTurn() {
-        closeSessionsIfDeposed()
+        if isOutputMemoryLow, !wasOutputMemoryLow { for session in sessions { session.updateCredit() } }
+        wasOutputMemoryLow = isOutputMemoryLow
         checkConsumers()
         (isResuming, spentTime) = (true, .zero)
         while hasBudget, let session = awaitingBudget.popFirst() { session.retry() }
@@ -107,28 +105,17 @@ package final class AMQPGateway: Gateway {
         sessions = []
         (stalled, awaitingBudget) = ([], [])
         (uncheckedSessions, uncheckedChannels) = ([], [])
-        replyConsumers = [:]
-        manager = nil
     }
 
-    /// Subscriptions of AMQP clients to a queue, at most `limit`.
-    package func subscribers(
-        of queue: QueueName, limit: Int
-    ) -> [(tag: ByteString, acknowledges: Bool, link: ClientLink)] {
-        (replica.leader?.queues?.consumers(of: queue) ?? []).prefix(limit).compactMap { consumer in
-            (consumer as? Consumer).map { ($0.tag, $0.acknowledges, $0.channel.session.link) }
-        }
-    }
-
+    /// Whether the node's clients together have much unread output.
+    var isOutputMemoryLow: Bool { hub.responseBudget < hub.settings.maximumUnreadBytes / 2 }
     var isOverMemoryLimit: Bool { metrics.heldBytes > settings.maximumHeldBytes }
 
     func markStalled(_ session: AMQPSession) { stalled.append(session) }
 
     /// Whether a session may handle a frame in this event loop turn. False if the turn's budget is spent, or if other
     /// sessions are already waiting for budget.
-    var hasBudget: Bool {
-        manager?.isBusy != true && spentTime < Self.timeSlice && (isResuming || awaitingBudget.isEmpty)
-    }
+    var hasBudget: Bool { spentTime < Self.timeSlice && (isResuming || awaitingBudget.isEmpty) }
 
     /// Adds the time since `reading` to `spentTime`, and sets `reading` to the stopwatch's current time.
     func chargeTime(since reading: inout Instant?) {
@@ -139,13 +126,6 @@ package final class AMQPGateway: Gateway {
     func markAwaitingBudget(_ session: AMQPSession) {
         awaitingBudget.append(session)
         hub.requestTurn?()
-    }
-
-    /// Queue manager for a session that opens now; nil if this node has none.
-    func currentManager() -> QueueManager? {
-        closeSessionsIfDeposed()
-        manager = replica.leader?.queues
-        return manager
     }
 
     /// Makes a name of `prefix` and 128 random bits, so that no other client can guess it.
@@ -169,12 +149,6 @@ package final class AMQPGateway: Gateway {
             }
         }
         hub.requestTurn?()
-    }
-
-    private func closeSessionsIfDeposed() {
-        guard manager?.isOpen == false else { return }
-        manager = nil
-        for session in sessions where session.phase == .open { session.fail(.notLeading) }
     }
 
     /// Closes the connections that hold the most memory, until the total is within the limit again. This unblocks other

@@ -34,23 +34,23 @@ package struct AMQPProperties: ProtocolProperties {
     /// Checks a message that a client publishes, takes its routing keys from the headers, and removes the header `BCC`.
     /// `properties` are those of the message, decoded.
     package static func prepare(
-        _ message: QueueMessage, _ properties: MessageProperties, for manager: QueueManager
+        _ message: QueueMessage, _ properties: MessageProperties
     ) throws(AMQPError) -> RoutableMessage {
-        guard manager.isOpen else { throw .notLeading }
         let attributes = properties.attributes
         if let expiration = properties.expiration, attributes.lifetime == nil {
             throw AMQPError(
                 .preconditionFailed, "invalid expiration '\(expiration)': expected a number of milliseconds")
         }
-        manager.chargeDecoding(attributes, bytes: message.properties.count)
-        var result = RoutableMessage(message, attributes, recordKey: properties.recordKey, headers: properties.headers)
+        var result = RoutableMessage(message)
+        result.attributes = attributes
         guard let headers = properties.headers else { return result }
+        result.recordKey = properties.recordKey
         result.hiddenKeys = try keys(in: "BCC", of: headers)
-        result.routingKeys += try keys(in: "CC", of: headers)
+        result.extraKeys = try keys(in: "CC", of: headers)
         if headers["BCC"] != nil {
             var visible = properties
             visible.headers?["BCC"] = nil
-            (result.message.properties, result.headers) = (visible.encode(), visible.headers)
+            result.message.properties = visible.encode()
         }
         return result
     }
@@ -63,6 +63,12 @@ package struct AMQPProperties: ProtocolProperties {
                 "invalid message: header \(header) must be an array of at most \(maximumKeys) texts")
         }
         return keys(in: list)
+    }
+
+    package mutating func record(unrouted: [Bool]) {
+        let digits = unrouted.map { $0 ? UInt8(ascii: "1") : UInt8(ascii: "0") }
+        decoded.headers?[Outbox.outcomeHeader] = .text(ByteString(digits))
+        encodeIfFitting()
     }
 
     // MARK: Dead letters

@@ -56,11 +56,15 @@ package struct AMQPMetrics: Sendable {
     package internal(set) var unroutable: UInt64 = 0
     /// Publishes that a full queue refused.
     package internal(set) var refused: UInt64 = 0
+    /// Publishes that were nacked or given up, because this node had no leader. They may be stored.
+    package internal(set) var abandoned: UInt64 = 0
+    /// Number of connections closed because this node had no leader.
+    package internal(set) var lostSessions: UInt64 = 0
     package internal(set) var delivered: UInt64 = 0
     package internal(set) var deliveredBytes: UInt64 = 0
     /// Number of channels that the server has closed because of a client error.
     package internal(set) var channelErrors: UInt64 = 0
-    /// Number of connections closed because of a client error. Closing for a leader change does not count.
+    /// Number of connections closed because of a client error.
     package internal(set) var connectionErrors: UInt64 = 0
     package internal(set) var missedHeartbeats: UInt64 = 0
 

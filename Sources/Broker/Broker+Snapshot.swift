@@ -55,6 +55,10 @@ extension BrokerState {
             locks.groups.encode(into: &snapshot)
             access.keys.encode(into: &snapshot)
         }
+        if level >= .sessions {
+            sessions.encode(into: &snapshot)
+            snapshot.writer.write(directory.exclusiveQueues.declarations)
+        }
         return snapshot.finish()
     }
 
@@ -95,6 +99,10 @@ extension BrokerState {
         if level >= .delayedMessages {
             locks = try LockTable(from: &reader)
             access.keys = try NameTable(from: &reader)
+        }
+        if level >= .sessions {
+            sessions = try SessionTable(from: &reader)
+            directory.exclusiveQueues.declarations = try reader.read()
         }
         try reader.requireEnd()
         directory.resolveSettings(defaults: configs.topicDefaults)

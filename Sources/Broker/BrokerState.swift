@@ -19,4 +19,5 @@ struct BrokerState: Sendable {
     var access = AccessTable()
     var transactions = TransactionDirectory()
     var routing = RoutingTable()
+    var sessions = SessionTable()
 }

@@ -9,7 +9,7 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let first = ClusterLevel(rawValue: 1)
     /// Adds client quotas.
     package static let quotas = ClusterLevel(rawValue: 2)
-    /// Adds queues, exchanges, and the relay that passes a client's connection on to the leader.
+    /// Adds queues and exchanges.
     package static let queues = ClusterLevel(rawValue: 3)
     /// Adds transaction version 2 (KIP-890), assignment epochs (KIP-1251), the stored `PriorityIndex` of queues, and
     /// the leader's status report on the voters.
@@ -38,6 +38,8 @@ extension Command {
     package func refusal(at level: ClusterLevel) -> BrokerError? {
         let needed: ClusterLevel =
             switch self {
+            case .queues(.declareExclusive): .sessions
+            case .queues(.update(let update)) where !update.sessions.isEmpty: .sessions
             case .groups(.lock), .access(.setAccessKey), .queues(.declareInternal): .delayedMessages
             case .queues(.update(let update)) where update.steps.contains(where: { !$0.attempts.isEmpty }):
                 .delayedMessages

@@ -87,7 +87,7 @@ package protocol ClientSession: AnyObject {
     var backlog: SessionBacklog { get }
     /// Called when the connection is gone. Nothing can be sent any more.
     func onEnd()
-    /// Called before the link closes because a node stops or leadership has moved. The session may tell its client.
+    /// Called before the link closes because the node stops or a login is revoked. The session may tell its client.
     func onDismissed(reason: String)
 }
 

@@ -7,14 +7,6 @@ package struct GatewayDescriptor: Sendable {
         case stream
     }
 
-    /// Node on which the session of a client runs.
-    package enum Placement: Sendable {
-        /// The node that the client has connected to.
-        case local
-        /// The leader. Other nodes relay the client's bytes to it.
-        case leader
-    }
-
     /// Action that a stopping node takes for its clients before it closes their connections.
     package enum Shutdown: Sendable {
         /// A former leader keeps serving for a grace period, so that its responses can name the new leader.
@@ -28,20 +20,21 @@ package struct GatewayDescriptor: Sendable {
     /// Name in texts for people: "Kafka".
     package let displayName: String
     package let framing: Framing
-    package let placement: Placement
+    /// Whether a client can log in with its TLS certificate, on a listener that needs a login.
+    package let hasCertificateLogin: Bool
     package let shutdown: Shutdown
     /// Maximum size of a length-prefixed frame from a client that has not logged in yet, in bytes. A protocol that
     /// signs each request needs room for a whole one.
     package let maximumLoginFrame: Int
 
     package init(
-        name: String, displayName: String? = nil, framing: Framing = .stream, placement: Placement = .local,
+        name: String, displayName: String? = nil, framing: Framing = .stream, hasCertificateLogin: Bool = false,
         shutdown: Shutdown = .closeSessions, maximumLoginFrame: Int = 64 << 10
     ) {
         self.name = name
         self.displayName = displayName ?? name
         self.framing = framing
-        self.placement = placement
+        self.hasCertificateLogin = hasCertificateLogin
         self.shutdown = shutdown
         self.maximumLoginFrame = maximumLoginFrame
     }

@@ -18,7 +18,7 @@ package final class GatewayHub {
     /// Size of the responses that clients have not read yet, in bytes. Requests that wait for a response count, too.
     package internal(set) var unreadBytes = 0
     let waiting = LinkQueues()
-    /// Links whose clients have not logged in yet, also those that other nodes relay.
+    /// Links whose clients have not logged in yet.
     var awaitingLogin = FairConnectionLimiter<ClientLink>(limit: .max)
     /// Changes by applied entries that `endTurn` has not passed to the gateways yet.
     private var changes = BrokerChanges()
@@ -132,6 +132,11 @@ package final class GatewayHub {
         awaitingLogin.remove(link.number)
     }
 
+    /// Closes the sessions of the gateway's clients, because this node stops.
+    package func dismissClients(of gateway: any Gateway) {
+        for link in clients(where: { $0.protocolID == gateway.protocolID }) { link.dismiss(reason: "the node stops") }
+    }
+
     /// Called when a simulated process has ended. Clients get no more responses, and reference cycles are broken.
     package func abandon() {
         for link in links.values { link.end() }
@@ -156,7 +161,6 @@ package final class GatewayHub {
 
     package func onRoleChange() {
         updateLeaderlessSince()
-        relay.onRoleChange()
         longPolls.onRoleChange()
         for gateway in gateways { gateway.onRoleChange() }
         acknowledgements.onRoleChange()
@@ -170,7 +174,7 @@ package final class GatewayHub {
         longPolls.tick()
         for gateway in gateways { gateway.tick() }
         acknowledgements.expireWrites(now: now)
-        relay.tick(now: now)
+        relay.tick()
         proxy.tick(now: now)
         waiting.unmute(now: now)
         quotas.removeIdle(now: now)
@@ -190,15 +194,13 @@ package final class GatewayHub {
         longPolls.endTurn()
         acknowledgements.endTurn()
         for gateway in gateways { gateway.endTurn() }
-        relay.endTurn()
         if waiting.hasHeld, !replica.isTransferringLeadership, !isElecting { waiting.releaseHeld() }
         retryAwaitingLeader()
         if waiting.hasCongested, !replica.isCongested { waiting.resumeCongested() }
         proxy.beginRounds()
         repeat {
-            while waiting.hasDirty || relay.isDue || proxy.isDue {
+            while waiting.hasDirty || proxy.isDue {
                 proxy.serveRound()
-                relay.serve()
                 waiting.flushDirty()
             }
             // Resumed links may have produced records, and queues may have new deliveries. Process both in this turn.

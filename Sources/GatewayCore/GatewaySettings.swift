@@ -9,8 +9,10 @@ package struct GatewaySettings: Sendable {
     package var maximumBytesBeforeLogin = 64 << 10
     /// Maximum size of the responses that all clients together have not read yet, in bytes. See `ClientLimits`.
     package var maximumUnreadBytes = 256 << 20
-    /// Memory for the appends and calls that wait for the leader, in bytes. See `LeaderProxy.isFull`.
+    /// Memory for the appends and calls that wait for the leader, in bytes. See `LeaderProxy.isFull`. The pending
+    /// messages of `QueueConnections` have as much again.
     package var maximumProxyBytes = 64 << 20
+    package var sessionTimeouts = SessionTimeouts()
     /// Time without appends after which a `PartitionWriter` may be freed.
     package var idleWriterTime = Duration.seconds(10)
     /// Time after which a connection without a first request is closed.
@@ -25,6 +27,18 @@ package struct GatewaySettings: Sendable {
     package init() {}
 }
 
+/// Times for which the two sides of a `QueueConnection` wait for each other.
+package struct SessionTimeouts: Sendable {
+    /// Time without a leader after which a node nacks the pending publishes, and blocks further ones.
+    package var block = Duration.seconds(5)
+    /// Time without a leader after which a node closes the connection.
+    package var close = Duration.seconds(15)
+    /// Time after which the leader ends an absent session that may hold messages, consumers or exclusive queues.
+    package var claims = Duration.seconds(3)
+    /// Time after which the leader ends any other absent session. No client waits for that.
+    package var publisher = Duration.seconds(60)
+}
+
 /// Counters since the process began.
 package struct GatewayMetrics: Sendable {
     package internal(set) var forwardedRequests: UInt64 = 0
@@ -35,6 +49,8 @@ package struct GatewayMetrics: Sendable {
     package internal(set) var closedUnread: UInt64 = 0
     /// Connections that were closed because too many waited for their login.
     package internal(set) var closedBeforeLogin: UInt64 = 0
+    /// Sessions of queue clients that this leader has ended, because their node was silent or has restarted.
+    package internal(set) var expiredSessions: UInt64 = 0
     /// Operations that access rules did not allow.
     package internal(set) var refusedForRights: UInt64 = 0
     /// Requests that exceeded a quota.

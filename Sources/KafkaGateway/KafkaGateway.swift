@@ -43,7 +43,7 @@ package final class KafkaGateway: Gateway {
     package var descriptor: GatewayDescriptor {
         GatewayDescriptor(
             name: "kafka", displayName: "Kafka", framing: .lengthPrefixed(maximum: settings.maximumRequestBytes),
-            placement: .local, shutdown: .redirectClients)
+            shutdown: .redirectClients)
     }
 
     package var protocolID: ProtocolID { .kafka }

@@ -89,8 +89,6 @@ package struct NodeSettings: Sendable {
     package var routingStateBytes = 256 << 20
     /// Memory for consumer groups and their committed offsets (`Broker.memoryLimitError`).
     package var groupStateBytes = 256 << 20
-    /// Memory for all exclusive queues and their messages. One user gets at most half of it, one connection a quarter.
-    package var exclusiveQueueBytes = 512 << 20
     /// Memory for messages that were read from the log for the consumers of all queues.
     package var queueReadAheadBytes = 256 << 20
     package var snapshotChunkBytes = 1 << 20

@@ -1,11 +1,10 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Message of the relay, which carries the bytes of a follower's clients to the leader and back. The cluster must have
-/// at least the feature version `ClusterLevel.queues`. `stream` is the id of one client's connection. Layout: kind u8,
+/// Message of the relay, which carries streams of bytes between a node's `LeaderProxy` and the leader. Layout: kind u8,
 /// then the fields in declaration order.
 package enum RelayMessage: Equatable {
-    /// Asks the leader of `term` to serve a client. The leader accepts with `credit`, or refuses with `close`.
+    /// Asks the leader of `term` to serve a stream. The leader accepts with `credit`, or refuses with `close`.
     case open(stream: UInt64, term: UInt64, RelayedIdentity)
     /// Next bytes of the stream. The receiver gets them as one slice.
     case bytes(stream: UInt64, [ByteSlice])
@@ -16,7 +15,7 @@ package enum RelayMessage: Equatable {
     /// Acknowledges that the sender has received `count` more bytes, over all streams together. Used for flow control
     /// of the link.
     case arrived(count: UInt32)
-    /// Announces that the sending node shuts down. The leader notifies that node's clients, and closes their streams.
+    /// Has no effect. Builds before cluster level 6 send it when they shut down.
     case stopping
 
     /// Stream that the message belongs to; nil if it concerns the whole link.
@@ -42,7 +41,8 @@ package struct RelayPosition: RawRepresentable, Equatable {
     package var next: Self { rawValue == .max ? .first : Self(rawValue: rawValue + 1) }
 }
 
-/// Identity and connection details of a client, from the node that has its socket.
+/// Purpose of a stream: `listener` names a lane of the proxy. Builds before cluster level 6 also open streams for AMQP
+/// clients, and describe those in the other fields.
 package struct RelayedIdentity: Equatable {
     package let protocolID: ProtocolID
     package let host: String

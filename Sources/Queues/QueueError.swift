@@ -17,21 +17,10 @@ package enum QueueResource: Equatable, Sendable, CustomStringConvertible {
 
 /// Reason why the `QueueManager` refuses a request. Each protocol maps it to its own error code and message.
 package enum QueueError: Error, Equatable, Sendable {
-    /// Class of an error, for the choice of a status code.
-    package enum Kind: Sendable {
-        case notFound
-        /// The queue is exclusive to another connection.
-        case locked
-        /// The request contradicts the state or a limit, or has invalid arguments.
-        case conflict
-        case forbidden
-        case notLeading
-    }
-
     /// Memory budget of which each user gets a share.
     package enum MemoryPool: String, Sendable {
         case queues
-        case exclusiveQueues = "exclusive queues"
+        case transactions = "open transactions"
         case routing = "exchanges and bindings"
     }
 
@@ -40,7 +29,7 @@ package enum QueueError: Error, Equatable, Sendable {
     case notFound(QueueResource)
     /// The queue is exclusive to another connection, or was declared with a different `exclusive` flag.
     case locked(QueueName)
-    /// The connection has ended before its exclusive queue was created.
+    /// The connection has ended, or has lost this leader, before its request was carried out.
     case disconnected
     /// The queue already has an exclusive consumer, or an exclusive consumer was requested while it has other
     /// consumers.
@@ -80,7 +69,7 @@ package enum QueueError: Error, Equatable, Sendable {
     /// The state machine has refused the command, or would refuse it.
     case broker(BrokerError)
 
-    package var kind: Kind {
+    package var kind: QueueRefusal.Kind {
         switch self {
         case .notLeading: .notLeading
         case .notFound, .broker(.unknownTopic), .broker(.unknownExchange): .notFound

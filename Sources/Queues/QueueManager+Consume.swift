@@ -14,6 +14,11 @@ extension QueueManager {
     ) {
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
+            if options.isExclusive, !queue.marks.contains(.hadExclusiveConsumer) {
+                // The mark must be committed before the client relies on being the only consumer.
+                log.add(.hadExclusiveConsumer, to: queue)
+                return consume(name, consumer, options, by: client, reply)
+            }
             try dispatcher.afterServing(queue, reply) { [self] () throws(QueueError) in
                 try subscribe(consumer, options, to: queue)
                 reply(.success(queue.id))
@@ -30,8 +35,13 @@ extension QueueManager {
         guard queue.consumers.count < Self.maximumConsumers else {
             throw .tooManyConsumers(queue.name, limit: Self.maximumConsumers)
         }
+        add(consumer, options, to: queue, wasActive: false)
+    }
+
+    func add(_ consumer: any QueueConsumer, _ options: ConsumerOptions, to queue: LeaderQueue, wasActive: Bool) {
         queue.priorityScan.resetGoal()
-        queue.consumers.add(consumer, options)
+        queue.consumers.add(consumer, options, wasActive: wasActive)
+        queue.usage.keptUntil = .zero
         if queue.declaration.isAutoDelete { log.add(.wasConsumed, to: queue) }
         // Raise the limit now. Otherwise the first delivery would wait for a second commit, and arrive after its
         // confirm.
@@ -98,7 +108,6 @@ extension QueueManager {
 
     /// Acknowledges a message and appends `record` to a partition of an ordinary topic, in one log entry. If the topic
     /// is deleted first, the message becomes ready again. Use `whenStored` to wait for the commit.
-    /// An exclusive queue throws `locked`: its messages are not in the log, so a failed move would lose one.
     ///
     /// The caller checks rights, quota and congestion, as for a publish. If this throws, the message stays unacked.
     package func move(_ receipt: Receipt, to partition: PartitionKey, as record: TopicRecord) throws(QueueError) {
@@ -106,11 +115,10 @@ extension QueueManager {
         guard let queue = registry.loaded[receipt.queue], !router.isBeingDeleted(queue.id) else {
             throw .broker(.unknownTopic)
         }
-        guard queue.owner == nil else { throw .locked(queue.name) }
         try writer.move(receipt.message, of: queue, to: partition, as: record)
         queue.alarm.onRemoved(receipt.offset..<receipt.offset + 1)
         queue.traffic.counters.acked += 1
-        dispatcher.endDelivery(from: queue)
+        dispatcher.endDelivery(receipt, from: queue)
     }
 
     /// Moves at most `limit` ready dead letters back to their source queues. A message stays if its source queue is

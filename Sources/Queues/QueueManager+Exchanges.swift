@@ -62,20 +62,11 @@ extension QueueManager {
         let source = request.source
         log.perform(on: [source, source.sibling(request.destination)], reply) { [self] () throws(QueueError) in
             let exchange = try registry.existing(exchange: source)
-            let (binding, exclusive) = try makeBinding(for: request, by: client)
+            let binding = try makeBinding(for: request, by: client)
             if exchange.type == .headers, let error = binding.invalidMatchArgument {
                 throw .invalidArgument(.exchange(source), error)
             }
-            if context.broker.routing.bindings.contains(binding, from: source)
-                || registry.router.transient.contains(binding, from: source)
-            {
-                return reply(.success(()))
-            }
-            if let user = exclusive?.declaration.owner {
-                try requireMemory(binding.memoryBytes, in: registry.router.transient.usage, for: user)
-                registry.router.bind(exchange, binding, payer: user)
-                return reply(.success(()))
-            }
+            if context.broker.routing.bindings.contains(binding, from: source) { return reply(.success(())) }
             let payer = context.broker.payer(for: binding, from: source) ?? ""
             try requireMemory(binding.memoryBytes, in: context.broker.routing.usage, for: payer)
             log.propose(.routing(.bind(source: source, binding)), reply)
@@ -92,13 +83,8 @@ extension QueueManager {
         }
         log.perform(on: [source, source.sibling(request.destination)], unbound) { [self] () throws(QueueError) in
             let sources = try registry.existing(exchange: source).isAutoDelete ? [source] : []
-            let (binding, exclusive) = try makeBinding(for: request, by: client)
-            guard context.broker.routing.bindings.contains(binding, from: source) else {
-                if exclusive != nil, registry.router.unbind(source, binding) {
-                    lifecycle.onUnbound(sources, for: cascades)
-                }
-                return reply(.success(()))
-            }
+            let binding = try makeBinding(for: request, by: client)
+            guard context.broker.routing.bindings.contains(binding, from: source) else { return reply(.success(())) }
             log.propose(.routing(.unbind(source: source, binding))) { [self] result in
                 if isOpen { lifecycle.onUnbound(sources, for: cascades) }
                 reply(result)
@@ -106,19 +92,15 @@ extension QueueManager {
         }
     }
 
-    /// Validates a request, and returns its binding. `exclusive` is the destination if that is an exclusive queue,
-    /// whose bindings are not in the log; otherwise nil.
-    private func makeBinding(
-        for request: BindingRequest, by client: QueueClient
-    ) throws(QueueError) -> (Binding, exclusive: LeaderQueue?) {
+    /// Validates a request, and returns its binding.
+    private func makeBinding(for request: BindingRequest, by client: QueueClient) throws(QueueError) -> Binding {
         let name = request.source.sibling(request.destination)
         let arguments = try validated(request.arguments, of: .exchange(request.source))
         guard request.target == .queue else {
             _ = try registry.existing(exchange: name)
-            return (Binding(key: request.key, destination: .exchange(name.name), arguments: arguments), nil)
+            return Binding(key: request.key, destination: .exchange(name.name), arguments: arguments)
         }
         let queue = try registry.existing(queue: name, for: client)
-        let binding = Binding(key: request.key, destination: .queue(queue.id), arguments: arguments)
-        return (binding, queue.owner == nil ? nil : queue)
+        return Binding(key: request.key, destination: .queue(queue.id), arguments: arguments)
     }
 }

@@ -8,7 +8,6 @@ extension QueueManager {
     package func checkInvariants(onlyRecent: Bool = false) -> String? {
         guard isOpen else { return nil }
         if let broken = scheduler.checkInvariants() ?? reader.checkInvariants(registry.loaded.values) { return broken }
-        if let broken = registry.exclusive.checkInvariants() { return broken }
         // The order of a dictionary differs between processes, so the queue with the smallest id is reported.
         var first: (queue: LeaderQueue, broken: String)?
         for queue in registry.loaded.values where !onlyRecent || queue.schedule.servedInTurn + 1 >= context.budget.turn
@@ -23,15 +22,14 @@ extension QueueManager {
 
     private func checkCounts(of queue: LeaderQueue) -> String? {
         let unacked = queue.unacked.count
+        let requeued = queue.unacked.pendingRequeues.count { $0.receipt.needsAck }
         // Clients may hold further messages, from a `basic.get` or from a subscription that has ended.
-        let known = queue.consumers.all.reduce(queue.unacked.pendingRequeues.count) { $0 + $1.unacked }
+        let known = queue.consumers.all.reduce(requeued) { $0 + $1.unacked }
         if known > unacked { return "counts \(unacked) unacked messages, but its clients have \(known)" }
         for backlog in queue.backlogs where backlog.offsets.reduce(0, { $0 + Int64($1.count) }) != backlog.count {
             return "counts \(backlog.count) dead letters in the backlog \(backlog.offsets)"
         }
-        let unsettled = queue.messages.ready.count + Int64(unacked) + queue.pendingDeadLetters
-        guard queue.owner != nil, unsettled != queue.memory.count else { return nil }
-        return "has \(queue.memory.count) messages in memory, but \(unsettled) are unsettled"
+        return nil
     }
 
     private func checkOffsets(of queue: LeaderQueue) -> String? {
@@ -43,7 +41,7 @@ extension QueueManager {
                 return "has a message in \(range) that is both ready and a dead letter"
             }
         }
-        guard let settled = queue.key.flatMap({ context.broker.queue(ofTopic: $0.topic) })?.settled else { return nil }
+        guard let settled = context.broker.queue(ofTopic: queue.key.topic)?.settled else { return nil }
         for range in settled.ranges where ready.count(in: range) > 0 {
             return "has a message in \(range) that is both ready and settled"
         }

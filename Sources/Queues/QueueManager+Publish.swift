@@ -3,24 +3,20 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
+extension NodeSettings {
+    /// Maximum size of the body of a queue's message, in bytes.
+    package var maximumBodyBytes: Int { min(maximumQueueMessageBytes, maximumQueueEntryBytes / 2) }
+}
+
 /// Publishes and transactions.
 extension QueueManager {
-    /// Maximum size of a message's body, in bytes.
-    package var maximumMessageBytes: Int {
-        min(context.settings.maximumQueueMessageBytes, context.settings.maximumQueueEntryBytes / 2)
-    }
-
-    /// Charges the work budget for the decoding of a published message's properties, which the gateway has done.
-    package func chargeDecoding(_ attributes: MessageAttributes, bytes: Int) {
-        context.charge(Steps.message + Steps.coding(attributes, bytes: bytes))
-    }
-
     /// Finds the queues for a message that a client publishes. `publisher` is nil if the client has all rights and no
     /// quota.
     package func route(
         _ message: RoutableMessage, host: ByteString, by publisher: (any Publisher)? = nil
     ) throws(QueueError) -> Publication {
         guard isOpen else { throw .notLeading }
+        context.charge(Steps.message)
         return try router.route(message, host: host, by: publisher)
     }
 
@@ -34,7 +30,7 @@ extension QueueManager {
 
     /// Adds a message to its queues, in one log entry. Returns false if a queue is full; the other queues get their
     /// copies.
-    package func publish(_ publication: Publication) -> Bool {
+    package func publish(_ publication: Publication, as operation: OperationID? = nil) -> Bool {
         guard isOpen else { return false }
         log.ensureCapacity(for: publication.byteCount)
         var full: [LeaderQueue] = []
@@ -47,6 +43,7 @@ extension QueueManager {
                 full.append(queue)
             }
         }
+        log.record(operation, full.isEmpty ? nil : .refused)
         // The dead letters come last, because they get only the space that is left in the entry.
         for queue in full where queue.settings.overflow == .rejectAndDeadLetter {
             deadLetters.add(refused: publication, by: queue)
@@ -75,6 +72,16 @@ extension QueueManager {
         }
     }
 
+    /// Returns the last message of a spool's transaction, with a header that tells which earlier ones are `unrouted`.
+    package func recording(unrouted: [Bool], in publication: Publication) -> Publication {
+        var (result, format) = (publication, context.environment.format)
+        if case .success(var properties) = Result(catching: { try format.init(publication.message.properties) }) {
+            properties.record(unrouted: unrouted)
+            result.message.properties = properties.encoded
+        }
+        return result
+    }
+
     /// Carries out a transaction in one log entry, or throws and changes nothing. Rejected messages become dead letters
     /// in a later entry, because they must be read first.
     package func commit(_ publications: [Publication], _ dispositions: [(Receipt, Disposition)]) throws(QueueError) {
@@ -85,17 +92,14 @@ extension QueueManager {
         if bytes > maximumBytes { throw .transactionTooLarge(bytes: bytes, limit: maximumBytes) }
         try requireFitting(copies: publications.reduce(0) { $0 + $1.queues.count })
         var added: [QueueID: MessageCount] = [:]
-        var memory = 0
         for publication in publications {
-            for id in publication.queues {
-                added[id, default: MessageCount()].add(bytes: publication.message.body.count)
-                if id >= LeaderQueue.firstExclusiveID { memory += publication.message.memoryBytes }
-            }
+            let size = publication.message.body.count
+            for id in publication.queues { added[id, default: MessageCount()].add(bytes: size) }
         }
         if added.count > maximumQueues { throw .tooManyQueuesInTransaction(limit: maximumQueues) }
         for (id, sum) in added.sorted(by: { $0.key < $1.key }) {
             guard let queue = registry.queue(id) else { continue }
-            guard writer.hasCapacity(in: queue, for: Int(sum.count), bytes: Int(sum.bytes), memory: memory) else {
+            guard writer.hasCapacity(in: queue, for: Int(sum.count), bytes: Int(sum.bytes)) else {
                 throw .full(queue.name)
             }
         }

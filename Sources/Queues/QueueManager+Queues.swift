@@ -5,11 +5,10 @@ import HoldfastRecords
 
 /// Requests that declare, purge and delete queues.
 extension QueueManager {
-    /// Maximum size of the arguments of a queue, an exchange or a binding, in bytes.
-    private static let maximumArgumentBytes = 4_096
+    /// Maximum number of exclusive queues of one connection.
+    private static let maximumExclusiveQueues = 10_000
 
-    /// Creates the queue, or checks that the existing queue has an equivalent declaration. An exclusive queue exists
-    /// only in this node's memory.
+    /// Creates the queue, or checks that the existing queue has an equivalent declaration.
     package func declare(
         _ declaration: QueueDeclaration, isExclusive: Bool, by client: QueueClient,
         _ reply: @escaping QueueReply<QueueCounts>
@@ -31,33 +30,25 @@ extension QueueManager {
             }
             if lifecycle.isTakenByTopic(name) { throw .nameTakenByTopic(name) }
             let empty = QueueCounts(ready: 0, consumers: 0)
-            if isExclusive {
-                try lifecycle.createExclusive(declaration, for: client)
-                return reply(.success(empty))
+            if isExclusive, context.broker.exclusiveQueues.numbers(of: client).count >= Self.maximumExclusiveQueues {
+                throw .tooManyExclusiveQueues(limit: Self.maximumExclusiveQueues)
             }
             guard lifecycle.hasCapacity(for: declaration) else { throw .outOfMemory(.queues, user: declaration.owner) }
-            lifecycle.create(declaration) { [self, declaration] result in
+            lifecycle.create(declaration, for: isExclusive ? client : nil) { [self, declaration] result in
                 // A topic with this name was created just before. Try again: the queue may replace an empty,
                 // auto-created topic.
                 guard case .failure(.broker(.topicExists(name: name.topicName))) = result else {
                     return reply(result.map { empty })
                 }
-                declare(declaration, isExclusive: false, by: client, reply)
+                declare(declaration, isExclusive: isExclusive, by: client, reply)
             }
         }
     }
 
-    /// Checks the size of a client's arguments, and returns them without duplicates.
     func validated(_ arguments: FieldTable, of resource: QueueResource) throws(QueueError) -> FieldTable {
-        let size = 4 + PackedTable(arguments).byteCount
         // The arguments are decoded and encoded several times on their way into the log and out of it.
-        context.charge(4 * Steps.decoding(bytes: size))
-        if size > Self.maximumArgumentBytes { throw .argumentsTooLarge(bytes: size, limit: Self.maximumArgumentBytes) }
-        do {
-            return try arguments.withoutDuplicates()
-        } catch {
-            throw .invalidArgument(resource, error)
-        }
+        context.charge(4 * Steps.decoding(bytes: 4 + PackedTable(arguments).byteCount))
+        return try arguments.validated(for: resource)
     }
 
     private static func require(
@@ -79,21 +70,29 @@ extension QueueManager {
 
     private func count(_ queue: LeaderQueue, _ reply: @escaping QueueReply<QueueCounts>) throws(QueueError) {
         queue.usage.lastAt = context.now
+        // Publishers declare their queues, too. They get a count that may be too high, instead of a pause.
+        if registry.sessions.withholds(queue) { return reply(.success(queue.counts)) }
         try dispatcher.afterServing(queue, reply) { reply(.success(queue.counts)) }
     }
 
     /// Removes the ready messages, and the dead letters that have waited long enough for an alarm. Replies with the
     /// number of removed messages. Unacked messages stay.
-    package func purge(queue name: QueueName, by client: QueueClient, _ reply: @escaping QueueReply<Int>) {
+    package func purge(
+        queue name: QueueName, by client: QueueClient, as operation: OperationID? = nil, check: RemovalCheck? = nil,
+        _ reply: @escaping QueueReply<Int>
+    ) {
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
-            try dispatcher.afterServing(queue, reply) { [self] in purge(queue, reply) }
+            try dispatcher.afterServing(queue, reply) { [self] () throws(QueueError) in
+                try check?(queue.id)
+                purge(queue, as: operation, reply)
+            }
         }
     }
 
-    private func purge(_ queue: LeaderQueue, _ reply: @escaping QueueReply<Int>) {
+    private func purge(_ queue: LeaderQueue, as operation: OperationID?, _ reply: @escaping QueueReply<Int>) {
         var count = queue.messages.ready.count
-        var purged = queue.messages.takeAll(isPadded: queue.owner == nil)
+        var purged = queue.messages.takeAll()
         // Dead letters without an alarm are kept: they left the queue before the purge, and will soon be moved.
         for backlog in queue.backlogs where backlog.alarmReason(now: context.now) != nil {
             for range in backlog.offsets { purged.insert(range) }
@@ -106,6 +105,7 @@ extension QueueManager {
             log.ensureCapacity(for: PendingQueueUpdate.settleBytes)
             log.settle(range, in: queue)
         }
+        log.record(operation, .removed(QueueRemoval(queue.id, messages: Int(count))))
         monitor.countDrop(.purged, in: queue, count: count)
         scheduler.markDue(queue)
         log.whenStored { [count] in reply($0 ? .success(Int(count)) : .failure(.notLeading)) }
@@ -113,8 +113,8 @@ extension QueueManager {
 
     /// Deletes a queue with its bindings. Replies with the number of its ready messages; 0 if the queue does not exist.
     package func delete(
-        queue name: QueueName, ifUnused: Bool, ifEmpty: Bool, by client: QueueClient,
-        _ last: @escaping QueueReply<Int>
+        queue name: QueueName, ifUnused: Bool, ifEmpty: Bool, by client: QueueClient, as operation: OperationID? = nil,
+        check: RemovalCheck? = nil, _ last: @escaping QueueReply<Int>
     ) {
         let (cascades, reply) = cascade(before: last)
         let deleted: QueueReply<Int> = { result in
@@ -123,9 +123,11 @@ extension QueueManager {
         log.perform(on: [name], deleted) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
             try dispatcher.afterServing(queue, deleted) { [self] () throws(QueueError) in
+                try check?(queue.id)
                 let counts = queue.counts
                 if ifUnused, counts.consumers > 0 { throw .inUse(.queue(name)) }
                 if ifEmpty, hasMessages(queue) { throw .notEmpty(name) }
+                log.record(operation, .removed(QueueRemoval(queue.id, messages: counts.ready)))
                 lifecycle.delete(queue, for: cascades) { reply($0.map { counts.ready }) }
             }
         }
@@ -133,8 +135,17 @@ extension QueueManager {
 
     /// Whether the queue has unsettled messages, or will have some before a deletion is applied.
     private func hasMessages(_ queue: LeaderQueue) -> Bool {
-        let end = queue.key.flatMap(context.proposedEndOffset)
+        let end = context.proposedEndOffset(of: queue.key)
         return !queue.messages.ready.isEmpty || queue.unacked.count > 0 || !queue.backlogs.isEmpty
             || queue.uncommitted.count > 0 || end ?? 0 > queue.messages.end
+    }
+}
+
+extension FieldTable {
+    /// Checks the size of the arguments of a queue, an exchange or a binding, and returns them without duplicates.
+    package func validated(for resource: QueueResource) throws(QueueError) -> FieldTable {
+        let (size, limit) = (4 + PackedTable(self).byteCount, 4_096)
+        if size > limit { throw .argumentsTooLarge(bytes: size, limit: limit) }
+        do { return try withoutDuplicates() } catch { throw .invalidArgument(resource, error) }
     }
 }

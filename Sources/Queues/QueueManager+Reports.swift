@@ -24,13 +24,12 @@ extension Replica {
     /// ready, and the other numbers are 0.
     package func report(ofQueue name: QueueName) -> QueueReport? {
         if let manager = leader?.queues { return manager.report(of: name) }
-        guard let number = broker.topicNumber(named: name.topicName), let queue = broker.queue(ofTopic: number) else {
-            return nil
-        }
+        guard let number = broker.number(ofQueue: name), let queue = broker.queue(ofTopic: number) else { return nil }
         return QueueReport(
-            declaration: queue.declaration, isExclusive: false, ready: Int(broker.size(ofTopic: number).records),
-            unacked: 0, deadLettersWaiting: 0, alarm: nil, consumers: 0, counters: QueueCounters(),
-            publishedPerSecond: 0, deliveredPerSecond: 0, oldestMilliseconds: nil)
+            declaration: queue.declaration, isExclusive: queue.session != nil,
+            ready: Int(broker.size(ofTopic: number).records), unacked: 0, deadLettersWaiting: 0, alarm: nil,
+            consumers: 0, counters: QueueCounters(), publishedPerSecond: 0, deliveredPerSecond: 0,
+            oldestMilliseconds: nil)
     }
 }
 
@@ -63,7 +62,6 @@ package struct ExchangeReport: Sendable {
 
 /// Reports for operators.
 extension QueueManager {
-    package var exclusiveCount: Int { registry.exclusive.byName.count }
     /// Dropped messages of all queues and exchanges in this term.
     package var drops: [DropReason: UInt64] { monitor.drops }
 
@@ -80,10 +78,10 @@ extension QueueManager {
         // The topic names of a virtual host have a common prefix, which is empty for the default virtual host.
         let prefix = host.map { QueueName(host: $0, name: "").topicName } ?? ""
         var found: [(name: String, queue: LeaderQueue)] = []
-        for (name, queue) in registry.exclusive.byName[
-            registry.exclusive.byName.lowerBound { $0.topic < max(first, prefix) }...]
-        {
+        let exclusive = context.broker.exclusiveQueues.byName
+        for (name, number) in exclusive[exclusive.lowerBound { $0.topic < max(first, prefix) }...] {
             if !withExclusive || found.count == limit || !name.hasPrefix(prefix) { break }
+            guard let queue = registry.queue(QueueID(number)) else { continue }
             if queue.name.host == host ?? queue.name.host { found.append((name, queue)) }
         }
         var stored = 0
@@ -99,16 +97,6 @@ extension QueueManager {
         return found.sorted { $0.name < $1.name }.prefix(limit).map { report(of: $0.queue, reads: true) }
     }
 
-    /// Id, name and message count of each exclusive queue. Older queues have lower ids.
-    package var exclusiveDepths: [(id: QueueID, name: QueueName, messages: Int64)] {
-        registry.exclusive.byName.map { ($1.id, $1.name, Int64($1.memory.count)) }
-    }
-
-    /// Whether the queue is exclusive to `client`.
-    package func belongs(_ name: QueueName, to client: QueueClient) -> Bool {
-        registry.queue(named: name)?.owner == client
-    }
-
     package func consumers(of name: QueueName) -> [any QueueConsumer] {
         registry.queue(named: name)?.consumers.all ?? []
     }
@@ -116,8 +104,7 @@ extension QueueManager {
     /// Returns the bindings to a queue that are at the positions `rows` of the full list.
     package func bindings(to name: QueueName, rows: Range<Int>) -> BindingPage {
         guard let queue = registry.queue(named: name) else { return BindingPage() }
-        let index = queue.owner == nil ? context.broker.routing.bindings : registry.router.transient
-        return page(of: [index.bindings(to: queue.id, rows: rows)])
+        return page(of: context.broker.routing.bindings.bindings(to: queue.id, rows: rows))
     }
 
     /// Sums over all queues, computed in one call. With many queues this blocks the event loop: use `QueueTotalsScan`.
@@ -160,15 +147,13 @@ extension QueueManager {
     package func report(ofExchange name: QueueName, rows: Range<Int>) -> ExchangeReport? {
         guard !name.name.isEmpty, let exchange = context.broker.routing[name] else { return nil }
         let stored = context.broker.routing.bindings.bindings(from: name, rows: rows)
-        let rest = rows.lowerBound - stored.total..<rows.upperBound - stored.total
-        let transient = registry.router.transient.bindings(from: name, rows: rest)
-        return ExchangeReport(declaration: exchange, bindings: page(of: [stored, transient]))
+        return ExchangeReport(declaration: exchange, bindings: page(of: stored))
     }
 
-    private func page(of parts: [BindingIndex.Page]) -> BindingPage {
+    private func page(of found: BindingIndex.Page) -> BindingPage {
         var page = BindingPage()
-        page.rows = parts.flatMap(\.rows).compactMap { request(for: $1, from: $0) }
-        page.total = parts.reduce(0) { $0 + $1.total }
+        page.rows = found.rows.compactMap { request(for: $1, from: $0) }
+        page.total = found.total
         return page
     }
 

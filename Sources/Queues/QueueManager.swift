@@ -33,7 +33,7 @@ package final class QueueManager: QueueService {
         monitor = QueueMonitor(context)
         reader = MessageReader(context, scheduler)
         registry = QueueRegistry(context, scheduler, monitor, reader)
-        log = QueueLog(context, scheduler, registry)
+        log = QueueLog(context, scheduler)
         let scanner = QueueScanner(context, scheduler, reader, log)
         lifecycle = QueueLifecycle(context, scheduler, monitor, registry, log)
         router = MessageRouter(context, registry)
@@ -49,15 +49,8 @@ package final class QueueManager: QueueService {
 
     /// False once leadership has ended. The manager then refuses requests, and ignores all other calls.
     package var isOpen: Bool { context.isOpen }
-    /// Whether sessions must defer their next frames until the next turn of the event loop.
+    /// Whether sessions must defer their next operations until the next turn of the event loop.
     package var isBusy: Bool { context.budget.isSpent(.requests) }
-
-    package func newClient() -> QueueClient { lifecycle.newClient() }
-
-    /// Deletes the exclusive queues of a connection that has ended.
-    package func disconnect(_ client: QueueClient, _ cascade: Cascade = Cascade()) {
-        lifecycle.disconnect(client, cascade)
-    }
 
     /// Calls `done` with true when all changes so far are committed, and a majority has confirmed this leader since the
     /// call. `done` gets false if leadership ends first. Callbacks run in order, at the end of a turn of the event
@@ -75,13 +68,12 @@ package final class QueueManager: QueueService {
         else { return true }
         let proposed = (context.proposedEndOffset(of: key) ?? applied) - applied
         let count = 1 + Int(max(proposed - queue.uncommitted.count, 0))
-        return writer.hasCapacity(in: queue, for: count, bytes: 1, memory: 0)
+        return writer.hasCapacity(in: queue, for: count, bytes: 1)
     }
 
     package func tick() {
         scheduler.tick()
         log.tick()
-        registry.router.sweep(limit: Replica.bindingsSweptPerTick)
         reader.prune(queueCount: registry.loaded.count)
         monitor.reportNotices(now: context.now)
         guard !context.broker.internalQueues.isEmpty else { return }
@@ -132,8 +124,7 @@ package final class QueueManager: QueueService {
         let isJustConfirmed = log.takeConfirmation()
         if isJustConfirmed { scheduler.onLeadershipConfirmed() }
         guard isOpen, !context.isBudgetSpent else { return }
-        scheduler.admitElapsed { registry.loaded[$0] ?? registry.exclusive.draining[$0] }
-        lifecycle.deleteOrphanedQueues()
+        scheduler.admitElapsed { registry.loaded[$0] }
         // Background work leaves the larger part of the budget to the queues that are due.
         registry.examineTopics(steps: context.settings.stepsPerTurn / 8)
         lifecycle.deleteUnboundExchanges(steps: context.settings.stepsPerTurn / 8)
@@ -145,7 +136,7 @@ package final class QueueManager: QueueService {
         for _ in 0..<scheduler.dueCount {
             guard isOpen, !context.isBudgetSpent, let (queue, isConfirmed) = scheduler.takeDue() else { return }
             context.charge(Steps.queue)
-            dispatcher.serve(queue, mayDeliver: isConfirmed || isJustConfirmed || queue.owner != nil)
+            dispatcher.serve(queue, mayDeliver: isConfirmed || isJustConfirmed)
         }
     }
 

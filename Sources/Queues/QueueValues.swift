@@ -2,9 +2,6 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 
-/// Identifies one client connection (`QueueManager.newClient`). 0 is the operator, who may use all exclusive queues.
-package typealias QueueClient = UInt64
-
 package typealias QueueReply<Value> = (Result<Value, QueueError>) -> Void
 
 package struct QueueCounts: Equatable, Sendable {
@@ -12,28 +9,42 @@ package struct QueueCounts: Equatable, Sendable {
     package let consumers: Int
 }
 
+/// Called just before a purge or a deletion takes effect. It can throw to prevent that.
+package typealias RemovalCheck = (QueueID) throws(QueueError) -> Void
+
+/// Identifies an operation of a session. The operation's log entry records that it has taken effect.
+package struct OperationID: Sendable {
+    let client: QueueClient
+    let number: UInt64
+
+    package init(_ client: QueueClient, _ number: UInt64) { (self.client, self.number) = (client, number) }
+}
+
 /// Proof that a client holds a message. Its session must pass it to `QueueManager.settle` exactly once.
 package struct Receipt: Equatable, Sendable {
     package let queue: QueueID
     let message: ReadyMessages.Summary
     let attempts: ReadyMessages.Attempts
+    /// Whether the client acknowledges the message. If not, its node does so on arrival, and the message never counts
+    /// as unacked.
+    package let needsAck: Bool
 
     package var offset: Int64 { message.offset }
 }
 
 /// A message for a client.
-package struct Delivery: Sendable {
+package struct Delivery: Equatable, Sendable {
     package let message: QueueMessage
-    /// Receipt for settling the message; nil if the client does not acknowledge, and the message is already settled.
-    package let receipt: Receipt?
+    package let receipt: Receipt
     /// False only if no leader has delivered this message before.
     package let isRedelivered: Bool
-    /// Number of failed deliveries since this node began to lead.
-    package let failures: Int
+
+    /// Number of failed deliveries.
+    package var failures: Int { Int(receipt.attempts.failures) }
 }
 
 /// A client's decision about a message that it holds.
-package enum Disposition: Sendable {
+package enum Disposition: UInt8, Sendable, BinaryCodable {
     case ack
     /// The message becomes a dead letter.
     case reject
@@ -59,7 +70,7 @@ package protocol QueueConsumer: AnyObject {
     func onQueueDeleted()
 }
 
-package struct ConsumerOptions: Sendable {
+package struct ConsumerOptions: Equatable, Sendable {
     /// Whether the queue must have no other consumer.
     package var isExclusive = false
     package var acknowledges = true
@@ -90,7 +101,7 @@ package protocol QueuePolicy: AnyObject {
 
 /// A binding as a client describes it, with names instead of ids.
 package struct BindingRequest: Equatable, Sendable {
-    package enum Target: Sendable {
+    package enum Target: UInt8, Sendable, BinaryCodable {
         case queue, exchange
     }
 
@@ -118,7 +129,7 @@ package struct Publication: Sendable {
 
     /// Target queues; empty if the message is unroutable.
     package var queues: [QueueID]
-    let message: QueueMessage
+    var message: QueueMessage
     /// Key of the message's record.
     let key: ByteSlice?
     /// An encoded `MessageHistory`.
@@ -134,6 +145,9 @@ package struct Publication: Sendable {
         lifetime = attributes.lifetime
         priority = attributes.priority
     }
+
+    /// Exchange to which the message was published.
+    package var exchange: ByteString { message.exchange }
 
     /// Approximate size of one copy, in bytes.
     package var size: Int {

@@ -7,6 +7,11 @@ import HoldfastQueues
 import HoldfastRecords
 
 extension Channel {
+    // Memory charged to the connection, in bytes. The values are deliberately high, to limit the number of consumers
+    // and unacked deliveries: a leader restores or ends all those of a connection in one turn of its event loop.
+    private static var consumerCost: Int { 2_048 }
+    private static var deliveryCost: Int { 512 }
+
     func consume(
         _ name: ByteString, _ givenTag: ByteString, _ options: ConsumeOptions, _ arguments: FieldTable
     ) throws(AMQPError) {
@@ -14,20 +19,15 @@ extension Channel {
             throw AMQPError(.notAllowed, "attempt to reuse consumer tag '\(givenTag)'")
         }
         let tag = givenTag.isEmpty ? gateway.newName("amq.ctag-") : givenTag
-        let consumer = Consumer(self, tag: tag, acknowledges: !options.contains(.noAck))
-        try session.hold(Consumer.cost)
-        consumers[tag] = consumer
-        let confirm = { [self] in if !options.contains(.noWait) { send(.consumeOk(consumer: tag)) } }
-        if name == Self.replyQueue {
-            try consumeReplies(consumer, options)
-            return confirm()
-        }
-        let queue = try queueToConsume(name)
-        consumer.queueName = queue.name
+        try session.requireMemory(Self.consumerCost)
         var consumerOptions = ConsumerOptions()
         consumerOptions.isExclusive = options.contains(.exclusive)
         consumerOptions.acknowledges = !options.contains(.noAck)
         consumerOptions.maximumPropertyBytes = session.maximumPropertyBytes
+        let noWait = options.contains(.noWait)
+        if name == Self.replyQueue { return try consumeReplies(tag, consumerOptions, noWait: noWait) }
+        let queue = named(try queueName(name))
+        try require(.read, .queue, queue.name)
         guard arguments["x-stream-offset"] == nil else {
             throw AMQPError(.preconditionFailed, "invalid arg 'x-stream-offset': queue '\(queue.name)' is not a stream")
         }
@@ -37,35 +37,49 @@ extension Channel {
             }
             consumerOptions.priority = priority
         }
-        callManager(
-            { manager.consume(queue, consumer, consumerOptions, by: client, $0) },
-            undo: { [manager] in manager.cancel(consumer, of: $0) }
-        ) { id in
-            consumer.queue = id
-            confirm()
+        authorize(.noDenialOfDelete, on: queue) { [self] in subscribe(to: queue, tag, consumerOptions, noWait: noWait) }
+    }
+
+    private func subscribe(to queue: QueueName, _ tag: ByteString, _ options: ConsumerOptions, noWait: Bool) {
+        let completion = awaitValue { [self] (subscription: Subscription) in
+            consumers[tag] = subscription
+            updateConsumerBytes()
+            if !noWait { send(.consumeOk(consumer: tag)) }
+            // The access rules may have changed during the wait.
+            check(subscription)
+        }
+        queues.consume(queue, tag: tag, options, prefetch: consumerPrefetch, completion)
+    }
+
+    /// Subscribes to direct replies. They pass through an exclusive queue, so they outlive a change of leader.
+    private func consumeReplies(_ tag: ByteString, _ options: ConsumerOptions, noWait: Bool) throws(AMQPError) {
+        if options.acknowledges { throw AMQPError(.preconditionFailed, "reply consumer cannot acknowledge") }
+        guard replyKey == nil else { throw AMQPError(.preconditionFailed, "reply consumer already set") }
+        let name = named(gateway.newName("\(Self.replyQueue)."))
+        replyKey = name.name
+        let queue = QueueDeclaration(name: name, isDurable: false, isAutoDelete: true, arguments: [:], owner: owner)
+        request(.declareQueue(queue, isExclusive: true)) { [self] _ in
+            subscribe(to: name, tag, options, noWait: noWait)
         }
     }
 
     /// Ends a subscription, after the deliveries that earlier frames have caused.
     func cancel(_ tag: ByteString, noWait: Bool) {
-        let confirm = { [self] in if !noWait, state == .open { send(.cancelOk(consumer: tag)) } }
-        let end = { [self] in
-            consumers[tag]?.cancel()
-            if session.cascade.isDone { confirm() } else { whenStored(confirm) }
-        }
-        guard let consumer = consumers[tag], let queue = consumer.queue,
-            manager.hasPendingDeliveries(to: consumer, of: queue)
-        else { return end() }
-        callManager({ manager.whenServed(queue, $0) }) { _ in end() }
+        let confirm = { [self] in if !noWait { send(.cancelOk(consumer: tag)) } }
+        guard let subscription = consumers[tag] else { return confirm() }
+        remove(subscription)
+        queues.cancel(subscription, awaitValue { _ in confirm() })
     }
 
-    private func consumeReplies(_ consumer: Consumer, _ options: ConsumeOptions) throws(AMQPError) {
-        if !options.contains(.noAck) { throw AMQPError(.preconditionFailed, "reply consumer cannot acknowledge") }
-        guard replyKey == nil else { throw AMQPError(.preconditionFailed, "reply consumer already set") }
-        let key = gateway.newName("\(Self.replyQueue).")
-        replyKey = key
-        consumer.takesReplies = true
-        gateway.replyConsumers[key] = consumer
+    func onCancelled(_ subscription: Subscription) {
+        remove(subscription)
+        if session.parameters.supportsCancel { notifyCancel(subscription.tag) }
+    }
+
+    private func remove(_ subscription: Subscription) {
+        if subscription.queueName.name == replyKey { replyKey = nil }
+        consumers[subscription.tag] = nil
+        updateConsumerBytes()
     }
 
     /// Handles `basic.qos`. A running consumer keeps its old limit, unless
@@ -73,34 +87,30 @@ extension Channel {
     func limitPrefetch(size: UInt32, count: UInt16, isGlobal: Bool) throws(AMQPError) {
         guard size == 0 else { throw AMQPError(.notImplemented, "prefetch_size!=0 (\(size))") }
         send(.qosOk)
-        if isGlobal { return sharedPrefetch.change(to: Int(count)) }
+        if isGlobal { return queues.limitChannel(to: count) }
         // As in RabbitMQ, setting the per-consumer limit clears the channel-wide limit.
-        sharedPrefetch.change(to: 0)
-        consumerPrefetch = Int(count)
-        guard session.parameters.changesRunningPrefetch else { return }
-        for consumer in consumers.values { consumer.prefetch = consumerPrefetch }
-        for queue in consumers.values.compactMap(\.queue).sorted() { manager.wake(queue) }
+        queues.limitChannel(to: 0)
+        consumerPrefetch = count
+        if session.parameters.changesRunningPrefetch { queues.limitConsumers(to: count) }
     }
 
     func get(_ name: ByteString, acknowledges: Bool) throws(AMQPError) {
-        let queue = try queueToConsume(name)
-        try session.hold(0)
-        var consumerOptions = ConsumerOptions()
-        (consumerOptions.acknowledges, consumerOptions.maximumPropertyBytes) = (
-            acknowledges, session.maximumPropertyBytes
-        )
-        callManager(
-            { manager.get(queue, consumerOptions, by: client, $0) },
-            undo: { [manager] in if let receipt = $0?.delivery.receipt { manager.settle(receipt, .requeue) } }
-        ) { [self] found in
-            guard let (delivery, ready) = found else { return send(.getEmpty) }
-            let message = delivery.message
-            send(
-                .getOk(
-                    tag: record(delivery.receipt, for: nil), isRedelivered: delivery.isRedelivered,
-                    exchange: message.exchange, key: message.routingKey, messages: UInt32(clamping: ready)))
-            sendContent(message, failures: delivery.failures)
-        }
+        let queue = named(try queueName(name))
+        try require(.read, .queue, queue.name)
+        try session.requireMemory(0)
+        var options = ConsumerOptions()
+        (options.acknowledges, options.maximumPropertyBytes) = (acknowledges, session.maximumPropertyBytes)
+        authorize(.noDenialOfDelete, on: queue) { [self] in request(.get(queue, options), respondToGet) }
+    }
+
+    private func respondToGet(_ response: QueueResponse) {
+        guard let delivery = response.delivery else { return send(.getEmpty) }
+        let message = delivery.content.message
+        send(
+            .getOk(
+                tag: delivery.tag, isRedelivered: delivery.content.isRedelivered, exchange: message.exchange,
+                key: message.routingKey, messages: response.messages))
+        sendContent(message, failures: delivery.content.failures)
     }
 
     /// Tells the client that the queue of a consumer is deleted.
@@ -110,20 +120,17 @@ extension Channel {
 
     // MARK: Deliveries
 
-    /// Returns the tag of a new delivery, and keeps its receipt until the client acks it.
-    func record(_ receipt: Receipt?, for consumer: Consumer?) -> UInt64 {
-        lastTag += 1
-        guard let receipt else { return lastTag }
-        unacked.append(UnackedDelivery(tag: lastTag, receipt: receipt, consumer: consumer))
-        session.heldBytes += UnackedDelivery.cost
-        if let consumer {
-            consumer.unacked += 1
-            sharedPrefetch.onDelivered(to: consumer)
-        }
-        return lastTag
+    func onDelivery(_ delivery: ChannelDelivery, for subscription: Subscription) {
+        let message = delivery.content.message
+        send(
+            .deliver(
+                consumer: subscription.tag, tag: delivery.tag, isRedelivered: delivery.content.isRedelivered,
+                exchange: message.exchange, key: message.routingKey))
+        sendContent(message, failures: delivery.content.failures)
     }
 
-    func sendContent(_ message: QueueMessage, failures: Int) {
+    private func sendContent(_ message: QueueMessage, failures: Int) {
+        updateConsumerBytes()
         gateway.metrics.delivered += 1
         gateway.metrics.deliveredBytes += UInt64(message.body.count)
         var properties = failures > 0 ? Self.counting(failures, in: message.properties) : message.properties
@@ -147,34 +154,22 @@ extension Channel {
     // MARK: Acks
 
     func settle(_ tag: UInt64, multiple: Bool, _ disposition: Disposition) throws(AMQPError) {
-        let isKnown: Bool
-        if transaction == nil {
-            isKnown = unacked.remove(tag, multiple: multiple) { finish($0, disposition) }
-        } else {
-            try countOperation(bytes: 0)
-            isKnown = unacked.remove(tag, multiple: multiple) { transaction?.add($0, disposition) }
+        if transaction != nil { try countOperation(bytes: 0) }
+        guard queues.settle(tag, multiple: multiple, disposition) else {
+            throw AMQPError(.preconditionFailed, "unknown delivery tag \(tag)")
         }
-        if !isKnown { throw AMQPError(.preconditionFailed, "unknown delivery tag \(tag)") }
+        updateConsumerBytes()
     }
 
     func recover(requeue: Bool) throws(AMQPError) {
         guard requeue else { throw AMQPError(.notImplemented, "requeue=false") }
-        settleAll(.requeue)
-        session.link.markDirty()
+        queues.requeueAll()
+        updateConsumerBytes()
     }
 
-    func settleAll(_ disposition: Disposition) { _ = unacked.remove(0, multiple: true) { finish($0, disposition) } }
-
-    private func finish(_ delivery: UnackedDelivery, _ disposition: Disposition) {
-        release(delivery)
-        manager.settle(delivery.receipt, disposition)
-    }
-
-    /// Frees the memory and the prefetch credit that a delivery used.
-    func release(_ delivery: UnackedDelivery) {
-        session.heldBytes -= UnackedDelivery.cost
-        guard let consumer = delivery.consumer else { return }
-        consumer.unacked -= 1
-        sharedPrefetch.onSettled()
+    func updateConsumerBytes() {
+        let bytes = consumers.count * Self.consumerCost + queues.unackedCount * Self.deliveryCost
+        session.heldBytes += bytes - consumerBytes
+        consumerBytes = bytes
     }
 }

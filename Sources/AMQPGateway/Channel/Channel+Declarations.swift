@@ -14,41 +14,40 @@ extension Channel {
             try declareExchange(name, type, options, arguments)
         case .exchangeDelete(let name, let ifUnused, let noWait):
             try require(.delete, .exchange, name)
-            callManager(
-                { manager.delete(exchange: named(name), ifUnused: ifUnused, $0) }, reply(.exchangeDeleteOk, noWait))
+            request(.deleteExchange(named(name), ifUnused: ifUnused), reply(.exchangeDeleteOk, noWait))
         case .exchangeBind(let destination, let source, let key, let noWait, let arguments):
-            let request = try binding(.exchange, destination, source, key, arguments)
-            callManager({ manager.bind(request, by: client, $0) }, reply(.exchangeBindOk, noWait))
+            request(.bind(try binding(.exchange, destination, source, key, arguments)), reply(.exchangeBindOk, noWait))
         case .exchangeUnbind(let destination, let source, let key, let noWait, let arguments):
-            let request = try binding(.exchange, destination, source, key, arguments)
-            try requireNoDenialOfDelete(.exchange, request.destination)
-            callManager({ manager.unbind(request, by: client, $0) }, reply(.exchangeUnbindOk, noWait))
+            let binding = try binding(.exchange, destination, source, key, arguments)
+            try requireNoDenialOfDelete(.exchange, binding.destination)
+            request(.unbind(binding), reply(.exchangeUnbindOk, noWait))
         case .queueDeclare(let name, let options, let arguments): try declareQueue(name, options, arguments)
         case .queueBind(let queue, let exchange, let key, let noWait, let arguments):
-            let request = try binding(.queue, queue, exchange, key, arguments)
-            callManager({ manager.bind(request, by: client, $0) }, reply(.queueBindOk, noWait))
+            request(.bind(try binding(.queue, queue, exchange, key, arguments)), reply(.queueBindOk, noWait))
         case .queueUnbind(let queue, let exchange, let key, let arguments):
-            let request = try binding(.queue, queue, exchange, key, arguments)
-            try requireNoDenialOfDelete(.queue, request.destination)
-            callManager({ manager.unbind(request, by: client, $0) }, reply(.queueUnbindOk, false))
+            let binding = try binding(.queue, queue, exchange, key, arguments)
+            authorize(.noDenialOfDelete, on: named(binding.destination)) { [self] in
+                request(.unbind(binding), reply(.queueUnbindOk, false))
+            }
         case .queuePurge(let name, let noWait):
-            let queue = try queueToEmpty(name)
-            callManager({ manager.purge(queue: queue, by: client, $0) }) { [self] count in
-                if !noWait { send(.queuePurgeOk(messages: UInt32(clamping: count))) }
+            let queue = named(try queueName(name))
+            authorize(.delete, on: queue) { [self] in
+                request(.purge(queue)) { [self] in if !noWait { send(.queuePurgeOk(messages: $0.messages)) } }
             }
         case .queueDelete(let name, let ifUnused, let ifEmpty, let noWait):
-            let queue = try queueToEmpty(name)
+            let queue = named(try queueName(name))
             deferredCancels = []
-            callManager({ manager.delete(queue: queue, ifUnused: ifUnused, ifEmpty: ifEmpty, by: client, $0) }) {
-                [self] count in
-                if !noWait { send(.queueDeleteOk(messages: UInt32(clamping: count))) }
-                for tag in deferredCancels.take() ?? [] { notifyCancel(tag) }
+            authorize(.delete, on: queue) { [self] in
+                request(.deleteQueue(queue, ifUnused: ifUnused, ifEmpty: ifEmpty)) { [self] response in
+                    if !noWait { send(.queueDeleteOk(messages: response.messages)) }
+                    for tag in deferredCancels.take() ?? [] { notifyCancel(tag) }
+                }
             }
         default: throw AMQPError(.commandInvalid, "unimplemented method")
         }
     }
 
-    private func reply(_ method: AMQPMethod, _ noWait: Bool) -> (()) -> Void {
+    private func reply(_ method: AMQPMethod, _ noWait: Bool) -> (QueueResponse) -> Void {
         { [self] _ in if !noWait { send(method) } }
     }
 
@@ -58,7 +57,7 @@ extension Channel {
         let done = reply(.exchangeDeclareOk, options.contains(.noWait))
         if options.contains(.passive) {
             if !name.isEmpty { try requireAnyRight(.exchange, name) }
-            return callManager({ manager.inspect(exchange: named(name), $0) }, done)
+            return request(.inspectExchange(named(name)), done)
         }
         guard let type = ExchangeType.allCases.first(where: { ByteString($0.name) == type }) else {
             throw AMQPError(.preconditionFailed, "unknown exchange type '\(type)'")
@@ -71,26 +70,33 @@ extension Channel {
         let declaration = ExchangeDeclaration(
             name: named(name), type: type, isDurable: options.contains(.durable),
             isAutoDelete: options.contains(.autoDelete), isInternal: options.contains(.isInternal),
-            arguments: arguments, owner: owner)
-        callManager({ manager.declare(declaration, $0) }, done)
+            arguments: try checked(arguments, of: .exchange(named(name))), owner: owner)
+        request(.declareExchange(declaration), done)
     }
 
     private func declareQueue(_ given: ByteString, _ options: QueueOptions, _ arguments: FieldTable) throws(AMQPError) {
         let isPassive = options.contains(.passive)
         let name = given.isEmpty ? isPassive ? lastQueue ?? given : gateway.newName("amq.gen-") : given
-        let done = { [self] (messages: Int, consumers: Int) in
+        let done = { [self] (messages: UInt32, consumers: UInt32) in
             lastQueue = name
             if options.contains(.noWait) { return }
-            send(.queueDeclareOk(name: name, messages: UInt32(clamping: messages), consumers: UInt32(consumers)))
+            send(.queueDeclareOk(name: name, messages: messages, consumers: consumers))
         }
-        if name == Self.replyQueue || replyConsumer(name) != nil { return done(0, 1) }
+        if name == Self.replyQueue { return done(0, 1) }
+        if name.hasPrefix(Self.replyQueue) {
+            // A server tests in this way whether the client that it should answer is still there.
+            return queues.request(
+                .inspectQueue(named(name)),
+                awaitResult { result throws(AMQPError) in
+                    guard case .failure(let refusal) = result, refusal.kind != .locked else { return done(0, 1) }
+                    throw isPassive ? AMQPError(refusal) : .reservedName(name)
+                })
+        }
         if isPassive {
             try requireAnyRight(.queue, name)
-            return callManager({ manager.inspect(queue: named(name), by: client, $0) }) { done($0.ready, $0.consumers) }
+            return request(.inspectQueue(named(name))) { done($0.messages, $0.consumers) }
         }
-        if given.hasPrefix("amq.") {
-            throw AMQPError(.accessRefused, "queue name '\(name)' contains reserved prefix 'amq.*'")
-        }
+        if given.hasPrefix("amq.") { throw .reservedName(name) }
         try require(.create, .queue, name)
         // Declaring a queue may replace an empty topic of the same name, so no rule may deny deleting that topic.
         let broker = session.gateway.hub.replica.broker
@@ -100,12 +106,10 @@ extension Channel {
         try requireDeadLetterRights(name, arguments.withTexts)
         let declaration = QueueDeclaration(
             name: named(name), isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),
-            arguments: arguments, owner: owner)
-        // The connection may end before its exclusive queue is created. `undo` then disconnects again to delete the
-        // queue.
-        callManager(
-            { manager.declare(declaration, isExclusive: options.contains(.exclusive), by: client, $0) },
-            undo: { [self] _ in manager.disconnect(client) }, { done($0.ready, $0.consumers) })
+            arguments: try checked(arguments, of: .queue(named(name))), owner: owner)
+        request(.declareQueue(declaration, isExclusive: options.contains(.exclusive))) {
+            done($0.messages, $0.consumers)
+        }
     }
 
     private func binding(
@@ -117,7 +121,15 @@ extension Channel {
         try require(.read, .exchange, source)
         return BindingRequest(
             source: named(source), target: target, destination: destination,
-            key: given.isEmpty && key.isEmpty ? destination : key, arguments: arguments)
+            key: given.isEmpty && key.isEmpty ? destination : key,
+            arguments: try checked(arguments, of: .exchange(named(source))))
+    }
+
+    /// Refuses invalid arguments on this node. Large ones would take much of the leader's memory while they wait.
+    private func checked(_ arguments: FieldTable, of resource: QueueResource) throws(AMQPError) -> FieldTable {
+        do { return try arguments.validated(for: resource) } catch {
+            throw AMQPError(QueueRefusal(error.kind, AMQPProperties.text(for: error)))
+        }
     }
 
     // MARK: Names and rights
@@ -159,6 +171,12 @@ extension Channel {
         } else {
             try require(.write, .exchange, exchange)
         }
+    }
+}
+
+extension AMQPError {
+    fileprivate static func reservedName(_ name: ByteString) -> AMQPError {
+        AMQPError(.accessRefused, "queue name '\(name)' contains reserved prefix 'amq.*'")
     }
 }
 

@@ -1,6 +1,7 @@
 import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
@@ -27,22 +28,20 @@ package enum Outbox {
     /// connection.
     package static let outcomeHeader: ByteString = "x-holdfast-unrouted"
 
-    static func mayBeProgress(_ message: QueueMessage) -> Bool {
-        message.exchange.isEmpty && message.routingKey.hasPrefix("holdfast.spool.")
+    /// Whether this is a progress message whose `outcomeHeader` must be filled in.
+    static func asksForOutcome(_ message: QueueMessage, _ properties: MessageProperties) -> Bool {
+        properties.headers?[outcomeHeader] == .void && message.exchange.isEmpty
+            && message.routingKey.hasPrefix("holdfast.spool.")
     }
 
-    /// Fills in `outcomeHeader` of a transaction's last publish. Returns false if `message` lacks the empty header.
-    static func fillOutcome(
-        _ isUnrouted: [Bool], in message: inout QueueMessage, _ properties: inout MessageProperties
-    ) -> Bool {
-        guard properties.headers?[outcomeHeader] == .void else { return false }
-        let digits = isUnrouted.map { $0 ? UInt8(ascii: "1") : UInt8(ascii: "0") }
-        properties.headers?[outcomeHeader] = .text(ByteString(digits))
-        message.properties = properties.encode()
-        return true
+    /// Makes the outbox's record for a message.
+    static func record(of message: QueueMessage, _ kind: Kind) -> RoutableMessage {
+        var result = RoutableMessage(message)
+        result.recordKey = ByteSlice(utf8: kind.rawValue)
+        return result
     }
 
-    /// Returns whether each publish was unroutable, as stored by `fillOutcome`. Empty if an older build stored nothing.
+    /// Returns whether each publish was unroutable, as `outcomeHeader` tells. Empty if an older build stored nothing.
     package static func outcome(in properties: MessageProperties) -> [Bool] {
         properties.headers?[outcomeHeader]?.text?.bytes.map { $0 == UInt8(ascii: "1") } ?? []
     }
@@ -60,14 +59,6 @@ package enum Outbox {
 
 /// Methods that a spool handles in its own way.
 extension Channel {
-    func publication(of message: QueueMessage, _ kind: Outbox.Kind) throws(AMQPError) -> Publication {
-        do {
-            return try manager.address(message, key: ByteSlice(utf8: kind.rawValue), to: Outbox.name(of: host))
-        } catch {
-            throw AMQPError(error)
-        }
-    }
-
     /// Handles the methods that a spool treats specially, and returns false for all other methods. Stores a declaration
     /// for the cluster and replies with success. Refuses consuming, deleting, purging and unbinding.
     func handleInSpool(_ method: AMQPMethod, _ frame: AMQPFrame) throws(AMQPError) -> Bool {
@@ -75,7 +66,7 @@ extension Channel {
         case .exchangeDeclare(let name, let type, let options, let arguments):
             let kept = AMQPMethod.exchangeDeclare(
                 name: name, type: type, options: options.subtracting(.noWait), arguments: arguments)
-            try keep(options.contains(.passive) ? nil : kept, frame, options.contains(.noWait), .exchangeDeclareOk)
+            keep(options.contains(.passive) ? nil : kept, frame, options.contains(.noWait), .exchangeDeclareOk)
         case .queueDeclare(let name, let options, let arguments):
             if name.isEmpty || options.contains(.exclusive) {
                 throw Self.unsupportedInSpool("exclusive or unnamed queues")
@@ -83,15 +74,15 @@ extension Channel {
             lastQueue = name
             let kept = AMQPMethod.queueDeclare(name: name, options: options.subtracting(.noWait), arguments: arguments)
             let reply = AMQPMethod.queueDeclareOk(name: name, messages: 0, consumers: 0)
-            try keep(options.contains(.passive) ? nil : kept, frame, options.contains(.noWait), reply)
+            keep(options.contains(.passive) ? nil : kept, frame, options.contains(.noWait), reply)
         case .queueBind(let given, let exchange, let key, let noWait, let arguments):
             let queue = try queueName(given)
             let key = given.isEmpty && key.isEmpty ? queue : key
             let kept = AMQPMethod.queueBind(queue: queue, exchange: exchange, key: key, arguments: arguments)
-            try keep(kept, frame, noWait, .queueBindOk)
+            keep(kept, frame, noWait, .queueBindOk)
         case .exchangeBind(let destination, let source, let key, let noWait, let arguments):
             let kept = AMQPMethod.exchangeBind(destination: destination, source: source, key: key, arguments: arguments)
-            try keep(kept, frame, noWait, .exchangeBindOk)
+            keep(kept, frame, noWait, .exchangeBindOk)
         case .consume, .get: throw Self.unsupportedInSpool("consumers")
         case .exchangeDelete, .exchangeUnbind, .queueDelete, .queueUnbind, .queuePurge:
             throw Self.unsupportedInSpool("deleting, purging or unbinding")
@@ -102,18 +93,19 @@ extension Channel {
 
     /// Stores `method` in the outbox, and sends the reply after the commit unless `noWait` is set. `method` is nil for
     /// a passive declaration, which stores nothing.
-    private func keep(
-        _ method: AMQPMethod?, _ frame: AMQPFrame, _ noWait: Bool, _ reply: AMQPMethod
-    ) throws(AMQPError) {
+    private func keep(_ method: AMQPMethod?, _ frame: AMQPFrame, _ noWait: Bool, _ reply: AMQPMethod) {
         if let method {
             guard session.mayStore(frame) else { return }
             var body = ByteWriter()
             method.encode(into: &body)
             let message = QueueMessage(
                 exchange: "", routingKey: "", properties: MessageProperties().encode(), body: body.finish())
-            _ = manager.publish(try publication(of: message, .method))
+            // Use another channel, because the record is neither confirmed nor part of a transaction.
+            let own = connection.addChannel()
+            own.publish(Outbox.record(of: message, .method), [])
+            own.close()
         }
-        whenStored { [self] in if !noWait { send(reply) } }
+        request(.sync) { [self] _ in if !noWait { send(reply) } }
     }
 
     private static func unsupportedInSpool(_ subject: String) -> AMQPError {

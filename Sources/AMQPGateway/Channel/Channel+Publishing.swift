@@ -58,7 +58,7 @@ extension Channel {
         guard header.classID == ContentHeader.basicClass else {
             throw Self.expectedHeader(got: "one for class \(header.classID)")
         }
-        let limit = manager.maximumMessageBytes
+        let limit = gateway.maximumBodyBytes
         guard header.bodySize <= UInt64(limit) else {
             throw AMQPError(
                 .preconditionFailed, "message size \(header.bodySize) is larger than configured max size \(limit)")
@@ -100,19 +100,18 @@ extension Channel {
         }
         gateway.metrics.published += 1
         gateway.metrics.publishedBytes += UInt64(body.count)
-        _ = session.link.chargeProduce(body.count + bytes.count, hasResponse: false)
-        if transaction != nil { return try keep(message, properties, isMandatory: head.isMandatory) }
-        var isTaken = true
-        if let publication = try route(message, properties, isMandatory: head.isMandatory) {
-            isTaken = manager.publish(publication)
+        if transaction != nil { try countMessage(message, properties) }
+        let options: PublishOptions = head.isMandatory ? .mandatory : []
+        if gateway.settings.isSpool {
+            queues.publish(Outbox.record(of: message, head.isMandatory ? .mandatory : .publish), options)
+        } else if Self.isReply(message) {
+            queues.publish(RoutableMessage(message), options.union(.reply))
         } else {
-            replyOrReturn(message, isMandatory: head.isMandatory)
+            queues.publish(try AMQPProperties.prepare(message, properties), options)
         }
-        if !isTaken { gateway.metrics.refused += 1 }
-        if confirms?.add(isTaken: isTaken) == true { session.confirming.append(self) }
     }
 
-    static func decode(_ properties: ByteSlice) throws(AMQPError) -> MessageProperties {
+    private static func decode(_ properties: ByteSlice) throws(AMQPError) -> MessageProperties {
         do { return try MessageProperties(properties) } catch {
             throw AMQPError(.frameError, "cannot decode the properties of a message: \(error)")
         }
@@ -137,65 +136,34 @@ extension Channel {
         }
     }
 
-    /// Finds the queues for a message. Returns nil if no queue gets it.
-    func route(
-        _ message: QueueMessage, _ properties: MessageProperties, isMandatory: Bool
-    ) throws(AMQPError) -> Publication? {
-        if gateway.settings.isSpool { return try publication(of: message, isMandatory ? .mandatory : .publish) }
-        if Self.isReply(message) { return nil }
-        let routable = try AMQPProperties.prepare(message, properties, for: manager)
-        do {
-            let isLimited = !session.link.rights.areUnlimited || session.link.hasProduceQuota
-            let publication = try manager.route(routable, host: host, by: isLimited ? self : nil)
-            if publication.queues.count > 1, session.link.hasProduceQuota {
-                // The quota counts stored bytes, so charge the copies for the other queues. The first is already
-                // charged.
-                _ = session.link.chargeProduce(publication.byteCount - publication.size, hasResponse: false)
-                session.inputState.framesUntilCheck = 0
-            }
-            return publication.queues.isEmpty ? nil : publication
-        } catch {
-            throw AMQPError(error)
-        }
+    private static func isReply(_ message: QueueMessage) -> Bool {
+        message.exchange.isEmpty && message.routingKey.hasPrefix(replyQueue)
+    }
+}
+
+extension Channel: QueueChannelDelegate {
+    var isConfirming: Bool { confirmed != nil && state != .closed }
+
+    func onPublished(_ count: Int, _ result: PublishResult) {
+        if result == .refused { gateway.metrics.refused += UInt64(count) }
+        if result == .unknown { gateway.metrics.abandoned += UInt64(count) }
+        guard let before = confirmed, state != .closed else { return }
+        let last = before + UInt64(count)
+        confirmed = last
+        if result == .accepted { return send(.ack(tag: last, multiple: count > 1)) }
+        for tag in before + 1...last { send(.nack(tag: tag, multiple: false, requeue: false)) }
     }
 
-    /// Handles a message that no queue gets: it is a direct reply, or unroutable.
-    func replyOrReturn(_ message: QueueMessage, isMandatory: Bool) {
-        if Self.isReply(message), let consumer = replyConsumer(message.routingKey) { return consumer.reply(message) }
+    func onUnrouted(_ publish: (message: RoutableMessage, options: PublishOptions)) {
         gateway.metrics.unroutable += 1
-        guard isMandatory else {
-            let isReply = Self.isReply(message)
-            let name = named(isReply ? Self.replyQueue : message.exchange)
-            return manager.countDrop(isReply ? .replyLost : .unroutable, at: name)
-        }
-        let code = ReplyCode.noRoute
+        guard publish.options.contains(.mandatory), state != .closed else { return }
+        let (code, message) = (ReplyCode.noRoute, publish.message.message)
         let text = ByteString(code.name)
         send(.returned(code: code.rawValue, text: text, exchange: message.exchange, key: message.routingKey))
         session.output.content(properties: message.properties, body: message.body, channel: number)
     }
 
-    private static func isReply(_ message: QueueMessage) -> Bool {
-        message.exchange.isEmpty && message.routingKey.hasPrefix(replyQueue)
-    }
-
-    func replyConsumer(_ key: ByteString) -> Consumer? {
-        gateway.replyConsumers[key].flatMap { $0.channel.host == host ? $0 : nil }
-    }
-
-    /// Sends the confirms for all publishes since the last call, once these publishes are committed.
-    func scheduleConfirms() {
-        guard let replies = confirms?.takeReplies() else { return }
-        whenAcknowledged { [self] isStored in
-            guard isStored, state != .closed else { return }
-            for reply in replies { send(reply) }
-        }
-    }
-}
-
-extension Channel: Publisher {
-    var payer: ByteString? { session.link.hasProduceQuota ? owner : nil }
-
-    func mayWrite(to queue: QueueName) -> Bool {
-        session.link.rights.areUnlimited || session.link.rights.allow(.write, .topic, queue.topicName)
+    func onFailed(_ refusal: QueueRefusal, inCommit: Bool) {
+        if state == .open { fail(AMQPError(refusal), method: inCommit ? AMQPMethod.txCommit.id : Self.publishID) }
     }
 }

@@ -8,37 +8,51 @@ import HoldfastQueues
 /// Rights for the methods that remove messages. An exclusive queue ends with its connection anyway, so its owner needs
 /// no right to delete.
 extension Channel {
-    /// The queue that a purge or a deletion names, if the client may delete its messages.
-    func queueToEmpty(_ given: ByteString) throws(AMQPError) -> QueueName {
-        let name = try queueName(given)
-        if !manager.belongs(named(name), to: client) { try require(.delete, .queue, name) }
-        return named(name)
+    enum RemovalRight {
+        case delete, noDenialOfDelete
     }
 
-    /// The queue that `basic.consume` or `basic.get` names, if the client may take its messages.
-    func queueToConsume(_ given: ByteString) throws(AMQPError) -> QueueName {
-        let name = try queueName(given)
-        try require(.read, .queue, name)
-        try requireNoDenialOfDelete(.queue, name)
-        return named(name)
+    /// Runs `body` if the client has the right, or owns the queue. Otherwise closes the channel. Only the leader knows
+    /// the owner for sure, so `body` may run later.
+    func authorize(_ right: RemovalRight, on queue: QueueName, then body: @escaping () -> Void) {
+        let rights = session.link.rights
+        if rights.areUnlimited { return body() }
+        let topic = queue.topicName
+        let hasRight = right == .delete ? rights.allow(.delete, .topic, topic) : !rights.deny(.delete, .topic, topic)
+        if hasRight { return body() }
+        queues.request(
+            .checkOwner(queue),
+            awaitResult { [self] result throws(AMQPError) in
+                switch (result, right) {
+                case (.success, _): break
+                case (.failure, .delete): try require(.delete, .queue, queue.name)
+                case (.failure, .noDenialOfDelete): try requireNoDenialOfDelete(.queue, queue.name)
+                }
+                body()
+            })
     }
 
     /// Throws if an access rule explicitly denies `delete` on the resource. Such a rule also forbids consuming, which
     /// removes messages, and unbinding, which keeps messages from arriving.
     func requireNoDenialOfDelete(_ kind: BindingRequest.Target, _ name: ByteString) throws(AMQPError) {
         let link = session.link
-        if link.rights.areUnlimited || kind == .queue && manager.belongs(named(name), to: client) { return }
+        if link.rights.areUnlimited { return }
         guard link.rights.mustRefuse(ifDenied: .delete, .topic, named(name).topicName) else { return }
         let resource = "\(kind == .queue ? "queue" : "exchange") '\(name)' in vhost '\(host)'"
         throw AMQPError(.accessRefused, "a rule denies delete on \(resource) to user '\(link.client.user)'")
     }
 
     /// Closes the channel if the access rules no longer allow one of its consumers. Unacked messages are requeued.
-    func checkConsumers() {
+    func checkConsumers() { consumers.values.sorted { $0.queueName < $1.queueName }.forEach(check) }
+
+    func check(_ subscription: Subscription) {
+        let name = subscription.queueName.name
+        guard state == .open, name != replyKey else { return }
         do throws(AMQPError) {
-            for name in consumers.values.compactMap(\.queueName).sorted() { _ = try queueToConsume(name) }
+            try require(.read, .queue, name)
+            if !subscription.ownsQueue { try requireNoDenialOfDelete(.queue, name) }
         } catch {
-            interrupt(error)
+            fail(error, method: 0)
         }
     }
 }

@@ -21,35 +21,36 @@ final class Channel {
 
     let number: UInt16
     let session: AMQPSession
-    let manager: QueueManager
-    let client: QueueClient
+    let connection: QueueConnection
+    /// The channel's way to the queues.
+    let queues: QueueChannel
     let host: ByteString
     private(set) var state = State.open
     /// Last queue declared on this channel. An empty queue name in a method refers to this queue.
     var lastQueue: ByteString?
 
     var incoming: IncomingMessage?
-    /// State of publisher confirms; nil until `confirm.select`.
-    var confirms: Confirms?
+    /// Number of publishes that have their ack or nack; nil until `confirm.select`.
+    var confirmed: UInt64?
     /// Open transaction; nil until `tx.select`.
     var transaction: Transaction?
 
-    var consumers: [ByteString: Consumer] = [:]
+    var consumers: [ByteString: Subscription] = [:]
     /// Tags of the consumers that have lost their queue during this channel's `queue.delete`; nil at other times. As in
     /// RabbitMQ, `basic.cancel` is sent after `delete-ok`: py-amqp treats an earlier cancel as a failed deletion.
     var deferredCancels: [ByteString]?
-    /// Routing key by which direct replies reach this channel; nil if it does not consume them.
+    /// Name of the exclusive queue that gets this channel's direct replies; nil if it does not consume them.
     var replyKey: ByteString?
-    var lastTag: UInt64 = 0
-    var unacked = UnackedDeliveries()
+    /// Memory that is charged to the connection for consumers and unacked deliveries, in bytes.
+    var consumerBytes = 0
     /// Limit for the unacked deliveries of each new consumer; 0 if there is none.
-    var consumerPrefetch = 0
-    let sharedPrefetch = SharedPrefetch()
+    var consumerPrefetch: UInt16 = 0
 
-    init(_ number: UInt16, of session: AMQPSession, _ queueSession: QueueSession) {
+    init(_ number: UInt16, of session: AMQPSession, _ connection: QueueConnection) {
         self.number = number
         self.session = session
-        (manager, client, host) = (queueSession.manager, queueSession.client, queueSession.host)
+        (self.connection, queues, host) = (connection, connection.addChannel(), session.parameters.host)
+        queues.delegate = self
     }
 
     var gateway: AMQPGateway { session.gateway }
@@ -71,14 +72,15 @@ final class Channel {
         switch method {
         case .publish(let exchange, let key, let isMandatory, let isImmediate):
             if isImmediate { throw AMQPError(.notImplemented, "immediate=true") }
-            guard transaction != nil || session.mayStore(frame) else { return }
+            guard session.mayStore(frame) else { return }
             incoming = IncomingMessage(exchange: exchange, key: key, isMandatory: isMandatory)
         case .ack(let tag, let multiple): try settle(tag, multiple: multiple, .ack)
         case .nack(let tag, let multiple, let requeue):
             try settle(tag, multiple: multiple, requeue ? .requeue : .reject)
         case .reject(let tag, let requeue): try settle(tag, multiple: false, requeue ? .fail : .reject)
-        case .txCommit: try commit(frame)
+        case .txCommit: try commit()
         default:
+            guard session.mayRespond(to: frame) else { return }
             let method = method.withoutLineEnds
             if gateway.settings.isSpool, try handleInSpool(method, frame) { return }
             try handleRare(method)
@@ -107,57 +109,46 @@ final class Channel {
             send(.recoverOk)
         case .confirmSelect(let noWait):
             if transaction != nil { throw AMQPError(.preconditionFailed, "cannot switch from tx to confirm mode") }
-            confirms = confirms ?? Confirms()
+            confirmed = confirmed ?? 0
             if !noWait { send(.confirmSelectOk) }
         case .txSelect:
-            if confirms != nil { throw AMQPError(.preconditionFailed, "cannot switch from confirm to tx mode") }
-            transaction = transaction ?? Transaction()
+            if isConfirming { throw AMQPError(.preconditionFailed, "cannot switch from confirm to tx mode") }
+            (transaction, queues.isTransactional) = (transaction ?? Transaction(), true)
             send(.txSelectOk)
         case .txRollback:
             guard transaction != nil else { throw .notTransactional }
-            rollBack()
+            queues.rollBack()
+            restartTransaction()
             send(.txRollbackOk)
         default: try handleDeclaration(method)
         }
     }
 
-    // MARK: Calls to the queue manager
+    // MARK: Requests to the leader
 
-    /// Calls the queue manager, and pauses the connection until the result arrives. Passes a successful result to
-    /// `use`, or to `undo` if the channel has ended meanwhile. An error closes the channel or the connection.
-    func callManager<Value>(
-        _ call: (@escaping QueueReply<Value>) -> Void, undo: @escaping (Value) -> Void = { _ in },
-        _ use: @escaping (Value) -> Void
-    ) {
+    /// Pauses the connection until the returned closure gets the result of a request. `use` then gets the result,
+    /// unless the channel has ended meanwhile. If it throws, the channel or the connection is closed.
+    func awaitResult<Value>(
+        _ use: @escaping (Result<Value, QueueRefusal>) throws(AMQPError) -> Void
+    ) -> QueueChannel.Completion<Value> {
         let method = session.currentMethod
-        session.scheduleConfirms()
-        session.inputState.isWaiting = true
-        call { [self] result in
+        session.beginWait()
+        return { [self] result in
             session.endWait()
-            switch result {
-            case .success(let value): if state == .open { use(value) } else { undo(value) }
-            case .failure(let error): if state == .open { fail(AMQPError(error), method: method) }
-            }
+            guard state == .open else { return }
+            session.currentMethod = method
+            defer { session.currentMethod = 0 }
+            do throws(AMQPError) { try use(result) } catch { fail(error, method: method) }
         }
     }
 
-    /// Pauses the connection until all its operations are committed, including the auto-deletions that they cause. Then
-    /// calls `done`.
-    func whenStored(_ done: @escaping () -> Void) {
-        session.scheduleConfirms()
-        session.inputState.isWaiting = true
-        whenAcknowledged { [session] isStored in
-            session.cascade.whenDone {
-                session.endWait()
-                if !isStored { session.fail(.notLeading) } else if session.phase == .open { done() }
-            }
-        }
+    /// Like `awaitResult`, but a refusal closes the channel.
+    func awaitValue<Value>(_ use: @escaping (Value) -> Void) -> QueueChannel.Completion<Value> {
+        awaitResult { result throws(AMQPError) in use(try result.mapError { AMQPError($0) }.get()) }
     }
 
-    /// Calls `done` with true when all changes of the queues so far may be acknowledged, or with false if leadership
-    /// ends first.
-    func whenAcknowledged(_ done: @escaping (Bool) -> Void) {
-        gateway.hub.acknowledgements.whenAcknowledged(manager, done)
+    func request(_ request: QueueRequest, _ use: @escaping (QueueResponse) -> Void) {
+        queues.request(request, awaitValue(use))
     }
 
     // MARK: Closing
@@ -169,20 +160,15 @@ final class Channel {
         close(with: .channelClose(CloseReply(error, method: method)))
     }
 
-    /// Closes the channel for an error that no method of the client caused. Unlike `fail`, it does not wait for a
-    /// commit, because the connection may already be waiting for the queue manager.
-    func interrupt(_ error: AMQPError) {
-        gateway.metrics.channelErrors += 1
-        end()
-        send(.channelClose(CloseReply(error, method: 0)))
-    }
-
     /// Ends the channel, and sends `last` only after a Raft commit. By then earlier publishes are confirmed and acks
     /// are final. The commit also keeps a deposed leader from reporting an error based on stale state.
     private func close(with last: AMQPMethod) {
         end()
         state = .ending
-        whenStored { [self] in
+        session.beginWait()
+        queues.request(.sync) { [self] _ in
+            session.endWait()
+            guard state == .ending else { return }
             state = .closed
             send(last)
             if case .channelCloseOk = last { session.remove(self) }
@@ -203,9 +189,10 @@ final class Channel {
     /// Releases all resources of the channel. Unacked messages are requeued.
     func end() {
         state = .closed
-        for (_, consumer) in consumers.sorted(by: { $0.key < $1.key }) { consumer.cancel() }
+        queues.close()
+        consumers = [:]
         dropIncoming()
-        rollBack()
-        settleAll(.fail)
+        restartTransaction()
+        updateConsumerBytes()
     }
 }

@@ -10,6 +10,8 @@ import HoldfastRecords
 struct ConnectionParameters {
     /// User name that the `user-id` property of published messages must match. For a guest, it is the claimed name.
     var user: ByteString = ""
+    /// Virtual host.
+    var host: ByteString = ""
     var maximumChannels = 0
     /// Whether the client understands `basic.cancel` from the server.
     var supportsCancel = false
@@ -62,7 +64,7 @@ extension AMQPSession {
             throw AMQPError(.channelError, "channel \(frame.channel) is used before the connection is open")
         }
         switch (phase, method) {
-        case (_, .connectionClose): closeForClient()
+        case (_, .connectionClose): if mayRespond(to: frame) { closeForClient() }
         case (.awaitsStartOk, .connectionStartOk(let properties, let mechanism, let response, _)):
             let capabilities = properties["capabilities"]?.table
             parameters.supportsCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
@@ -107,7 +109,7 @@ extension AMQPSession {
             guard link.logInByCertificate() else { throw loginError }
             return offerTune(to: link.client.user)
         }
-        inputState.isWaiting = true
+        beginWait()
         link.logIn(credentials) { [self] result in
             guard phase == .awaitsStartOk else { return }
             if case .accepted = result { offerTune(to: link.client.user) } else { fail(loginError) }
@@ -180,19 +182,21 @@ extension AMQPSession {
         if gateway.settings.virtualHosts?.contains(host) == false {
             throw AMQPError(.notAllowed, "vhost \(host) not found; add it to the setting amqp-vhosts of all nodes")
         }
-        guard let manager = gateway.currentManager() else {
-            guard gateway.replica.level >= .queues else {
-                throw AMQPError(.notImplemented, "the cluster's level has no queues; run `holdfast cluster upgrade`")
-            }
-            guard gateway.replica.isLeader else { throw .notLeading }
-            // A new leader has no queue manager until the first entry of its term is applied.
-            return postpone(frame)
+        guard gateway.replica.level >= .sessions else {
+            let levels = "AMQP needs cluster level \(ClusterLevel.sessions), not \(gateway.replica.level)"
+            throw AMQPError(.notImplemented, levels + "; upgrade all nodes, and run `holdfast cluster upgrade`")
         }
+        let outbox = gateway.settings.isSpool ? Outbox.name(of: host) : nil
         // A spool that has just started may not have created its outbox yet. Try again later.
-        if gateway.settings.isSpool, gateway.hub.broker.topicNumber(named: Outbox.name(of: host).topicName) == nil {
-            return postpone(frame)
-        }
-        queueSession = QueueSession(manager: manager, client: manager.newClient(), host: host)
+        if let outbox, gateway.hub.broker.number(ofQueue: outbox) == nil { return postpone(frame) }
+        parameters.host = host
+        connection = gateway.hub.proxy.queues.open(for: link, host: host, outbox: outbox, delegate: self)
+        beginWait()
+    }
+
+    func onOpened() {
+        guard phase == .awaitsOpen else { return }
+        endWait()
         phase = .open
         timeLeft = nil
         link.mayBeSilent = true

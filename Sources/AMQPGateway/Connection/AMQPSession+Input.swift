@@ -8,13 +8,15 @@ struct InputState {
     /// Memory of a frame in `deferred` besides its payload, in bytes.
     private static var frameCost: Int { 128 }
 
-    /// Whether the session waits for a result from the queue manager, or for the check of a password.
-    var isWaiting = false
+    /// Number of results that the session waits for: from the leader, or from the check of a password.
+    var awaitedResults = 0
+    /// Whether the next frame waits for the commit of earlier operations.
+    var awaitsCommit = false
     /// Whether a wait has just ended, so that `onSent` must resume the handling of frames.
     var hasWaitEnded = false
     /// Whether the next frame waits because of backpressure. The gateway tries it again at the end of each turn.
     var isStalled = false
-    /// Whether a publish waits for disk space. Meanwhile only acks are handled, and other frames are deferred.
+    /// Whether publishes wait for disk space or a leader. Meanwhile acks are handled, and other frames are deferred.
     var isBlocked = false
     var isRunning = false
     /// Number of frames that may be handled before the session checks again whether it must pause.
@@ -24,6 +26,8 @@ struct InputState {
     /// Frames that were parsed but not yet handled. They are handled before the frames in `AMQPSession.input`.
     private var deferred = Deque<AMQPFrame>()
     private(set) var deferredBytes = 0
+
+    var isWaiting: Bool { (awaitedResults > 0 || awaitsCommit) && !isBlocked }
 
     mutating func deferFrame(_ frame: AMQPFrame, asFirst: Bool) {
         if asFirst { deferred.prepend(frame) } else { deferred.append(frame) }
@@ -38,7 +42,7 @@ struct InputState {
 
     /// Drops the deferred frames and ends all waits, because the connection ends.
     mutating func reset() {
-        (isWaiting, hasWaitEnded, isBlocked) = (false, true, false)
+        (awaitedResults, awaitsCommit, hasWaitEnded, isBlocked) = (0, false, true, false)
         (borrower, deferred, deferredBytes) = (nil, [], 0)
     }
 }
@@ -58,7 +62,6 @@ extension AMQPSession {
         if phase == .awaitsHeader, let header = input.protocolHeader() { handleProtocolHeader(header) }
         if phase != .awaitsHeader { handleFrames() }
         currentMethod = 0
-        scheduleConfirms()
         lend(to: nil)
         link.endQuotas()
         inputState.isRunning = false
@@ -71,10 +74,12 @@ extension AMQPSession {
         if link.isPaused, !backlog.isFull { link.markDirty() }
     }
 
+    func beginWait() { inputState.awaitedResults += 1 }
+
     /// Ends the wait for a result. The next frames are handled only at the end of the event loop turn, because the
-    /// queue manager may be in the middle of an operation now.
+    /// connection may be in the middle of an event now.
     func endWait() {
-        inputState.isWaiting = false
+        inputState.awaitedResults = max(inputState.awaitedResults - 1, 0)
         inputState.hasWaitEnded = true
         link.markDirty()
     }
@@ -83,7 +88,6 @@ extension AMQPSession {
         inputState.framesUntilCheck = 0
         var reading = link.hub.stopwatch?()
         defer { gateway.chargeTime(since: &reading) }
-        if inputState.isBlocked, !gateway.replica.diskSpace.areWritesBlocked { setBlocked(false) }
         while phase != .closed, link.isOpen, !inputState.isWaiting, !inputState.isStalled {
             if phase == .open, !gateway.hasBudget {
                 guard input.bufferedBytes + inputState.deferredBytes > 0 else { return }
@@ -105,8 +109,7 @@ extension AMQPSession {
 
     private var mustPause: Bool {
         guard phase == .open, input.bufferedBytes + inputState.deferredBytes > 0 else { return false }
-        return gateway.replica.isTransferringLeadership || link.isMuted
-            || unsentBytes > link.hub.settings.maximumQueuedBytes
+        return link.isMuted || unsentBytes > link.hub.settings.maximumQueuedBytes
     }
 
     private func nextFrame() -> AMQPFrame? {
@@ -145,7 +148,7 @@ extension AMQPSession {
     // MARK: Channels
 
     private func openChannel(_ frame: AMQPFrame) throws(AMQPError) {
-        guard frame.kind == .method, let queueSession else { throw .expectedMethod }
+        guard frame.kind == .method, let connection else { throw .expectedMethod }
         let method = try AMQPMethod(frame.payload)
         currentMethod = method.id
         // If client and server close a channel at the same time, `close-ok` arrives after the channel is gone.
@@ -157,7 +160,7 @@ extension AMQPSession {
                 .notAllowed, "number of channels opened (\(limit)) has reached the negotiated channel_max (\(limit))")
         }
         try hold(Channel.cost)
-        channels[frame.channel] = Channel(frame.channel, of: self, queueSession)
+        channels[frame.channel] = Channel(frame.channel, of: self, connection)
         gateway.metrics.channels += 1
         send(.channelOpenOk, on: frame.channel)
     }
@@ -177,12 +180,6 @@ extension AMQPSession {
         inputState.borrower = channel
     }
 
-    func scheduleConfirms() {
-        guard !confirming.isEmpty else { return }
-        for channel in confirming { channel.scheduleConfirms() }
-        confirming.removeAll(keepingCapacity: true)
-    }
-
     // MARK: Backpressure
 
     private func stall() {
@@ -196,17 +193,32 @@ extension AMQPSession {
         stall()
     }
 
-    /// Whether the log accepts messages now. If not, `frame` is deferred until the log accepts messages again.
+    /// Whether the connection can take another message. If not, `frame` is deferred until earlier ones are committed.
     func mayStore(_ frame: AMQPFrame) -> Bool {
-        if gateway.replica.diskSpace.areWritesBlocked {
-            inputState.deferFrame(frame, asFirst: true)
-            setBlocked(true)
-        } else if gateway.replica.isCongested {
-            postpone(frame)
-        } else {
-            return true
-        }
+        if connection?.hasCapacity == true { return true }
+        awaitCommit(before: frame)
         return false
+    }
+
+    /// Whether all earlier publishes have their outcome. If not, `frame` is deferred until then. So no response
+    /// overtakes a returned message, or the error of a publish.
+    func mayRespond(to frame: AMQPFrame) -> Bool {
+        guard let connection, connection.awaitsOutcomes || connection.isBacklogged else { return true }
+        awaitCommit(before: frame)
+        return false
+    }
+
+    private func awaitCommit(before frame: AMQPFrame) {
+        inputState.deferFrame(frame, asFirst: true)
+        inputState.awaitsCommit = true
+    }
+
+    func onProgress() {
+        guard phase == .open else { return }
+        let reason = connection?.blockReason
+        if inputState.isBlocked != (reason != nil) { setBlocked(reason) }
+        if inputState.awaitsCommit { (inputState.awaitsCommit, inputState.hasWaitEnded) = (false, true) }
+        link.markDirty()
     }
 
     /// Whether the node has memory for a message of `bytes`. If not, `frame` is deferred until memory is free.
@@ -216,16 +228,20 @@ extension AMQPSession {
         return false
     }
 
-    private func setBlocked(_ isBlocked: Bool) {
-        inputState.isBlocked = isBlocked
-        if parameters.supportsBlocked {
-            send(isBlocked ? .connectionBlocked(reason: "low on disk") : .connectionUnblocked)
+    private func setBlocked(_ reason: BlockReason?) {
+        (inputState.isBlocked, inputState.hasWaitEnded) = (reason != nil, true)
+        guard parameters.supportsBlocked else { return }
+        switch reason {
+        case .lowDisk: send(.connectionBlocked(reason: "low on disk"))
+        case .noLeader: send(.connectionBlocked(reason: "no leader"))
+        case nil: send(.connectionUnblocked)
         }
     }
 
-    /// Whether `frame` may overtake publishes that wait for disk space. Acks, nacks and rejects may, because they can
-    /// free space. On a transactional channel, no frame overtakes another.
+    /// Whether `frame` may overtake blocked publishes. Acks, nacks and rejects may, because they can free disk space.
+    /// On a transactional channel, no frame overtakes another. A message that has begun is finished first.
     private func mayPassBlock(_ frame: AMQPFrame) -> Bool {
+        if inputState.deferredBytes == 0, channels[frame.channel]?.incoming != nil { return true }
         guard frame.kind == .method, frame.payload.count >= 4, channels[frame.channel]?.allowsAcksToOvertake == true
         else { return false }
         let id = frame.payload.uint32(at: 0)

@@ -17,8 +17,8 @@ struct Heartbeats {
 }
 
 extension AMQPSession {
-    /// Checks deadlines and heartbeats, and polls whether blocked publishes and consumers can continue. `milliseconds`
-    /// is the time since the last call.
+    /// Checks deadlines and heartbeats, and polls whether the client can take more deliveries. `milliseconds` is the
+    /// time since the last call.
     func tick(milliseconds: Int) {
         guard link.isOpen else { return }
         if let left = timeLeft {
@@ -28,8 +28,7 @@ extension AMQPSession {
             return link.close(reason: "the client did not finish the AMQP handshake in time")
         }
         guard phase == .open else { return }
-        if inputState.isBlocked { proceed() }
-        wakeBlockedConsumers()
+        updateCredit()
         if heartbeats.intervalMilliseconds > 0 { checkHeartbeats(after: milliseconds) }
     }
 

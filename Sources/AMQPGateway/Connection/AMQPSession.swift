@@ -2,10 +2,9 @@ import HoldfastAMQPWire
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
-import HoldfastQueues
 
-/// One AMQP connection. It handles frames in order, and pauses while it waits for a result from the queue manager.
-final class AMQPSession: ClientSession {
+/// One AMQP connection. It handles frames in order, and pauses while it waits for a result from the leader.
+final class AMQPSession: ClientSession, QueueConnectionDelegate {
     enum Phase {
         case awaitsHeader, awaitsStartOk, awaitsTuneOk, awaitsOpen
         case open
@@ -26,10 +25,10 @@ final class AMQPSession: ClientSession {
     let link: ClientLink
     var phase = Phase.awaitsHeader
     var parameters = ConnectionParameters()
-    /// The connection's session with the queue manager; nil until the connection is open.
-    var queueSession: QueueSession?
-    /// Tracks the auto-deletions of queues and exchanges that start when this connection or one of its consumers ends.
-    let cascade = Cascade()
+    /// The connection's way to the queues; nil before `connection.open`, and after the connection has ended.
+    var connection: QueueConnection?
+    /// Whether the client waits for `connection.close-ok`.
+    private var awaitsCloseOk = false
     var channels: [UInt16: Channel] = [:]
     /// Channel of the last frame, to save a lookup.
     var recentChannel: Channel?
@@ -41,10 +40,6 @@ final class AMQPSession: ClientSession {
     var timeLeft: Int?
     /// `AMQPMethod.id` of the method that is being handled; 0 if none is.
     var currentMethod: UInt32 = 0
-    /// Channels with new publishes whose confirms are not yet scheduled.
-    var confirming: [Channel] = []
-    /// Consumers that are blocked because of the connection's socket, quota or memory.
-    var blockedConsumers: [Consumer] = []
     /// Memory that counts against `AMQPSettings.maximumHeldBytesPerConnection`.
     var heldBytes = 0 { didSet { gateway.metrics.heldBytes += heldBytes - oldValue } }
     private var closeReason = ""
@@ -73,7 +68,7 @@ final class AMQPSession: ClientSession {
     }
 
     func onSent() {
-        wakeBlockedConsumers()
+        updateCredit()
         if inputState.hasWaitEnded { proceed() }
     }
 
@@ -103,33 +98,34 @@ final class AMQPSession: ClientSession {
     /// Bytes that wait for the socket.
     var unsentBytes: Int { output.count + link.queuedBytes }
 
-    /// Whether this connection's consumers may get more deliveries. The limit on unsent bytes drops when the node's
-    /// clients together have much unread output. Otherwise `GatewayHub` would close slow consumers to free memory.
-    var acceptsDeliveries: Bool {
-        let isMemoryLow = link.hub.responseBudget < link.hub.settings.maximumUnreadBytes / 2
-        return unsentBytes < (isMemoryLow ? 16 << 10 : 1 << 20) && !link.isMuted && link.isOpen
-            && heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3
+    /// Room for deliveries, in bytes. It shrinks when the node's clients together have much unread output. Otherwise
+    /// `GatewayHub` would close slow consumers to free memory.
+    var deliveryCapacity: Int {
+        guard !link.isMuted, link.isOpen, heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3 else {
+            return 0
+        }
+        return max((gateway.isOutputMemoryLow ? 16 << 10 : 1 << 20) - unsentBytes, 0)
     }
 
-    func wakeBlockedConsumers() {
-        guard !blockedConsumers.isEmpty else { return }
-        // The first queue may fill the socket again. So the consumer that has waited longest goes first.
-        let waiting = blockedConsumers.sorted { $0.servedAt < $1.servedAt }
-        blockedConsumers = []
-        for consumer in waiting { consumer.unblock() }
-        link.awaitsDrain = !blockedConsumers.isEmpty
+    func updateCredit() {
+        connection?.updateCredit()
+        link.awaitsDrain = link.queuedBytes > 0
     }
 
     // MARK: Memory
 
     /// Charges `bytes` of memory to the connection. Throws if that would exceed the connection's limit.
     func hold(_ bytes: Int) throws(AMQPError) {
+        try requireMemory(bytes)
+        heldBytes += bytes
+    }
+
+    func requireMemory(_ bytes: Int) throws(AMQPError) {
         let limit = gateway.settings.maximumHeldBytesPerConnection
         guard heldBytes + bytes <= limit else {
             throw AMQPError(
                 .resourceError, "unfinished messages, transactions, consumers and deliveries exceed \(limit) bytes")
         }
-        heldBytes += bytes
     }
 
     // MARK: Closing
@@ -155,15 +151,23 @@ final class AMQPSession: ClientSession {
 
     /// Replies to `connection.close` once all acks and publishes are committed and the auto-deletions are done.
     func closeForClient() {
-        let manager = queueSession?.manager
+        awaitsCloseOk = connection != nil
         transition(to: .closed, reason: "the client did not close its socket after connection.close")
-        guard let manager else { return send(.connectionCloseOk) }
-        timeLeft = nil
-        manager.whenStored { [self] isStored in
-            cascade.whenDone { [self] in
-                timeLeft = Self.closingMilliseconds
-                send(isStored ? .connectionCloseOk : .connectionClose(CloseReply(.notLeading, method: 0)))
-            }
+        if awaitsCloseOk { timeLeft = nil } else { send(.connectionCloseOk) }
+    }
+
+    func onEnded(failure: String?, abandoned: Int) {
+        let error = failure.map { AMQPError(.connectionForced, $0 + "; connect to another node") }
+        if let failure {
+            gateway.metrics.lostSessions += 1
+            gateway.metrics.abandoned += UInt64(abandoned)
+            gateway.onWarning?(link.client.host, failure + (abandoned > 0 ? "; \(abandoned) messages may be lost" : ""))
+        }
+        if awaitsCloseOk {
+            timeLeft = Self.closingMilliseconds
+            send(error.map { .connectionClose(CloseReply($0, method: 0)) } ?? .connectionCloseOk)
+        } else if let error {
+            fail(error)
         }
     }
 
@@ -179,22 +183,11 @@ final class AMQPSession: ClientSession {
         inputState.reset()
         if next == .closed { input = FrameSplitter(maximumFrame: 0) }
         link.markDirty()
-        guard wasOpen, let queueSession else { return }
         for (_, channel) in channels.sorted(by: { $0.key < $1.key }) {
             channel.end()
             remove(channel)
         }
-        confirming = []
-        blockedConsumers = []
-        gateway.metrics.connections -= 1
-        queueSession.manager.disconnect(queueSession.client, cascade)
+        if wasOpen { gateway.metrics.connections -= 1 }
+        connection.take()?.close()
     }
-}
-
-/// A connection's handle for the queue manager: the manager, the client id that it assigned, and the virtual host.
-struct QueueSession {
-    let manager: QueueManager
-    let client: QueueClient
-    /// Virtual host.
-    let host: ByteString
 }

@@ -1,8 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// Identifies a queue: the number of its topic. Exclusive queues exist only in the leader's memory, and have ids from
-/// 2^32 on.
+/// Identifies a queue: the number of its topic.
 package typealias QueueID = UInt64
 
 /// Rule of an exchange that sends messages to a queue, or to another exchange of the same virtual host.

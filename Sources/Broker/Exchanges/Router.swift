@@ -1,8 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// Finds the queues for a message, on the leader. The router also keeps the bindings of exclusive queues, which are not
-/// in the log.
+/// Finds the queues for a message, on the leader.
 package struct Router: Sendable {
     /// Result of routing.
     package struct Targets: Sendable {
@@ -27,8 +26,6 @@ package struct Router: Sendable {
         let key: ByteString
     }
 
-    /// Bindings to exclusive queues.
-    package private(set) var transient = BindingIndex()
     /// Queues that a command in the log is about to delete. They get no messages any more.
     package var deleting: Set<QueueID> = []
     private let maximumSteps: Int
@@ -40,31 +37,6 @@ package struct Router: Sendable {
     /// Creates a router that spends at most `maximumSteps` on one message.
     package init(maximumSteps: Int) { self.maximumSteps = maximumSteps }
 
-    package mutating func bind(_ source: ExchangeDeclaration, _ binding: Binding, payer: ByteString) {
-        transient.insert(binding, from: source, payer: payer)
-        clearCache()
-    }
-
-    /// Removes a binding to an exclusive queue. Returns false if there is no such binding.
-    package mutating func unbind(_ source: QueueName, _ binding: Binding) -> Bool {
-        clearCache()
-        return transient.remove(binding, from: source)
-    }
-
-    package mutating func remove(exchange: QueueName) {
-        transient.remove(exchange: exchange)
-        clearCache()
-    }
-
-    package mutating func remove(exclusiveQueue: QueueID) {
-        transient.remove(queue: exclusiveQueue)
-        transient.sweep(limit: 4)
-        clearCache()
-    }
-
-    /// Frees about `limit` bindings of removed queues and exchanges.
-    package mutating func sweep(limit: Int) { transient.sweep(limit: limit) }
-
     private mutating func clearCache() {
         topicMatches = [:]
         cachedDestinations = 0
@@ -72,7 +44,8 @@ package struct Router: Sendable {
 
     /// Follows bindings and alternate exchanges from `first`. Each exchange is visited once, so a cycle does no harm.
     package mutating func route(
-        from first: ExchangeDeclaration, keys: [ByteString], headers: FieldTable?, _ table: RoutingTable
+        from first: ExchangeDeclaration, keys: [ByteString], headers: @autoclosure () -> FieldTable?,
+        _ table: RoutingTable
     ) -> Targets {
         if changedAt != table.changedAt {
             changedAt = table.changedAt
@@ -86,6 +59,7 @@ package struct Router: Sendable {
         var next: ExchangeDeclaration? = first
         while let exchange = next, !search.isOverBudget {
             if exchange.type == .headers, prepared == nil {
+                let headers = headers()
                 prepared = MessageHeaders(headers)
                 search.steps += headers?.fields.count ?? 0
             }
@@ -118,36 +92,28 @@ package struct Router: Sendable {
         in exchange: ExchangeDeclaration, _ keys: [ByteString], _ headers: MessageHeaders?, _ table: RoutingTable,
         _ search: inout BindingSearch
     ) {
+        guard let source = table.bindings.endpointOfExchange[exchange.name] else { return }
         switch exchange.type {
-        case .fanout: withIndexes(of: exchange, table) { $0.findAll(from: $1, &search) }
-        case .headers: withIndexes(of: exchange, table) { $0.find(headers: headers ?? .init(nil), from: $1, &search) }
-        case .direct:
-            withIndexes(of: exchange, table) { for key in keys { $0.find(key: key, from: $1, &search) } }
+        case .fanout: table.bindings.findAll(from: source, &search)
+        case .headers: table.bindings.find(headers: headers ?? .init(nil), from: source, &search)
+        case .direct: for key in keys { table.bindings.find(key: key, from: source, &search) }
         case .topic:
-            for key in keys where !search.isOverBudget { find(topic: key, in: exchange, table, &search) }
+            for key in keys where !search.isOverBudget {
+                find(CacheKey(exchange: exchange.name, key: key), from: source, table, &search)
+            }
         }
     }
 
-    /// Calls `body` with each index that has the exchange: the replicated bindings, and the bindings to exclusive
-    /// queues.
-    private func withIndexes(
-        of exchange: ExchangeDeclaration, _ table: RoutingTable, _ body: (BindingIndex, BindingIndex.Endpoint) -> Void
-    ) {
-        if let source = table.bindings.endpointOfExchange[exchange.name] { body(table.bindings, source) }
-        if let source = transient.endpointOfExchange[exchange.name] { body(transient, source) }
-    }
-
     private mutating func find(
-        topic key: ByteString, in exchange: ExchangeDeclaration, _ table: RoutingTable, _ search: inout BindingSearch
+        _ cacheKey: CacheKey, from source: BindingIndex.Endpoint, _ table: RoutingTable, _ search: inout BindingSearch
     ) {
-        let cacheKey = CacheKey(exchange: exchange.name, key: key)
         if let known = topicMatches[cacheKey] {
             search.steps += 2 + known.count
             return search.found += known
         }
         let before = search.found.count
         search.steps += BindingSearch.lookUpSteps
-        withIndexes(of: exchange, table) { $0.find(topic: key, from: $1, &search) }
+        table.bindings.find(topic: cacheKey.key, from: source, &search)
         if search.isOverBudget { return }
         if topicMatches.count >= Self.maximumKeys || cachedDestinations > Self.maximumDestinations { clearCache() }
         topicMatches[cacheKey] = Array(search.found[before...])

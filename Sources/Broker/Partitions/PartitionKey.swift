@@ -1,6 +1,7 @@
 import HoldfastBytes
 
-/// Identifies a partition by its topic's number and its index in that topic. Topic numbers are never reused.
+/// Identifies a partition by its topic's number and its index in that topic. Topic numbers are never reused,
+/// except those of `ExclusiveQueues`.
 package struct PartitionKey: Hashable, Comparable, Sendable {
     package let topic: UInt32
     package let partition: UInt32

@@ -6,15 +6,24 @@ extension PartitionKey {
 }
 
 extension Broker {
-    /// Number of queues, without the internal ones.
-    package var queueCount: Int { directory.queueCount - directory.internalQueues.count }
+    /// Number of queues, without the internal and exclusive ones.
+    package var queueCount: Int { directory.queueCount - directory.hiddenQueueCount }
     /// Number of ranges in the attempt tables of all queues. The leader limits it.
     package var attemptCount: Int { directory.attemptTotal }
     /// Topic numbers of the internal queues, ascending.
     package var internalQueues: [UInt32] { directory.internalQueues }
+    package var exclusiveQueues: ExclusiveQueues { _read { yield directory.exclusiveQueues } }
+    /// Numbers of all topics that may be queues of clients. The exclusive queues come last.
+    package var queueCandidates: [UInt32] { (queueCount > 0 ? topicNumbers : []) + exclusiveQueues.numbers }
     /// Memory of the queues, by the user who has declared them.
     package var queueUsage: SharedUsage<ByteString> { directory.queueUsage }
     package var routing: RoutingTable { _read { yield state.routing } }
+
+    /// Topic number of a client's queue, which may be exclusive; nil if there is no such queue.
+    package func number(ofQueue name: QueueName) -> UInt32? {
+        let topic = name.topicName
+        return exclusiveQueues.number(named: topic) ?? topicNumber(named: topic).flatMap { storesQueue($0) ? $0 : nil }
+    }
 
     /// Partition of the internal queue with this name; nil if that queue was not declared yet.
     package func internalQueue(named name: ByteString) -> PartitionKey? {

@@ -3,6 +3,7 @@ extension BrokerState {
         switch command {
         case .declare(let declaration, let id):
             return directory.declare(declaration, id: id, index: appliedIndex)
+        case .declareExclusive(let declaration, let client): return directory.declare(declaration, exclusiveTo: client)
         case .declareInternal(let name): return directory.declareInternal(name)
         case .update(let update):
             let rejected = produce(update.table, &changes)
@@ -12,6 +13,7 @@ extension BrokerState {
                 changes.insert(PartitionKey(queue: step.queue))
                 directory.apply(step, moved: done.map(\.offsets))
             }
+            for change in update.sessions { sessions.apply(change) }
             return .produced(rejected: rejected)
         }
     }

@@ -45,9 +45,15 @@ package struct QueueState: Equatable, Sendable {
         package static let hasExpiry = Marks(rawValue: 2)
         /// `QueueCommand.declareInternal` has created the queue. No `QueueUpdate` may set this flag.
         static let isInternal = Marks(rawValue: 4)
+        /// The queue has had an exclusive consumer, which must keep its place at a change of leader.
+        package static let hadExclusiveConsumer = Marks(rawValue: 8)
+        /// The encoded state ends with `QueueState.session`. Only snapshots have this flag.
+        static let hasSession = Marks(rawValue: 16)
     }
 
     package let declaration: QueueDeclaration
+    /// Session to which the queue is exclusive; nil if all clients may use it.
+    package internal(set) var session: QueueClient?
     /// No message from this offset on was ever delivered. A new leader flags earlier messages as redelivered. The limit
     /// may be above the partition's end offset.
     package internal(set) var deliveredLimit: Int64 = 0
@@ -101,7 +107,7 @@ extension QueueState.Marks {
     static func read(from reader: inout ByteReader) throws(DecodeError) -> (Self, PriorityIndex?, AttemptTable) {
         let byte = try reader.uint8()
         let marks = Self(rawValue: byte & ~indexBit & ~attemptsBit)
-        guard marks.isSubset(of: [.wasConsumed, .hasExpiry, .isInternal]) else {
+        guard marks.isSubset(of: [.wasConsumed, .hasExpiry, .isInternal, .hadExclusiveConsumer, .hasSession]) else {
             throw .badValue("marks of a queue", Int64(byte))
         }
         let priorities = byte & indexBit == 0 ? nil : try PriorityIndex(from: &reader)
@@ -125,8 +131,9 @@ extension QueueState: BinaryCodable {
     /// last, in the more compact span format.
     package func encode(into writer: inout ByteWriter) {
         writer.write(declaration, deliveredLimit, priorities == nil ? settled : OffsetRanges())
-        marks.encode(into: &writer, with: priorities, attempts)
+        marks.union(session == nil ? [] : .hasSession).encode(into: &writer, with: priorities, attempts)
         if priorities != nil { settled.encodeSpans(into: &writer) }
+        if let session { writer.uint64(session) }
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -135,5 +142,6 @@ extension QueueState: BinaryCodable {
         settled = try reader.read()
         (marks, priorities, attempts) = try Marks.read(from: &reader)
         if priorities != nil { settled = try OffsetRanges(spansFrom: &reader) }
+        if marks.remove(.hasSession) != nil { session = try reader.uint64() }
     }
 }

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Publishes, acknowledgements and dead letters of any number of queues. They share one log entry, so they are atomic.
 ///
-/// Layout: a `ProduceTable`, the steps, the batches.
+/// Layout: a `ProduceTable`, the steps, the changes of sessions if there are any, the batches.
 package struct QueueUpdate: Equatable, Sendable {
     /// Changes of one queue's state.
     package struct Step: Equatable, Sendable {
@@ -32,6 +32,7 @@ package struct QueueUpdate: Equatable, Sendable {
     }
 
     package var steps: [Step]
+    package var sessions: [SessionChange] = []
     /// One row for each batch. `Admission.updateQueues` adds these rows.
     package internal(set) var table = ProduceTable(items: [])
 
@@ -46,8 +47,9 @@ package struct QueueUpdate: Equatable, Sendable {
     func encode() -> ByteSlice { table.encode(.queueUpdate, tail: tail) }
 
     var tail: ByteSlice {
-        var writer = ByteWriter(capacity: 4 + 40 * steps.count)
+        var writer = ByteWriter(capacity: 4 + 40 * (steps.count + sessions.count))
         writer.write(steps)
+        if !sessions.isEmpty { sessions.encode(into: &writer) }
         return writer.finish()
     }
 
@@ -59,6 +61,10 @@ package struct QueueUpdate: Equatable, Sendable {
         }
         var reader = ByteReader(tail)
         steps = try reader.read()
+        if reader.remaining > 0 {
+            sessions = try reader.read()
+            if sessions.isEmpty { throw .badValue("number of changed sessions", 0) }
+        }
         try reader.requireEnd()
         self.table = table
     }
@@ -76,7 +82,9 @@ extension QueueUpdate.Step: BinaryCodable {
         moves = try reader.read()
         deliveredLimit = try reader.read()
         (marks, priorities, attempts) = try QueueState.Marks.read(from: &reader)
-        if marks.contains(.isInternal) { throw .badValue("marks of a queue", Int64(marks.rawValue)) }
+        guard marks.isDisjoint(with: [.isInternal, .hasSession]) else {
+            throw .badValue("marks of a queue", Int64(marks.rawValue))
+        }
     }
 }
 

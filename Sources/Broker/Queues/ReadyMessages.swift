@@ -68,7 +68,7 @@ package struct ReadyMessages: Sendable {
     /// priority leaves gaps in `ready` and in `QueueState.settled`, and this limit bounds their memory.
     package var maximumSpans = Int.max
 
-    /// Makes the view of an empty queue that is not in the log. All its messages may be delivered at once.
+    /// Makes the view of an empty queue without a `deliveredLimit`.
     package init() {}
 
     /// Turns on delivery by priority. `saved` is `QueueState.priorities`. Call this before any message is taken.
@@ -169,6 +169,10 @@ package struct ReadyMessages: Sendable {
     /// redelivered.
     package func mayDeliver(_ offset: Int64) -> Bool { offset < deliveredLimit }
 
+    /// Number of ready messages that an earlier leader may have delivered.
+    package var inheritedCount: Int64 { ready.count(in: 0..<redeliveredBelow) }
+    package var hasInherited: Bool { ready.first ?? .max < redeliveredBelow }
+
     /// Takes a ready message for a client.
     package mutating func deliver(_ message: Summary) -> (isRedelivered: Bool, attempts: Attempts) {
         guard mayDeliver(message.offset) else { fatalError("ReadyMessages: \(message) is not below \(deliveredLimit)") }
@@ -193,11 +197,11 @@ package struct ReadyMessages: Sendable {
     /// Removes offsets that have no message, such as those of transaction markers, from the ready offsets.
     package mutating func take(gap: Range<Int64>) { ready.remove(gap) }
 
-    /// Removes all ready messages, and returns their offsets. With `isPadded`, the result may also include settled
-    /// offsets, so that it has fewer ranges.
-    package mutating func takeAll(isPadded: Bool) -> OffsetRanges {
+    /// Removes all ready messages, and returns their offsets. The result may also include settled offsets, so that it
+    /// has fewer ranges.
+    package mutating func takeAll() -> OffsetRanges {
         defer { (ready, requeued, measured) = (OffsetRanges(), [:], (0, 0)) }
-        guard isPadded, priorities != nil, let first = ready.first else { return ready }
+        guard priorities != nil, let first = ready.first else { return ready }
         return taken.complement(in: first..<end)
     }
 

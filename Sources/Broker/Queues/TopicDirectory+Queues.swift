@@ -24,19 +24,34 @@ extension Topic {
         self.init(
             number: number, id: id, name: queue.declaration.name.topicName, recreatedAt: recreatedAt,
             overrides: Self.queueOverrides, settings: Self.queueSettings, partitions: [partition], queue: queue)
-        settings.isInternal = queue.marks.contains(.isInternal)
+        settings.isHidden = queue.marks.contains(.isInternal) || queue.session != nil
     }
 }
 
 extension TopicDirectory {
+    private func validate(_ declaration: QueueDeclaration, topicName name: String) -> BrokerError? {
+        if declaration.name.name.isEmpty { return .invalidTopicName(name, .empty) }
+        if number(named: name) ?? exclusiveQueues.number(named: name) != nil { return .topicExists(name: name) }
+        let isFull = queueCount - internalQueues.count >= limits.queues || nextNumber >= Self.maximumNumbers
+        return isFull ? .tooMany("queues", limit: limits.queues) : nil
+    }
+
+    mutating func declare(_ declaration: QueueDeclaration, exclusiveTo client: QueueClient) -> ApplyResult {
+        if let error = validate(declaration, topicName: declaration.name.topicName) { return .refused(error) }
+        var (queue, number) = (QueueState(declaration), UInt32.zero)
+        queue.session = client
+        repeat {
+            number = ExclusiveQueues.firstNumber | exclusiveQueues.declarations
+            exclusiveQueues.declarations &+= 1
+        } while slot(number) != nil
+        register(Topic(queue, number: number, id: .zero, recreatedAt: 0, PartitionState()))
+        return .topicCreated(number: number)
+    }
+
     mutating func declare(_ declaration: QueueDeclaration, id: TopicID, index: UInt64) -> ApplyResult {
         let name = declaration.name.topicName
-        if declaration.name.name.isEmpty { return .refused(.invalidTopicName(name, .empty)) }
-        if number(named: name) != nil { return .refused(.topicExists(name: name)) }
+        if let error = validate(declaration, topicName: name) { return .refused(error) }
         if id == .zero || id == .metadata || number(id: id) != nil { return .refused(.invalidTopicID) }
-        if queueCount - internalQueues.count >= limits.queues || nextNumber >= Self.maximumNumbers {
-            return .refused(.tooMany("queues", limit: limits.queues))
-        }
         let number = nextNumber
         let recreatedAt = hasDeletedTopic(name) ? index : 0
         insert(Topic(QueueState(declaration), number: number, id: id, recreatedAt: recreatedAt, PartitionState()))

@@ -1,7 +1,7 @@
 /// Lookups of topics. A `Topic` shares memory with the broker: release it before `apply`, to avoid a copy-on-write.
 ///
-/// No lookup by name or id, no list and no count has the internal queues, unless its name begins with "stored". Neither
-/// do the lookups by number that return nil for a missing topic.
+/// No lookup by name or id, no list and no count has the internal or exclusive queues, unless its name begins with
+/// "stored". Neither do the lookups by number that return nil for a missing topic.
 extension Broker {
     /// Number that the next new topic or queue gets.
     package var nextTopicNumber: UInt32 { directory.nextNumber }
@@ -59,18 +59,18 @@ extension Broker {
     /// Number of topics whose `min.insync.replicas` passes the test.
     package func topicCount(whereMinimumCopies isCounted: (Int) -> Bool) -> Int {
         let all = directory.topics
-        return all.indices.count { !all[$0].settings.isInternal && isCounted(all[$0].settings.minimumInsyncReplicas) }
+        return all.indices.count { !all[$0].settings.isHidden && isCounted(all[$0].settings.minimumInsyncReplicas) }
     }
     /// Numbers of all topics, sorted by the topics' names.
     package var topicNumbers: [UInt32] { directory.numbersByName }
-    package var storedTopicNumbers: [UInt32] { directory.numbersByName + directory.internalQueues }
+    package var storedTopicNumbers: [UInt32] { topicNumbers + internalQueues + exclusiveQueues.numbers }
     /// Numbers of the topics whose names are `name` or sort after it, sorted by name.
     package func topicNumbers(from name: String) -> ArraySlice<UInt32> {
         directory.numbersByName[directory.namePosition(of: name)...]
     }
 
     package var topicCount: Int { directory.numbersByName.count }
-    package var partitionCount: Int { directory.partitionTotal - directory.internalQueues.count }
+    package var partitionCount: Int { directory.partitionTotal - directory.hiddenQueueCount }
 
     /// Names of at most `limit` topics, sorted. Names that sort before `name` are left out.
     package func topicNames(from name: String, limit: Int) -> [String] { directory.names(from: name, limit: limit) }

@@ -23,8 +23,12 @@ extension TopicDirectory {
         case .addPartitions(let topic, let total):
             validateAddPartitions(topic, total: total).map { .refused($0) } ?? .done
         case .configure(let topic, let changes, _): validateConfigure(topic, changes).map { .refused($0) } ?? .done
-        case .delete(let topic): visibleSlot(topic) == nil ? .refused(.unknownTopic) : .done
+        case .delete(let topic): deletableSlot(topic) == nil ? .refused(.unknownTopic) : .done
         }
+    }
+
+    private func deletableSlot(_ number: UInt32) -> Int? {
+        number >= ExclusiveQueues.firstNumber ? slot(number) : visibleSlot(number)
     }
 
     private mutating func create(
@@ -74,7 +78,7 @@ extension TopicDirectory {
     }
 
     private mutating func delete(_ topic: UInt32, index: UInt64) -> ApplyResult {
-        guard let slot = visibleSlot(topic) else { return .refused(.unknownTopic) }
+        guard let slot = deletableSlot(topic) else { return .refused(.unknownTopic) }
         remove(slot: slot, at: index)
         return .done
     }

@@ -32,13 +32,14 @@ struct TopicDirectory: Sendable {
     /// Partitions that may have part of their offset index in memory. This list may differ between nodes.
     var unsealed: [PartitionKey] = []
     private(set) var slots = TopicSlots()
-    /// Numbers of all topics except internal queues, sorted by the topics' names.
+    /// Numbers of all topics except internal and exclusive queues, sorted by the topics' names.
     private(set) var numbersByName: [UInt32] = []
     private(set) var partitionTotal = 0
-    /// Number of queues, including the internal ones.
+    /// Number of queues, including the internal and exclusive ones.
     private(set) var queueCount = 0
     /// Topic numbers of the internal queues, ascending.
     private(set) var internalQueues: [UInt32] = []
+    var exclusiveQueues = ExclusiveQueues()
     /// Number of ranges in the attempt tables of all queues.
     var attemptTotal = 0
     /// Memory of the queues, by the user who has declared them.
@@ -53,11 +54,13 @@ struct TopicDirectory: Sendable {
     private var numberOfInternalQueue: [ByteString: UInt32] = [:]
 
     var nextNumber: UInt32 { UInt32(slots.count) }
+    /// Number of queues that are not visible as topics.
+    var hiddenQueueCount: Int { internalQueues.count + exclusiveQueues.count }
 
     func slot(_ number: UInt32) -> Int? { slots[number] }
 
-    /// Like `slot`, but nil for an internal queue.
-    func visibleSlot(_ number: UInt32) -> Int? { slots[number].flatMap { topics[$0].settings.isInternal ? nil : $0 } }
+    /// Like `slot`, but nil for an internal or exclusive queue.
+    func visibleSlot(_ number: UInt32) -> Int? { slots[number].flatMap { topics[$0].settings.isHidden ? nil : $0 } }
 
     func number(ofInternalQueue name: ByteString) -> UInt32? { numberOfInternalQueue[name] }
 
@@ -81,8 +84,11 @@ struct TopicDirectory: Sendable {
         register(topic)
     }
 
-    private mutating func register(_ topic: Topic) {
-        if let queue = topic.queue, topic.settings.isInternal {
+    /// Adds a topic whose number is assigned already.
+    mutating func register(_ topic: Topic) {
+        if let client = topic.queue?.session {
+            exclusiveQueues.insert(topic, of: client)
+        } else if let queue = topic.queue, topic.settings.isHidden {
             internalQueues.append(topic.number)
             numberOfInternalQueue[queue.declaration.name.name] = topic.number
         } else {
@@ -106,8 +112,12 @@ struct TopicDirectory: Sendable {
 
     mutating func remove(slot: Int, at index: UInt64) {
         let topic = topics[slot]
-        numbersByName.remove(at: namePosition(of: topic.name))
-        numberOfName[topic.name] = nil
+        if let client = topic.queue?.session {
+            exclusiveQueues.remove(topic, of: client)
+        } else {
+            numbersByName.remove(at: namePosition(of: topic.name))
+            numberOfName[topic.name] = nil
+        }
         if let queue = topic.queue { count(queue, sign: -1) }
         if topic.queue == nil { numberOfMetricName[TopicName.metricName(of: topic.name)] = nil }
         numberOfID[topic.id] = nil
@@ -167,16 +177,19 @@ struct TopicDirectory: Sendable {
 
     /// Adds a topic from a snapshot. Returns false if its number was never assigned, or if it is a duplicate.
     mutating func restore(_ topic: Topic) -> Bool {
-        let isFree = slot(topic.number) == nil && Int(topic.number) < slots.count
+        let isExclusive = topic.queue?.session != nil
+        let isAssigned = isExclusive ? topic.number >= ExclusiveQueues.firstNumber : topic.number < nextNumber
         let isUnique =
-            if let queue = topic.queue, topic.settings.isInternal {
+            if isExclusive {
+                exclusiveQueues.number(named: topic.name) == nil
+            } else if let queue = topic.queue, topic.settings.isHidden {
                 number(ofInternalQueue: queue.declaration.name.name) == nil
             } else {
                 number(named: topic.name) == nil && number(id: topic.id) == nil
                     && (topic.queue != nil || number(collidingWith: topic.name) == nil
                         || TopicName.isExemptFromCollisions(topic.name))
             }
-        guard isFree, isUnique else { return false }
+        guard isAssigned, slot(topic.number) == nil, isUnique else { return false }
         register(topic)
         return true
     }

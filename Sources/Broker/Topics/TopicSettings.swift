@@ -2,8 +2,8 @@
 package struct TopicSettings: Hashable, Sendable {
     /// Whether the topic stores the messages of a queue.
     package internal(set) var isQueue = false
-    /// Whether that queue is internal (`QueueCommand.declareInternal`).
-    package internal(set) var isInternal = false
+    /// Whether that queue is internal or exclusive, so that no client sees its topic.
+    package internal(set) var isHidden = false
     package private(set) var maximumMessageBytes = 1_048_588
     package private(set) var usesLogAppendTime = false
     package private(set) var timestampLimits = TimestampLimits()

@@ -5,6 +5,8 @@ struct TopicSlots: Sendable {
 
     /// Positions by topic number, `pageSize` to a page; -1 for a deleted topic.
     private var pages: [[Int32]]
+    /// Positions of the exclusive queues, which have their own range of numbers.
+    private var exclusive: [UInt32: Int] = [:]
     /// Number of topics that were ever created.
     private(set) var count: Int
 
@@ -21,11 +23,13 @@ struct TopicSlots: Sendable {
 
     subscript(number: UInt32) -> Int? {
         get {
+            if number >= ExclusiveQueues.firstNumber { return exclusive[number] }
             let (page, position) = Int(number).quotientAndRemainder(dividingBy: Self.pageSize)
             guard page < pages.count, !pages[page].isEmpty, pages[page][position] >= 0 else { return nil }
             return Int(pages[page][position])
         }
         set {
+            if number >= ExclusiveQueues.firstNumber { return exclusive[number] = newValue }
             let (page, position) = Int(number).quotientAndRemainder(dividingBy: Self.pageSize)
             if pages[page].isEmpty { pages[page] = Array(repeating: -1, count: Self.pageSize) }
             pages[page][position] = newValue.map { Int32($0) } ?? -1
@@ -38,5 +42,6 @@ struct TopicSlots: Sendable {
         for page in pages {
             for slot in page where slot >= 0 { body(Int(slot)) }
         }
+        for number in exclusive.keys.sorted() { exclusive[number].map(body) }
     }
 }

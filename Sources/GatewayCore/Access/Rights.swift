@@ -35,7 +35,7 @@ package final class Rights {
     }
 
     /// Whether a rule explicitly denies the operation. The mere lack of an allowing rule does not count.
-    private func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
+    package func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if areUnlimited { return false }
         return decide(Query(operation: operation, type: type, name: name, isAboutDenial: true)) {
             $0.denies($1, by: client.principal, at: client.host)

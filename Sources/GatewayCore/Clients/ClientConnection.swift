@@ -1,7 +1,8 @@
 import HoldfastBytes
 import HoldfastNode
 
-/// Network connection of one client: a real socket in `Server`, a simulated one in `Simulator` and in tests.
+/// Network connection of one client: a real socket in `Server`, a simulated one in `Simulator` and in tests. It must
+/// not report an event to its `ClientLink` while one of these methods is running.
 package protocol ClientConnection: AnyObject {
     /// Queues `pieces` to be sent contiguously, after everything that was queued before.
     func send(_ pieces: [StoredBytes])

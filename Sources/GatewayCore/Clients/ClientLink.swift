@@ -57,7 +57,7 @@ package final class ClientLink {
         self.protocolID = protocolID
         number = hub.openedLinks
         activity = ClientActivity(lastSeen: hub.now)
-        summary = ClientSummary(openedAt: hub.node.clock.wallMilliseconds, node: hub.node.identity.node)
+        summary = ClientSummary(openedAt: hub.node.clock.wallMilliseconds)
         self.connection = connection
         self.client = client
         self.isForwarded = isForwarded
@@ -92,6 +92,9 @@ package final class ClientLink {
         session = nil
         count(unread: 0)
     }
+
+    /// Called once, when the connection is gone, even if this node has closed it.
+    package func connectionEnded() { hub.close(self) }
 
     /// Sends the responses that are ready, then closes the connection. `reason` is for the log.
     package func close(reason: String) {

@@ -1,20 +1,13 @@
-import HoldfastPorts
-
 /// Facts about one connection that only operators need.
 package struct ClientSummary {
     /// Time at which the connection was opened, in milliseconds since 1970.
     package let openedAt: Int64
-    /// Node that has the client's socket.
-    package internal(set) var node: NodeID
     /// Name that the client gives itself; nil until it has given one.
     package private(set) var name: String?
     package internal(set) var receivedBytes = 0
     package internal(set) var sentBytes = 0
 
-    init(openedAt: Int64, node: NodeID) {
-        self.openedAt = openedAt
-        self.node = node
-    }
+    init(openedAt: Int64) { self.openedAt = openedAt }
 
     /// Sets the client's name, truncated to 200 bytes.
     package mutating func setName(_ bytes: [UInt8]?) {

@@ -29,9 +29,6 @@ package protocol GatewayReporting: AnyObject {
     func members(ofGroup name: String) -> [MemberReport]
     /// Returns at most `limit` dead letters to such a group's consumers. Call it on the leader.
     func redrive(group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void)
-
-    /// Subscriptions of the gateway's clients to a queue, at most `limit`.
-    func subscribers(of queue: QueueName, limit: Int) -> [(tag: ByteString, acknowledges: Bool, link: ClientLink)]
 }
 
 extension GatewayReporting {
@@ -50,10 +47,6 @@ extension GatewayReporting {
     package func redrive(
         group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
     ) { completion(.failure(.refused(.unknownGroup))) }
-
-    package func subscribers(
-        of queue: QueueName, limit: Int
-    ) -> [(tag: ByteString, acknowledges: Bool, link: ClientLink)] { [] }
 }
 
 /// Metrics of a gateway's sockets, which only the server can measure.

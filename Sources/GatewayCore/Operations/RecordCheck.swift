@@ -22,12 +22,12 @@ extension RecordRules {
         let settings = hub.broker.settings(ofTopic: topic)
         let checksTime = Self.mustCheckTimestamps(of: batches, settings, hub)
         guard checksTime || settings.isQueue || settings.compacts && RecordBatch.hasCompressed(batches),
-            let leader = hub.replica.leader
+            hub.replica.leader != nil
         else { return nil }
         let maximumBytes = settings.maximumMessageBytes
         self.init(
             maximumBytes: maximumBytes,
-            maximumBody: settings.isQueue ? leader.queues?.maximumMessageBytes ?? maximumBytes : nil,
+            maximumBody: settings.isQueue ? hub.replica.settings.maximumBodyBytes : nil,
             needsKeys: settings.compacts, timestamps: checksTime ? settings.timestampLimits : nil)
     }
 

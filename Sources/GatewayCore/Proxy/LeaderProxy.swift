@@ -3,14 +3,16 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-/// Carries appends and calls from the sessions of any node to the leader. They outlive a change of leader, so a session
-/// notices only a pause. The proxy checks no rights and no quotas.
+/// Carries appends, calls and the operations on queues from the sessions of any node to the leader. They outlive a
+/// change of leader, so a session notices only a pause. The proxy checks no rights and no quotas for appends and calls.
 ///
 /// A completion is called once, on the event loop. Only a request that is refused at once completes during its call.
 package final class LeaderProxy {
     private struct Connection {
         let calls: ProxyChannel
         let appends: ProxyChannel
+        /// Channel of the `QueueConnections`; nil until they need one.
+        var queues: ProxyChannel?
         /// Whether the gateways have got `onProxyConnected` for this connection.
         var isAnnounced = false
     }
@@ -22,10 +24,13 @@ package final class LeaderProxy {
     /// Time for which the leader keeps announcing commits after the last reader has waited.
     private static let readerLinger = Duration.seconds(5)
     private static let maximumLagMarks = 256
+    /// Maximum time that one tick counts for timeouts. After a pause of this process, input may wait in the sockets.
+    private static let maximumTickTime = Duration.milliseconds(250)
 
     unowned let hub: GatewayHub
     let server: ProxyServer
     let writers: PartitionWriters
+    package let queues: QueueConnections
     let internalQueues: InternalAppender
     let halfMessages: HalfMessages
     let budget: ProxyBudget
@@ -39,6 +44,7 @@ package final class LeaderProxy {
     private var lastAttempt: (term: UInt64, time: Instant)?
     private var hasWork = false
     private var rounds = 0
+    private var lastTick: Instant
     /// Time until which this node counts as having readers.
     private var hasReadersUntil = Instant.zero
     /// Last status from a leader on another node, and the time of its arrival.
@@ -50,6 +56,7 @@ package final class LeaderProxy {
         self.hub = hub
         server = ProxyServer(hub)
         writers = PartitionWriters(hub)
+        (queues, lastTick) = (QueueConnections(hub), hub.now)
         budget = ProxyBudget(limit: hub.settings.maximumProxyBytes)
         calls = PendingCalls(budget)
         (internalQueues, halfMessages) = (InternalAppender(hub), HalfMessages(hub))
@@ -171,7 +178,10 @@ package final class LeaderProxy {
     func markDue() { hasWork = true }
 
     /// Called once before the `serveRound` calls of a turn. Any event of the turn may have ended a wait.
-    func beginRounds() { (rounds, hasWork) = (0, isActive || server.hasSessions) }
+    func beginRounds() {
+        (rounds, hasWork) = (0, isActive || server.hasSessions)
+        server.queueSessions.beginTurn()
+    }
 
     /// Whether `serveRound` has something to do in this turn.
     var isDue: Bool { hasWork && rounds < Self.maximumRounds }
@@ -190,8 +200,10 @@ package final class LeaderProxy {
         if let connection {
             receive(from: connection.calls)
             receive(from: connection.appends)
+            if let channel = connection.queues { receive(from: channel) }
         }
         reconnectIfNeeded()
+        if queues.isActive { serveQueues() }
         guard let connection, connection.calls.isEstablished else { return }
         if !connection.isAnnounced {
             self.connection?.isAnnounced = true
@@ -205,6 +217,17 @@ package final class LeaderProxy {
         connection.calls.flush()
     }
 
+    private func serveQueues() {
+        if let leader = connection?.calls.peer, connection?.queues == nil {
+            let channel = ProxyChannel.open(.queues, to: leader, count: openedChannels, self)
+            connection?.queues = channel
+            openedChannels &+= 1
+        }
+        guard let channel = connection?.queues else { return }
+        queues.send(over: channel)
+        channel.flush()
+    }
+
     private func receive(from channel: ProxyChannel) {
         if let status = channel.peerStatus { leaderStatus = status }
         while let message = channel.next() {
@@ -213,7 +236,8 @@ package final class LeaderProxy {
             case .response(let number, let payload): calls.complete(number, .success(payload))
             case .failure(let number, let error): calls.complete(number, .failure(error))
             case .notice(let id, let payload): observers[id]?(payload)
-            case .append, .find, .call, .status: channel.close()
+            case .events(let client, let events, _): queues.receive(events, for: client)
+            case .append, .find, .call, .status, .commands, .allAttached: channel.close()
             }
         }
     }
@@ -223,12 +247,14 @@ package final class LeaderProxy {
         let (replica, term) = (hub.replica, hub.replica.term)
         if let old = connection {
             let isCurrent = old.calls.term == term && old.calls.peer == replica.leaderID
-            if isCurrent, old.calls.isOpen, old.appends.isOpen { return }
+            if isCurrent, old.calls.isOpen, old.appends.isOpen, old.queues?.isOpen != false { return }
             old.calls.close()
             old.appends.close()
+            old.queues?.close()
             connection = nil
             calls.onDisconnected()
             writers.onDisconnected()
+            queues.onDisconnected()
         }
         guard let leader = replica.leaderID, replica.isLeader || hub.node.connectedPeers.contains(leader) else {
             return
@@ -242,7 +268,10 @@ package final class LeaderProxy {
     }
 
     func tick(now: Instant) {
-        server.tick(now: now)
+        let elapsed = min(now - lastTick, Self.maximumTickTime)
+        lastTick = now
+        server.tick(now: now, elapsed: elapsed)
+        queues.tick(elapsed: elapsed)
         internalQueues.tick(now: now)
         halfMessages.tick()
         let hadReaders = now < hasReadersUntil
@@ -253,6 +282,7 @@ package final class LeaderProxy {
         guard isActive else { return }
         connection?.calls.keepAlive(now: now, isStatusUrgent: !hadReaders && now < hasReadersUntil)
         connection?.appends.keepAlive(now: now)
+        connection?.queues?.keepAlive(now: now)
         calls.expire(now: now)
         writers.tick(now: now)
         updateLagMarks()
@@ -272,6 +302,7 @@ package final class LeaderProxy {
         server.abandon()
         calls.abandon()
         writers.abandon()
+        queues.abandon()
         internalQueues.abandon()
         halfMessages.abandon()
         (connection, observers, isActive) = (nil, [:], false)

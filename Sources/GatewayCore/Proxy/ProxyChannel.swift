@@ -10,10 +10,15 @@ extension ProtocolID {
 /// One end of an ordered connection between a node and the leader of one term. Between two nodes, a `RelayStream`
 /// carries the messages, each after its length (u32). On the leader itself, they are passed without a copy.
 /// A channel never calls its owner: `LeaderProxy` polls it at the end of each turn of the event loop.
-final class ProxyChannel: RelayEndpoint {
+final class ProxyChannel {
     /// Appends have their own channel, so that calls do not wait behind large batches or a congested log.
     enum Lane: String {
         case calls, appends
+        /// Carries the `QueueConnections`, from `ClusterLevel.sessions` on.
+        case queues
+
+        /// Maximum number of bytes that one side may send before the other side has consumed them.
+        var window: Int { self == .queues ? 1 << 20 : 256 << 10 }
     }
 
     private static let statusInterval = Duration.milliseconds(250)
@@ -25,6 +30,7 @@ final class ProxyChannel: RelayEndpoint {
 
     let peer: NodeID
     let term: UInt64
+    let window: Int
     private unowned let proxy: LeaderProxy
     private var stream: RelayStream?
     /// Other end of the channel, if both ends are on this node.
@@ -47,7 +53,8 @@ final class ProxyChannel: RelayEndpoint {
     private var lastInput: Instant
     private var nextStatus = Instant.zero
 
-    private init(to peer: NodeID, _ proxy: LeaderProxy) {
+    private init(_ lane: Lane, to peer: NodeID, _ proxy: LeaderProxy) {
+        window = lane.window
         self.peer = peer
         self.proxy = proxy
         term = proxy.hub.replica.term
@@ -56,17 +63,17 @@ final class ProxyChannel: RelayEndpoint {
 
     /// Opens a channel to the leader, which may be this node. `count` is the number of channels opened before.
     static func open(_ lane: Lane, to leader: NodeID, count: UInt32, _ proxy: LeaderProxy) -> ProxyChannel {
-        let (channel, node) = (ProxyChannel(to: leader, proxy), proxy.hub.replica.node)
+        let (channel, node) = (ProxyChannel(lane, to: leader, proxy), proxy.hub.replica.node)
         if leader == node {
-            let twin = ProxyChannel(to: node, proxy)
+            let twin = ProxyChannel(lane, to: node, proxy)
             (channel.twin, twin.twin) = (twin, channel)
             proxy.server.add(twin, lane)
             return channel
         }
-        // The top bit separates these streams from those of relayed clients.
+        // Builds before level 6 use the numbers without the top bit for streams of another kind.
         let number: UInt64 = 1 << 63 | UInt64(node.rawValue) << 32 | UInt64(count)
         let link = proxy.hub.relay.link(to: leader)
-        channel.stream = RelayStream(number: number, term: channel.term, credit: 0, on: link, end: channel)
+        channel.stream = RelayStream(number: number, credit: 0, on: link, end: channel)
         channel.isEstablished = false
         let identity = RelayedIdentity(
             protocolID: .proxy, host: "", listener: lane.rawValue, usesTLS: false, needsLogin: false, user: nil)
@@ -75,12 +82,11 @@ final class ProxyChannel: RelayEndpoint {
     }
 
     /// Accepts a stream that another node has opened.
-    static func accept(_ number: UInt64, over link: RelayLink, _ proxy: LeaderProxy) -> ProxyChannel {
-        let channel = ProxyChannel(to: link.peer, proxy)
-        channel.stream = RelayStream(
-            number: number, term: channel.term, credit: RelayStream.window, on: link, end: channel)
+    static func accept(_ lane: Lane, _ number: UInt64, over link: RelayLink, _ proxy: LeaderProxy) -> ProxyChannel {
+        let channel = ProxyChannel(lane, to: link.peer, proxy)
+        channel.stream = RelayStream(number: number, credit: lane.window, on: link, end: channel)
         channel.stream?.admit(.first)
-        link.send(.credit(stream: number, count: UInt32(RelayStream.window)))
+        link.send(.credit(stream: number, count: UInt32(lane.window)))
         channel.send(.status(proxy.status))
         return channel
     }
@@ -96,7 +102,7 @@ final class ProxyChannel: RelayEndpoint {
 
     /// Size of the messages that wait for the other end, in bytes.
     var backlogBytes: Int { twin?.inboxBytes ?? outputBytes + (stream?.queuedBytes ?? 0) }
-    var hasRoom: Bool { isOpen && isEstablished && backlogBytes < RelayStream.window }
+    var hasRoom: Bool { isOpen && isEstablished && backlogBytes < window }
 
     func send(_ message: ProxyMessage) {
         guard isOpen else { return }
@@ -113,7 +119,7 @@ final class ProxyChannel: RelayEndpoint {
 
     /// Passes the output to the stream, and lets the other end send more if all its messages are handled.
     func flush() {
-        if inbox.isEmpty { stream?.release(keeping: 0) }
+        if inbox.isEmpty { stream?.release() }
         guard outputBytes > 0 else { return }
         let pieces = output + [writer.finish()]
         (output, outputBytes) = ([], 0)
@@ -173,14 +179,9 @@ final class ProxyChannel: RelayEndpoint {
     }
 
     func onCredit() { isEstablished = true }
-    func onSent() {}
-    func onClosed(isAbort: Bool, reason: String) { onFinished() }
 
     func onFinished() {
         (isOpen, stream, twin) = (false, nil, nil)
         proxy.markDue()
     }
-
-    var needsTick: Bool { false }
-    func tick(now: Instant) {}
 }

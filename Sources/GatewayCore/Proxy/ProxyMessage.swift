@@ -42,21 +42,32 @@ enum ProxyMessage: Equatable {
     case failure(number: UInt64, OperationError)
     case notice(CallID, payload: ByteSlice)
     case status(ProxyStatus)
+    /// Commands of one `QueueConnection`. `size` is their approximate size in bytes; it is not encoded.
+    case commands(QueueClient, [SessionCommand], size: Int)
+    case events(QueueClient, [SessionEvent], size: Int)
+    /// The node has sent the attachments of all its sessions.
+    case allAttached
 
     var payload: ByteSlice? {
         switch self {
         case .append(_, let bytes), .call(_, _, let bytes), .response(_, let bytes), .notice(_, let bytes): bytes
-        case .find, .outcome, .failure, .status: nil
+        case .find, .outcome, .failure, .status, .commands, .events, .allAttached: nil
         }
     }
 
     /// Approximate size in bytes, for flow control.
-    var size: Int { 64 + (payload?.count ?? 0) }
+    var size: Int {
+        switch self {
+        case .commands(_, _, let size), .events(_, _, let size): 64 + size
+        default: 64 + (payload?.count ?? 0)
+        }
+    }
 }
 
 extension ProxyMessage {
     private enum Kind: UInt8, BinaryCodable {
         case append = 1, find, stored, notStored, unconfirmed, call, response, failure, notice, status, exceedsShare
+        case commands, events, allAttached
     }
 
     /// Encodes everything but the payload.
@@ -73,6 +84,13 @@ extension ProxyMessage {
         case .response(let number, _): writer.write(Kind.response, number)
         case .failure(let number, let error): writer.write(Kind.failure, number, error)
         case .notice(let id, _): writer.write(Kind.notice, id)
+        case .commands(let client, let commands, let size):
+            writer.reserve(size)
+            writer.write(Kind.commands, client, commands)
+        case .events(let client, let events, let size):
+            writer.reserve(size)
+            writer.write(Kind.events, client, events)
+        case .allAttached: writer.write(Kind.allAttached)
         case .status(let status):
             writer.write(Kind.status, status.wallMilliseconds, status.appliedIndex, status.hasWaitingReaders)
         }
@@ -97,6 +115,9 @@ extension ProxyMessage {
         case .response: self = .response(number: try reader.read(), payload: try rest())
         case .failure: self = .failure(number: try reader.read(), try reader.read())
         case .notice: self = .notice(try reader.uint16(), payload: try rest())
+        case .commands: self = .commands(try reader.read(), try reader.read(), size: frame.count)
+        case .events: self = .events(try reader.read(), try reader.read(), size: frame.count)
+        case .allAttached: self = .allAttached
         case .status:
             self = .status(
                 ProxyStatus(

@@ -10,12 +10,13 @@ final class ProxyServer {
     /// Sessions for calls, oldest first. Closed sessions stay until the next `serve`.
     private(set) var sessions: [ProxySession] = []
     private var appendSessions: [AppendSession] = []
+    let queueSessions: SessionServer
     /// Applied index at which the followers were last told the commit index.
     private var announcedIndex: UInt64 = 0
 
-    init(_ hub: GatewayHub) { self.hub = hub }
+    init(_ hub: GatewayHub) { (self.hub, queueSessions) = (hub, SessionServer(hub)) }
 
-    var hasSessions: Bool { !sessions.isEmpty || !appendSessions.isEmpty }
+    var hasSessions: Bool { !sessions.isEmpty || !appendSessions.isEmpty || !queueSessions.links.isEmpty }
 
     /// Whether sessions may handle their input. False while a term begins, and while leadership is transferred.
     var isReady: Bool {
@@ -30,7 +31,7 @@ final class ProxyServer {
             let lane = ProxyChannel.Lane(rawValue: lane)
         else { return link.send(.close(stream: number, isAbort: true, reason: "this node does not lead")) }
         link.lastProxyStream = number
-        add(.accept(number, over: link, hub.proxy), lane)
+        add(.accept(lane, number, over: link, hub.proxy), lane)
     }
 
     /// Begins a session, and closes the node's earlier session.
@@ -42,12 +43,14 @@ final class ProxyServer {
         case .appends:
             for session in appendSessions where session.channel.peer == channel.peer { session.channel.close() }
             appendSessions.append(AppendSession(channel, hub))
+        case .queues: queueSessions.add(channel)
         }
     }
 
     private func forEachChannel(_ body: (ProxyChannel) -> Void) {
         for session in sessions { body(session.channel) }
         for session in appendSessions { body(session.channel) }
+        for link in queueSessions.links { body(link.channel) }
     }
 
     func serve() {
@@ -63,6 +66,7 @@ final class ProxyServer {
         }
         for session in appendSessions { session.serve(by: self) }
         for session in sessions { session.serve(by: self) }
+        queueSessions.serve(isReady: isReady)
         forEachChannel { $0.flush() }
         announceCommit()
     }
@@ -76,11 +80,15 @@ final class ProxyServer {
         hub.replica.announceCommit()
     }
 
-    func tick(now: Instant) { forEachChannel { $0.keepAlive(now: now) } }
+    func tick(now: Instant, elapsed: Duration) {
+        forEachChannel { $0.keepAlive(now: now) }
+        queueSessions.tick(elapsed: elapsed, isReady: isReady)
+    }
 
     func abandon() {
         forEachChannel { $0.onFinished() }
         for session in appendSessions { session.end() }
+        queueSessions.abandon()
         (sessions, appendSessions, handlers) = ([], [], [:])
     }
 }

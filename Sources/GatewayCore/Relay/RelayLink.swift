@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-/// All relayed connections on the link to one other node. They send in round-robin order and share `budget`.
+/// All streams on the link to one other node. They send in round-robin order and share `budget`.
 final class RelayLink {
     /// Maximum number of bytes in flight in one direction, over all streams. This limits the delay of Raft's messages.
     static let budget = 2 << 20
@@ -24,11 +24,6 @@ final class RelayLink {
     init(to peer: NodeID, of node: Node) {
         self.peer = peer
         self.node = node
-    }
-
-    /// Streams for which `isWanted` is true, sorted by stream id.
-    func streams(where isWanted: (RelayStream) -> Bool) -> [RelayStream] {
-        streams.values.filter(isWanted).sorted { $0.number < $1.number }
     }
 
     func send(_ message: RelayMessage) {
@@ -70,7 +65,7 @@ final class RelayLink {
 
     /// Drops all streams, without notifying their endpoints or the peer.
     func abandon() {
-        for stream in streams(where: { _ in true }) { stream.forget() }
+        for stream in streams.values { stream.forget() }
         ready = []
     }
 }

@@ -1,35 +1,13 @@
 import HoldfastBytes
 import HoldfastNode
 
-/// Owner of one side of a `RelayStream`: the client's socket on a follower, or its session on the leader.
-protocol RelayEndpoint: AnyObject {
-    /// Called with the next bytes from the other side. Call `RelayStream.release` when they are consumed.
-    func onBytes(_ bytes: ByteSlice)
-    func onCredit()
-    /// Called when all queued bytes are sent.
-    func onSent()
-    /// Called when the other side has closed the stream, or the link has broken. No other call follows.
-    func onClosed(isAbort: Bool, reason: String)
-    /// Called when this side has closed the stream, and has nothing more to send. No other call follows.
-    func onFinished()
-    /// Whether the endpoint waits for a deadline, and so needs calls of `tick`.
-    var needsTick: Bool { get }
-    /// Called about 20 times a second.
-    func tick(now: Instant)
-}
-
-/// Bytes of one relayed connection, with flow control in both directions. The window acts like a socket's buffer.
+/// Bytes of one `ProxyChannel`, with flow control in both directions. The window acts like a socket's buffer.
 final class RelayStream {
-    /// Maximum number of bytes that one side may send before the other side has consumed them.
-    static let window = 256 << 10
-    static let outOfOrder = "messages between the nodes have arrived out of order"
-
     let number: UInt64
-    /// Term in which the stream was opened. The stream ends with that term.
-    let term: UInt64
+    private let window: Int
     /// Link that carries the stream; nil when the stream has ended.
     private(set) var link: RelayLink?
-    private(set) var end: (any RelayEndpoint)?
+    private var end: ProxyChannel?
     private var output = Deque<ByteSlice>()
     private(set) var queuedBytes = 0
     /// Bytes that this side may still send.
@@ -41,25 +19,21 @@ final class RelayStream {
     private var sendPosition = RelayPosition.first
     /// Sequence position of the next message that this side expects.
     private var expectedPosition = RelayPosition.first
-    /// Reason and time limit of a close that waits for `output`; nil while the stream is open.
-    private var closing: (reason: String, deadline: Instant)?
 
-    init(number: UInt64, term: UInt64, credit: Int, on link: RelayLink, end: any RelayEndpoint) {
+    init(number: UInt64, credit: Int, on link: RelayLink, end: ProxyChannel) {
         self.number = number
-        self.term = term
+        window = end.window
         self.credit = credit
         self.link = link
         self.end = end
         link.streams[number] = self
     }
 
-    var isOpen: Bool { link != nil && closing == nil }
-
     // MARK: Sending
 
     /// Queues bytes for the other side. Drops them if the stream is not open.
     func send(_ pieces: [ByteSlice]) {
-        guard isOpen else { return }
+        guard link != nil else { return }
         for piece in pieces where !piece.isEmpty {
             output.append(piece)
             queuedBytes += piece.count
@@ -73,7 +47,7 @@ final class RelayStream {
     }
 
     func onCredit(_ count: Int) {
-        credit = min(credit + count, Self.window)
+        credit = min(credit + count, window)
         end?.onCredit()
         enqueueIfReady()
     }
@@ -104,9 +78,7 @@ final class RelayStream {
     /// Finishes the stream's turn to send. Returns whether it has more bytes and credit, and so needs another turn.
     func endTurn() -> Bool {
         isQueued = queuedBytes > 0 && credit > 0
-        guard queuedBytes == 0 else { return isQueued }
-        if let closing { finish(isAbort: false, reason: closing.reason) } else { end?.onSent() }
-        return false
+        return isQueued
     }
 
     // MARK: Receiving
@@ -115,7 +87,7 @@ final class RelayStream {
     /// this check, a `tx.commit` could overtake its publishes, and the client would believe that they are stored.
     @discardableResult func admit(_ position: RelayPosition) -> Bool {
         guard position == expectedPosition || position == .unknown else {
-            fail(Self.outOfOrder)
+            abort(reason: "messages between the nodes have arrived out of order")
             return false
         }
         expectedPosition = expectedPosition.next
@@ -124,53 +96,30 @@ final class RelayStream {
 
     func onBytes(_ bytes: ByteSlice) {
         uncreditedBytes += bytes.count
-        guard uncreditedBytes <= Self.window else { return fail("the other node has exceeded the relay's window") }
+        guard uncreditedBytes <= window else { return abort(reason: "the other node has exceeded the window") }
         end?.onBytes(bytes)
     }
 
-    /// Gives the other side credit for all received bytes except `retainedBufferBytes`. Small amounts are accumulated
-    /// first, to save messages.
-    func release(keeping retainedBufferBytes: Int) {
-        let count = uncreditedBytes - retainedBufferBytes
-        guard count >= Self.window / 4 else { return }
-        uncreditedBytes -= count
-        link?.send(.credit(stream: number, count: UInt32(count)))
+    /// Gives the other side credit for all received bytes. Small amounts are accumulated first, to save messages.
+    func release() {
+        guard uncreditedBytes >= window / 4 else { return }
+        link?.send(.credit(stream: number, count: UInt32(uncreditedBytes)))
+        uncreditedBytes = 0
     }
 
     // MARK: Closing
 
-    /// Sends the queued bytes, then closes. Gives up at `deadline`.
-    func close(reason: String, deadline: Instant) {
-        guard isOpen else { return }
-        closing = (reason, deadline)
-        if queuedBytes == 0 { finish(isAbort: false, reason: reason) }
-    }
-
-    /// Closes now, and drops the queued bytes.
-    func abort(reason: String) { finish(isAbort: true, reason: reason) }
-
-    var needsTick: Bool { closing != nil || end?.needsTick == true }
-
-    func tick(now: Instant) {
-        if let closing, closing.deadline <= now { return abort(reason: closing.reason) }
-        end?.tick(now: now)
-    }
-
-    func onClosed(isAbort: Bool, reason: String) { forget()?.onClosed(isAbort: isAbort, reason: reason) }
-
-    /// Aborts the stream on both sides. The local endpoint is notified as if the other side had closed it.
-    func fail(_ reason: String) {
+    /// Closes both sides, and drops the queued bytes.
+    func abort(reason: String) {
         link?.send(.close(stream: number, isAbort: true, reason: reason))
-        onClosed(isAbort: true, reason: reason)
+        onClosed()
     }
 
-    private func finish(isAbort: Bool, reason: String) {
-        link?.send(.close(stream: number, isAbort: isAbort, reason: reason))
-        forget()?.onFinished()
-    }
+    /// Called when the other side has closed the stream, or the link has broken.
+    func onClosed() { forget()?.onFinished() }
 
-    /// Ends the stream on this side without notifying its endpoint. Returns the endpoint; nil if it had ended before.
-    @discardableResult func forget() -> (any RelayEndpoint)? {
+    /// Ends the stream on this side without notifying its channel. Returns the channel; nil if it had ended before.
+    @discardableResult func forget() -> ProxyChannel? {
         link?.streams[number] = nil
         defer { (link, end, output, queuedBytes) = (nil, nil, [], 0) }
         return end

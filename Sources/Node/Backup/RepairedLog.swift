@@ -127,6 +127,8 @@ struct RepairedLog {
             guard let lost = loss?.entry else { return }
             if case .refused(.topicExists) = result { isOrderKnown = false }
             for row in rows where state.partition(row.key)?.endOffset ?? 0 < row.offsets.upperBound {
+                // An exclusive queue ends with its connection, so the new cluster does not need it.
+                if row.key.topic >= ExclusiveQueues.firstNumber { continue }
                 let isNew = row.key.topic >= state.nextTopicNumber
                 if !isNew, !state.hasTopic(row.key.topic) { continue }
                 if isNew, isOrderKnown, unnamedTopics.count < damage.unknown.count {
@@ -176,10 +178,10 @@ struct RepairedLog {
                 }
             }
         }
-        for (key, var offsets) in needed.sorted(by: { $0.key < $1.key }) {
+        for (key, var offsets) in needed.sorted(by: { $0.key < $1.key }) where key.topic < ExclusiveQueues.firstNumber {
             for settled in (state.queue(ofTopic: key.topic)?.settled ?? .init()).ranges { offsets.remove(settled) }
             guard !offsets.isEmpty, let topic = state.storedTopic(number: key.topic) else { continue }
-            let queue = topic.settings.isInternal ? "internal queue" : "queue"
+            let queue = topic.settings.isHidden ? "internal queue" : "queue"
             let location =
                 topic.queue == nil ? "topic \(topic.name), partition \(key.partition)" : "\(queue) \(topic.name)"
             damage.losses.append("lost: \(LogDamage.words(Array(offsets.ranges), "offset", "offsets")) of \(location)")

@@ -126,9 +126,11 @@ package final class Leader {
 
     /// Proposes one entry with new queue messages, and with `steps` that settle or move existing messages.
     package func updateQueues(
-        _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], waiter: any CommitWaiter
+        _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], sessions: [SessionChange], waiter: any CommitWaiter
     ) -> AppendResult {
-        appendInOrder(waiter, 0) { admission.updateQueues(batches, steps, index: $0, broker: machine.broker) }
+        appendInOrder(waiter, 0) {
+            admission.updateQueues(batches, steps, sessions: sessions, index: $0, broker: machine.broker)
+        }
     }
 
     /// Proposes moved or compacted record batches that replace stored batches.

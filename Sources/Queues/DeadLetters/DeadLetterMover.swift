@@ -184,10 +184,8 @@ final class DeadLetterMover {
     private func admit(
         _ letter: DeadLetter, of queue: LeaderQueue, to targets: [LeaderQueue], _ unrouted: UnroutedReason?
     ) -> Decision {
-        if targets.contains(where: { $0.owner == nil }) {
-            if letter.size > context.settings.maximumQueueEntryBytes { return .wait(.tooLarge) }
-            if context.areWritesBlocked { return .wait(.lowDisk) }
-        }
+        if letter.size > context.settings.maximumQueueEntryBytes { return .wait(.tooLarge) }
+        if context.areWritesBlocked { return .wait(.lowDisk) }
         if chargeQuota(bytes: 0, for: letter, of: queue) > 0 { return .wait(.overQuota) }
         return .store(letter, in: targets, unrouted)
     }

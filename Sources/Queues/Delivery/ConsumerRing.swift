@@ -29,7 +29,7 @@ struct ConsumerRing {
     /// Whether a consumer with a higher priority replaces the active consumer, once that has no unacked messages.
     private let yieldsToPriority: Bool
     private var active: Member?
-    private(set) var hasExclusive = false
+    private var exclusiveCount = 0
     /// Consumers that wait for a call of `QueueConsumer.onServed`.
     var woken: [any QueueConsumer] = []
 
@@ -39,13 +39,17 @@ struct ConsumerRing {
     }
 
     var count: Int { memberOfConsumer.count }
+    var hasExclusive: Bool { exclusiveCount > 0 }
     var all: [any QueueConsumer] { levels.flatMap { $0.members.compactMap(\.consumer) } }
 
-    mutating func add(_ consumer: any QueueConsumer, _ options: ConsumerOptions) {
+    /// Adds a consumer. `wasActive` is true for a restored consumer that has got messages before.
+    mutating func add(_ consumer: any QueueConsumer, _ options: ConsumerOptions, wasActive: Bool = false) {
         let member = Member(consumer: consumer, options: options)
         memberOfConsumer[ObjectIdentifier(consumer)] = member
-        hasExclusive = options.isExclusive
-        if hasSingleActive, count == 1 { active = member }
+        if options.isExclusive { exclusiveCount += 1 }
+        if hasSingleActive, count == 1 || wasActive && consumer.unacked >= active?.consumer?.unacked ?? 0 {
+            active = member
+        }
         let index = levels.lowerBound { $0.priority > options.priority }
         if index < levels.count, levels[index].priority == options.priority {
             levels[index].members.append(member)
@@ -59,7 +63,7 @@ struct ConsumerRing {
         guard let member = memberOfConsumer.removeValue(forKey: ObjectIdentifier(consumer)) else { return false }
         member.consumer = nil
         removedCount += 1
-        hasExclusive = false
+        if member.options.isExclusive { exclusiveCount -= 1 }
         guard removedCount > count else { return true }
         for level in levels.indices { levels[level].members.removeAll { $0.consumer == nil } }
         levels.removeAll { $0.members.isEmpty }

@@ -76,10 +76,14 @@ final class Dispatcher {
 
     /// Does the work that is due for a queue. With `mayDeliver`, a majority has just confirmed that this node leads.
     func serve(_ queue: LeaderQueue, mayDeliver: Bool) {
-        if queue.isDeleted { return drain(queue) }
+        if queue.isDeleted { return }
         registry.refresh(queue)
         reader.finishRead(of: queue)
-        if queue.owner != nil { queue.expiringAtOnce = MessageCount() }
+        if registry.sessions.withholds(queue) {
+            reader.releasePermit(of: queue)
+            notifyWoken(of: queue)
+            return registry.sessions.wait(queue)
+        }
         // Run overdue operations first. Otherwise a queue that is unreadable, or has much to drop, could not be
         // deleted.
         while let first = queue.waiters.operations.first, context.now >= first.timeout.deadline, !context.isBudgetSpent
@@ -112,14 +116,6 @@ final class Dispatcher {
         lifecycle.deleteIfUnused(queue)
     }
 
-    /// Frees a deleted exclusive queue, after moving its dead letters. A client may reject a message and close its
-    /// connection at once, and that dead letter must not be lost.
-    private func drain(_ queue: LeaderQueue) {
-        guard registry.exclusive.draining[queue.id] != nil else { return }
-        deadLetters.moveBacklogs(of: queue)
-        lifecycle.releaseIfDrained(queue)
-    }
-
     private func notifyWoken(of queue: LeaderQueue) {
         let woken = queue.consumers.woken
         queue.consumers.woken = []
@@ -148,9 +144,8 @@ final class Dispatcher {
         _ queue: LeaderQueue, _ reply: @escaping QueueReply<Value>, _ body: @escaping () throws(QueueError) -> Void
     ) throws(QueueError) {
         let mayShrink = queue.consumers.count > 0 || queue.mayExpire || queue.settings.hasLengthLimit
-        guard mayShrink && !queue.messages.ready.isEmpty || !queue.unacked.pendingRequeues.isEmpty else {
-            return try body()
-        }
+        let isPending = !queue.unacked.pendingRequeues.isEmpty || registry.sessions.withholds(queue)
+        guard isPending || mayShrink && !queue.messages.ready.isEmpty else { return try body() }
         let operation = QueueWaiters.Operation(timeout: timeout(for: queue)) { [log, name = queue.name] error in
             if let error { return reply(.failure(error)) }
             // Another client has begun to delete the queue meanwhile.
@@ -235,7 +230,7 @@ final class Dispatcher {
         return true
     }
 
-    /// Removes a message from the ready ones, and makes its delivery. Without `acknowledges`, it is settled at once.
+    /// Removes a message from the ready ones, and makes its delivery.
     private func makeDelivery(of stored: StoredMessage, from queue: LeaderQueue, acknowledges: Bool) -> Delivery {
         let summary = queue.summary(of: stored)
         let (isRedelivered, attempts) = queue.messages.deliver(summary)
@@ -245,11 +240,11 @@ final class Dispatcher {
         // After a failed delivery, the session must decode the properties to add a header. Charge that work, too.
         let size = stored.message.properties.count
         context.charge(Steps.copying(size) + (attempts.failures > 0 ? Steps.decoding(bytes: size) : 0))
-        if acknowledges { queue.unacked.count += 1 } else { log.settle(stored.offset, in: queue) }
+        if acknowledges { queue.unacked.count += 1 }
         return Delivery(
             message: stored.message,
-            receipt: acknowledges ? Receipt(queue: queue.id, message: summary, attempts: attempts) : nil,
-            isRedelivered: isRedelivered, failures: Int(attempts.failures))
+            receipt: Receipt(queue: queue.id, message: summary, attempts: attempts, needsAck: acknowledges),
+            isRedelivered: isRedelivered)
     }
 
     // MARK: Limits
@@ -335,11 +330,11 @@ final class Dispatcher {
     /// Applies a client's ack, reject or requeue now. Any change for the log goes into the pending entry.
     func apply(_ disposition: Disposition, to receipt: Receipt) {
         guard let queue = registry.loaded[receipt.queue] else { return }
-        endDelivery(from: queue)
+        endDelivery(receipt, from: queue)
         var attempts = receipt.attempts
         switch disposition {
         case .ack:
-            queue.traffic.counters.acked += 1
+            if receipt.needsAck { queue.traffic.counters.acked += 1 }
             return log.settle(receipt.offset, in: queue)
         case .reject: return deadLetters.add(receipt.message, of: queue, .rejected)
         case .requeue: break
@@ -358,8 +353,8 @@ final class Dispatcher {
     }
 
     /// Records that a client no longer holds one of the queue's messages.
-    func endDelivery(from queue: LeaderQueue) {
-        queue.unacked.count -= 1
+    func endDelivery(_ receipt: Receipt, from queue: LeaderQueue) {
+        if receipt.needsAck { queue.unacked.count -= 1 }
         queue.priorityScan.resetGoal()
         scheduler.markDue(queue)
         context.charge(Steps.message)

@@ -72,9 +72,7 @@ final class MessageReader {
     /// Finds a message that is ready, unacked or about to be dead-lettered. Reads it from the log if necessary.
     func lookUp(_ offset: Int64, in queue: LeaderQueue) -> MessageLookUp {
         context.charge(Steps.message)
-        guard let key = queue.key else {
-            return queue.memory.byOffset[offset].map { .message($0) } ?? .gap(offset..<offset + 1)
-        }
+        let key = queue.key
         if let found = queue.cache.find(offset) { return found }
         guard let start = context.broker.partition(key)?.logStartOffset, !queue.cache.isReading else { return .pending }
         if offset < start { return .gap(offset..<start) }
@@ -90,7 +88,7 @@ final class MessageReader {
     /// Timestamp of the oldest unsettled message. For old log segments, the offset index gives only an estimate that
     /// may be too late. With `reads`, the message is then read, so that a later call returns the exact time.
     func oldestTimestamp(of queue: LeaderQueue, reads: Bool) -> Int64? {
-        guard let key = queue.key else { return queue.memory.oldest?.timestamp }
+        let key = queue.key
         guard let (estimate, isExact) = context.broker.firstTimestamp(of: key),
             let offset = context.broker.partition(key)?.logStartOffset
         else { return nil }

@@ -28,6 +28,10 @@ struct PendingQueueUpdate {
     private var openBatches: [PartitionKey: RecordBatchBuilder] = [:]
     /// Changes of internal queues.
     private var internalSteps: [QueueUpdate.Step] = []
+    private(set) var sessions: [SessionChange] = []
+    /// Latest operation, and the outcomes of its session that are not in `sessions` yet.
+    private var lastOperation: OperationID?
+    private var outcomes: [OperationOutcome] = []
     /// Approximate size of the entry, in bytes.
     private(set) var byteCount = 0
     /// Whether clients wait for this entry. Otherwise it has only acknowledgements, and can wait to collect more.
@@ -35,9 +39,9 @@ struct PendingQueueUpdate {
     /// Timestamp that all new queue messages in this entry share, in milliseconds since 1970; nil before the first.
     private(set) var timestamp: Int64?
 
-    var isEmpty: Bool { parts.isEmpty && topicBatches.isEmpty && internalSteps.isEmpty && openBatches.isEmpty }
+    var isEmpty: Bool { byteCount == 0 }
 
-    /// Index of the queue's part in `parts`. The part is added if it is missing. The queue must not be exclusive.
+    /// Index of the queue's part in `parts`. The part is added if it is missing.
     private mutating func index(of queue: LeaderQueue) -> Int {
         if let index = queue.pendingPart { return index }
         queue.pendingPart = parts.count
@@ -145,6 +149,32 @@ struct PendingQueueUpdate {
         byteCount += priorities.byteCount
     }
 
+    mutating func add(_ change: SessionChange) {
+        finishProgress()
+        sessions.append(change)
+        byteCount += Self.settleBytes
+    }
+
+    /// Records an operation. Consecutive operations of one session share a `SessionChange`.
+    mutating func record(_ operation: OperationID, _ outcome: OperationOutcome.Kind?) {
+        if lastOperation?.client != operation.client {
+            finishProgress()
+            byteCount += Self.settleBytes
+        }
+        lastOperation = operation
+        guard let outcome else { return }
+        outcomes.add(OperationOutcome(operation.number, outcome))
+        byteCount += Self.settleBytes
+        if case .failed(let refusal) = outcome { byteCount += refusal.text.utf8.count }
+        if case .committed(let unrouted) = outcome { byteCount += 4 * unrouted.count }
+    }
+
+    private mutating func finishProgress() {
+        guard let last = lastOperation.take() else { return }
+        sessions.append(SessionChange(last.client, .progress(last.number, outcomes)))
+        outcomes = []
+    }
+
     private mutating func finishBatch(_ index: Int) {
         if let batch = parts[index].builder?.finish() { parts[index].batches.append(batch) }
         parts[index].builder = nil
@@ -152,6 +182,7 @@ struct PendingQueueUpdate {
 
     /// Ends the entry. Returns its batches, grouped by partition, and the steps that change something.
     mutating func finish() -> (batches: [QueueBatch], steps: [QueueUpdate.Step]) {
+        finishProgress()
         var batches: [QueueBatch] = []
         var steps = internalSteps
         for index in parts.indices {

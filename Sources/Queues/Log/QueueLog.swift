@@ -11,15 +11,12 @@ final class QueueLog: CommitWaiter {
 
     private let context: QueueContext
     private let scheduler: QueueScheduler
-    private let registry: QueueRegistry
     private var pending = PendingQueueUpdate()
     private var commits = CommitOrder()
     /// Names of queues and exchanges that a command in the log is about to create or delete.
     private(set) var changing: Set<QueueName> = []
 
-    init(_ context: QueueContext, _ scheduler: QueueScheduler, _ registry: QueueRegistry) {
-        (self.context, self.scheduler, self.registry) = (context, scheduler, registry)
-    }
+    init(_ context: QueueContext, _ scheduler: QueueScheduler) { (self.context, self.scheduler) = (context, scheduler) }
 
     /// Approximate size of the pending entry, in bytes.
     var pendingBytes: Int { pending.byteCount }
@@ -105,6 +102,14 @@ final class QueueLog: CommitWaiter {
         pending.append(record, to: key, batchLimit: limit)
     }
 
+    func add(_ change: SessionChange) { pending.add(change) }
+
+    /// Records that an operation takes effect with the pending entry. Nothing may seal the entry between the effect and
+    /// this call. Does nothing for the operator, whose operations have no id.
+    func record(_ operation: OperationID?, _ outcome: OperationOutcome.Kind?) {
+        if let operation { pending.record(operation, outcome) }
+    }
+
     /// Changes the state of an internal queue.
     func update(internal key: PartitionKey, _ change: (inout QueueUpdate.Step) -> Void) {
         pending.update(internal: key.topic, change)
@@ -112,7 +117,7 @@ final class QueueLog: CommitWaiter {
 
     /// Logs the number of a message's failed deliveries for the next leader, unless the attempt tables are full.
     func save(failures: Int32, of offset: Int64, in queue: LeaderQueue) {
-        guard queue.owner == nil, context.broker.level >= .delayedMessages,
+        guard context.broker.level >= .delayedMessages,
             context.broker.attemptCount < context.environment.maximumAttemptRanges
         else { return }
         pending.save(Attempt(offset..<offset + 1, count: UInt32(clamping: failures)), of: queue)
@@ -122,9 +127,7 @@ final class QueueLog: CommitWaiter {
     func settle(_ offsets: Range<Int64>, in queue: LeaderQueue) {
         queue.alarm.onRemoved(offsets)
         queue.messages.onSettled(offsets)
-        guard queue.owner != nil else { return pending.settle(offsets, in: queue) }
-        context.charge(offsets.count)
-        registry.exclusive.remove(offsets, from: queue)
+        pending.settle(offsets, in: queue)
     }
 
     func settle(_ offset: Int64, in queue: LeaderQueue) { settle(offset..<offset + 1, in: queue) }
@@ -136,7 +139,7 @@ final class QueueLog: CommitWaiter {
         settle(offsets, in: queue)
     }
 
-    /// Settles a message of a replicated queue, on condition that one of the topics `targets` accepts its copy. If none
+    /// Settles a message, on condition that one of the topics `targets` accepts its copy. If none
     /// does, the message is dead-lettered again for `reason`, or becomes ready again if `reason` is nil.
     func settle(
         moved message: ReadyMessages.Summary, in queue: LeaderQueue, to targets: [UInt32], _ reason: DeadLetterReason?
@@ -147,12 +150,12 @@ final class QueueLog: CommitWaiter {
     func add(_ mark: QueueState.Marks, to queue: LeaderQueue) {
         guard !queue.marks.contains(mark) else { return }
         queue.marks.insert(mark)
-        if queue.owner == nil { pending.add(mark, to: queue) }
+        pending.add(mark, to: queue)
     }
 
     /// Raises `QueueState.deliveredLimit` before deliveries reach it.
     func raiseDeliveredLimit(of queue: LeaderQueue) {
-        guard queue.owner == nil, let limit = queue.messages.raiseDeliveredLimit(now: context.now) else { return }
+        guard let limit = queue.messages.raiseDeliveredLimit(now: context.now) else { return }
         pending.setDeliveredLimit(limit, of: queue)
     }
 
@@ -178,7 +181,7 @@ final class QueueLog: CommitWaiter {
         while context.isOpen, !commits.unproposed.isEmpty, leader.acceptsProposals {
             switch commits.takeUnproposed() {
             case .update(let update, let batches, let steps):
-                let result = leader.updateQueues(batches, steps, waiter: self)
+                let result = leader.updateQueues(batches, steps, sessions: update.sessions, waiter: self)
                 guard case .appended = result else { fatalError("QueueLog: \(result) in term \(leader.term)") }
                 for part in update.parts where part.queue.hasPriorities { rememberPriority(of: part) }
             case .command(let command, _):
@@ -194,7 +197,7 @@ final class QueueLog: CommitWaiter {
 
     /// Tells the scanner the priority of newly proposed messages if they all have the same, so it need not read them.
     private func rememberPriority(of part: PendingQueueUpdate.Part) {
-        guard let priority = part.priority, let end = part.queue.key.flatMap(context.proposedEndOffset) else { return }
+        guard let priority = part.priority, let end = context.proposedEndOffset(of: part.queue.key) else { return }
         part.queue.priorityScan.remember(priority, of: part.added, endingAt: end)
     }
 

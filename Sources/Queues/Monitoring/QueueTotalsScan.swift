@@ -9,19 +9,16 @@ package struct QueueTotalsScan {
     private let manager: QueueManager
     private let loaded: [QueueID: LeaderQueue]
     private var topics: ArraySlice<UInt32>
-    private var exclusive: Slice<ChunkedArray<(topic: String, queue: LeaderQueue)>>
     private var totals: QueueTotals
 
     package init(_ manager: QueueManager) {
         self.manager = manager
         loaded = manager.registry.loaded
-        topics = manager.context.broker.queueCount > 0 ? manager.context.broker.topicNumbers[...] : []
-        exclusive = manager.registry.exclusive.byName[...]
+        topics = manager.context.broker.queueCandidates[...]
         totals = QueueTotals(counters: manager.monitor.otherCounters)
     }
 
-    /// Scans up to `limit` topics and `limit` exclusive queues. Returns the sums once the scan is complete; otherwise
-    /// nil.
+    /// Scans up to `limit` topics. Returns the sums once the scan is complete; otherwise nil.
     package mutating func proceed(limit: Int) -> QueueTotals? {
         var left = limit
         while left > 0, let number = topics.popFirst() {
@@ -31,9 +28,7 @@ package struct QueueTotalsScan {
             left -= queue.declaration.argumentBytes / 128
             add(queue)
         }
-        for (_, queue) in exclusive.prefix(limit) { add(queue) }
-        exclusive = exclusive.dropFirst(limit)
-        return topics.isEmpty && exclusive.isEmpty ? totals : nil
+        return topics.isEmpty ? totals : nil
     }
 
     private mutating func add(_ queue: LeaderQueue) {

@@ -34,22 +34,21 @@ final class MessageWriter {
     // MARK: Capacity
 
     func hasCapacity(in queue: LeaderQueue, for message: QueueMessage) -> Bool {
-        hasCapacity(in: queue, for: 1, bytes: message.body.count, memory: message.memoryBytes)
+        hasCapacity(in: queue, for: 1, bytes: message.body.count)
     }
 
-    /// Whether a queue accepts `count` more messages. `bytes` is the size of their bodies, and `memory` their total
-    /// size.
-    func hasCapacity(in queue: LeaderQueue, for count: Int, bytes: Int, memory: Int) -> Bool {
-        if let client = queue.owner {
-            let (user, limit) = (queue.declaration.owner, context.settings.exclusiveQueueBytes)
-            if memory > registry.exclusive.availableBytes(for: client, of: user, limit: limit) { return false }
-        }
+    /// Whether a queue accepts `count` more messages. `bytes` is the size of their bodies.
+    func hasCapacity(in queue: LeaderQueue, for count: Int, bytes: Int) -> Bool {
         guard queue.settings.overflow != .dropHead, queue.settings.hasLengthLimit else { return true }
         context.charge(Steps.queue)
         registry.refresh(queue)
         scanner.scanSizes(of: queue)
         var more = queue.uncommitted - queue.expiringAtOnce
         (more.count, more.bytes) = (more.count + Int64(count) + queue.unstable, more.bytes + Int64(bytes))
+        if registry.sessions.withholds(queue), case let held = queue.messages.inheritedCount, held > 0 {
+            // Clients may hold these messages, and then they do not count.
+            more = more - MessageCount(count: held, bytes: queue.messages.measured.bytes)
+        }
         // Dead letters that are stuck in the backlog count, too. Otherwise the limit would not bound the queue's size.
         var stuck = MessageCount()
         if queue.settings.isAtLeastOnce, let backlog = queue.backlogs.first(where: \.isForLimits) {
@@ -85,7 +84,6 @@ final class MessageWriter {
         {
             queue.expiringAtOnce.add(bytes: publication.message.body.count)
         }
-        guard queue.owner == nil else { return storeInMemory(publication, in: queue) }
         if headers.isEmpty {
             headers = [RecordHeader(name: QueueMessage.envelopeHeader, value: publication.message.envelope)]
             if let history = publication.history {
@@ -93,19 +91,6 @@ final class MessageWriter {
             }
         }
         log.append(publication, headers: headers, to: queue) { arrivalTime }
-    }
-
-    private func storeInMemory(_ publication: Publication, in queue: LeaderQueue) {
-        var message = publication.message
-        // Slices of a receive buffer would keep all of it in memory.
-        (message.properties, message.body) = (message.properties.detached(), message.body.detached())
-        let stored = StoredMessage(
-            offset: queue.messages.end, timestamp: arrivalTime, lifetime: publication.lifetime,
-            priority: publication.priority, message: message, history: publication.history)
-        registry.exclusive.append(stored, to: queue)
-        queue.messages.extend(to: stored.offset + 1)
-        queue.assignArrivals(from: stored.offset, context)
-        scheduler.markDue(queue)
     }
 
     // MARK: Moving
@@ -116,12 +101,7 @@ final class MessageWriter {
     {
         log.ensureCapacity(for: publication.byteCount)
         store(publication)
-        let targets = publication.queues.compactMap { UInt32(exactly: $0) }
-        // Exclusive queues are not in the log, so a move from or to one settles the original unconditionally.
-        guard queue.owner == nil, !targets.isEmpty, targets.count == publication.queues.count else {
-            return log.settle(stored.offset, in: queue)
-        }
-        log.settle(moved: queue.summary(of: stored), in: queue, to: targets, reason)
+        log.settle(moved: queue.summary(of: stored), in: queue, to: publication.queues.map { UInt32($0) }, reason)
     }
 
     /// Appends a record to a partition of an ordinary topic, and settles a message in the same entry. Throws, and

@@ -5,27 +5,23 @@ import HoldfastRecords
 package struct RoutableMessage {
     /// The message as it is stored. The queues do not look into its properties.
     package var message: QueueMessage
-    package let attributes: MessageAttributes
+    package var attributes = MessageAttributes()
     /// Key of the message's record.
-    package let recordKey: ByteSlice?
-    /// The message's routing key, and further ones that its consumers can see.
-    package var routingKeys: [ByteString]
+    package var recordKey: ByteSlice?
+    /// Further routing keys that consumers can see.
+    package var extraKeys: [ByteString] = []
     /// Further routing keys that consumers cannot see.
     package var hiddenKeys: [ByteString] = []
-    /// Values that a headers exchange matches.
-    package var headers: FieldTable?
 
-    package init(_ message: QueueMessage, _ attributes: MessageAttributes, recordKey: ByteSlice?, headers: FieldTable?)
-    {
-        (self.message, self.attributes, self.recordKey, self.headers) = (message, attributes, recordKey, headers)
-        routingKeys = [message.routingKey]
+    package init(_ message: QueueMessage) { self.message = message }
+
+    var allKeys: [ByteString] {
+        extraKeys.isEmpty && hiddenKeys.isEmpty ? [message.routingKey] : [message.routingKey] + extraKeys + hiddenKeys
     }
-
-    var allKeys: [ByteString] { hiddenKeys.isEmpty ? routingKeys : routingKeys + hiddenKeys }
 }
 
-/// The decoded properties of a stored message, in the format of their protocol. The queues decode them only to make a
-/// dead letter. This is modelled on RabbitMQ's message container (`mc`).
+/// The decoded properties of a stored message, in the format of their protocol. The queues decode them only for a dead
+/// letter or a headers exchange. This is modelled on RabbitMQ's message container (`mc`).
 package protocol ProtocolProperties {
     /// Decodes `QueueMessage.properties`.
     init(_ bytes: ByteSlice) throws(DecodeError)
@@ -42,6 +38,11 @@ package protocol ProtocolProperties {
     mutating func record(_ event: DeadLetterEvent) -> Bool
     /// Adds a header that says why the message goes to `dlq.<queue>`, unless the headers would be too large.
     mutating func record(_ reason: UnroutedReason)
+    /// Fills in the header with which a spool asks which earlier messages of its transaction have reached no queue.
+    mutating func record(unrouted: [Bool])
+
+    /// Text with which the protocol's clients expect `error`.
+    static func text(for error: QueueError) -> String
 }
 
 /// Describes when and why a message became a dead letter.

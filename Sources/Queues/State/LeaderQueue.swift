@@ -16,16 +16,13 @@ struct MessageCount: Equatable {
 
 /// State of one queue that only the leader has. It is created when the queue is first needed in a term.
 ///
-/// The components of the `QueueManager` keep their state for this queue in `cache`, `memory`, `priorityScan`, `expiry`,
+/// The components of the `QueueManager` keep their state for this queue in `cache`, `priorityScan`, `expiry`,
 /// `alarm` and `schedule`. The fields of each are private to its component.
 final class LeaderQueue {
-    /// First id of exclusive queues, which are not in the log.
-    static let firstExclusiveID: QueueID = 1 << 32
-
     let id: QueueID
     let declaration: QueueDeclaration
     let settings: QueueSettings
-    /// Connection to which the queue is exclusive; nil for a replicated queue.
+    /// Connection to which the queue is exclusive; nil if all clients may use it.
     let owner: QueueClient?
     /// User whose rights and quota apply to the queue's dead letters: the user who declared the queue last.
     var user: ByteString
@@ -55,7 +52,6 @@ final class LeaderQueue {
     var usage: (lastAt: Instant, keptUntil: Instant)
 
     var cache = ReadCache()
-    var memory = InMemoryMessages()
     var priorityScan = PriorityScan()
     var expiry = ExpiryState()
     var alarm = AlarmState()
@@ -77,8 +73,8 @@ final class LeaderQueue {
     }
 
     var name: QueueName { declaration.name }
-    /// Partition with the messages; nil for an exclusive queue.
-    var key: PartitionKey? { owner == nil ? PartitionKey(queue: UInt32(id)) : nil }
+    /// Partition with the messages.
+    var key: PartitionKey { PartitionKey(queue: UInt32(id)) }
     var counts: QueueCounts { QueueCounts(ready: Int(messages.ready.count), consumers: consumers.count) }
     var hasPriorities: Bool { settings.maximumPriority > 0 }
     var mayExpire: Bool { settings.messageLifetime != nil || marks.contains(.hasExpiry) }
@@ -104,7 +100,7 @@ final class LeaderQueue {
     /// Whether the queue needs work even without clients: for expiry, length limits, priorities or automatic deletion.
     var hasBackgroundWork: Bool {
         mayExpire || settings.hasLengthLimit || settings.unusedLifetime != nil || declaration.isAutoDelete
-            || hasPriorities
+            || hasPriorities || owner != nil
     }
 
     /// Whether the queue would exceed a length limit with `count` more ready messages, whose bodies have `bytes`.

@@ -6,7 +6,7 @@ import HoldfastPorts
 /// Creates and deletes queues, and deletes exchanges. This includes automatic deletions: by auto-delete, by
 /// `x-expires`, and at the end of a connection.
 final class QueueLifecycle {
-    /// Time for which a deleted exclusive queue may still move its dead letters.
+    /// Time for which an exclusive queue may still move its dead letters after its connection has ended.
     private static let drainTimeout = Duration.seconds(60)
     /// Interval at which a queue checks whether its expiry is still suspended after a restore.
     private static let holdCheckMilliseconds = 2_000
@@ -17,11 +17,6 @@ final class QueueLifecycle {
     private let registry: QueueRegistry
     private let log: QueueLog
 
-    private var lastClient: QueueClient = 0
-    /// Connections that have not ended.
-    private var clients: Set<QueueClient> = []
-    /// Exclusive queues whose connection has ended.
-    private var orphaned = Deque<(queue: LeaderQueue, cascades: [Cascade])>()
     /// Auto-delete exchanges that have lost a binding, and must be checked for deletion.
     private var unbound = Deque<QueueName>()
     /// For each exchange in `unbound`, the clients that wait for its check.
@@ -35,12 +30,12 @@ final class QueueLifecycle {
         (self.registry, self.log) = (registry, log)
     }
 
-    var hasWork: Bool { !orphaned.isEmpty || hasUnboundExchange && scheduler.hasLogCapacity }
+    var hasWork: Bool { hasUnboundExchange && scheduler.hasLogCapacity }
 
     /// Forgets the pending deletions. Returns their cascades, which the caller must end.
     func close() -> [Cascade] {
-        defer { (orphaned, unbound, cascadesOfUnbound) = ([], [], [:]) }
-        return orphaned.flatMap(\.cascades) + unbound.flatMap { cascadesOfUnbound[$0] ?? [] }
+        defer { (unbound, cascadesOfUnbound) = ([], [:]) }
+        return unbound.flatMap { cascadesOfUnbound[$0] ?? [] }
     }
 
     // MARK: Creating queues
@@ -73,40 +68,25 @@ final class QueueLifecycle {
         }
     }
 
-    /// Creates a queue in the log. The caller has just checked `isTakenByTopic`.
-    func create(_ declaration: QueueDeclaration, _ reply: @escaping QueueReply<Void>) {
+    /// Creates a queue, which is exclusive if it has an `owner`. The caller has just checked `isTakenByTopic`.
+    func create(_ declaration: QueueDeclaration, for owner: QueueClient? = nil, _ reply: @escaping QueueReply<Void>) {
         // An empty, auto-created topic has the name. Propose its deletion at once, before it can get a record.
         if let number = context.broker.topicNumber(named: declaration.name.topicName) {
             guard log.proposeAtOnce(.topics(.delete(number))) else { return reply(.failure(.notLeading)) }
         }
         let entropy = context.environment.entropy
         let id = TopicID(high: entropy.next() | 1, low: entropy.next())
-        log.propose(.queues(.declare(declaration, id: id)), changing: declaration.name) { [self] result in
+        let command: QueueCommand = owner.map { .declareExclusive(declaration, $0) } ?? .declare(declaration, id: id)
+        log.propose(.queues(command), changing: declaration.name) { [self] result in
             // Load the new queue, because only a loaded queue does background work.
             if case .success = result { _ = registry.queue(named: declaration.name) }
             reply(result)
         }
     }
 
-    func createExclusive(_ declaration: QueueDeclaration, for client: QueueClient) throws(QueueError) {
-        guard clients.contains(client) else { throw .disconnected }
-        guard registry.exclusive.count(of: client) < ExclusiveQueues.maximumPerClient else {
-            throw .tooManyExclusiveQueues(limit: ExclusiveQueues.maximumPerClient)
-        }
-        let (user, limit) = (declaration.owner, context.settings.exclusiveQueueBytes)
-        guard declaration.memoryBytes <= registry.exclusive.availableBytes(for: client, of: user, limit: limit) else {
-            throw .outOfMemory(.exclusiveQueues, user: user)
-        }
-        registry.add(registry.exclusive.add(declaration, for: client, now: context.now))
-    }
-
     // MARK: Deleting queues
 
     func delete(_ queue: LeaderQueue, for cascades: [Cascade], _ reply: @escaping QueueReply<Void>) {
-        guard queue.owner == nil else {
-            delete(exclusive: queue, for: cascades)
-            return reply(.success(()))
-        }
         cascades.begin()
         // Stop routing to the queue now. Otherwise a later publish would be confirmed, and then vanish with the queue.
         registry.router.deleting.insert(queue.id)
@@ -119,38 +99,27 @@ final class QueueLifecycle {
         }
     }
 
-    private func delete(exclusive queue: LeaderQueue, for cascades: [Cascade]) {
-        guard !queue.isDeleted else { return }
-        context.charge(4 * Steps.queue)
-        onUnbound(registry.router.transient.autoDeleteSources(of: .queue(queue.id), near: queue.name), for: cascades)
-        registry.router.remove(exclusiveQueue: queue.id)
-        registry.exclusive.delete(queue)
-        registry.remove(queue)
-        queue.usage.keptUntil = context.now + Self.drainTimeout
-        scheduler.markDue(queue)
-    }
-
-    /// Frees a deleted exclusive queue if its dead letters have left, or have waited too long.
-    func releaseIfDrained(_ queue: LeaderQueue) {
-        guard queue.backlogs.isEmpty || context.now >= queue.usage.keptUntil else { return }
-        monitor.countDrop(.deleted, in: queue, count: queue.pendingDeadLetters)
-        context.charge(queue.memory.count)
-        registry.exclusive.release(queue)
-    }
-
-    /// Deletes an auto-delete queue that has lost its consumers, or a queue that was unused for `x-expires`.
+    /// Deletes an auto-delete queue that has lost its consumers, a queue that was unused for `x-expires`, or an
+    /// exclusive queue whose connection has ended.
     func deleteIfUnused(_ queue: LeaderQueue) {
-        // Clients keep waiting only if the deletion is merely delayed by the work budget or by a congested log.
+        // Clients keep waiting only if the deletion is merely delayed: by the budget, the log or an awaited session.
         var cascades: [Cascade] = []
         swap(&cascades, &queue.waiters.cascades)
         defer { cascades.end() }
-        guard queue.consumers.count == 0 else { return queue.usage.keptUntil = .zero }
-        let isAbandoned = queue.declaration.isAutoDelete && queue.marks.contains(.wasConsumed)
+        guard queue.consumers.count == 0 else { return }
+        let isOrphaned = registry.sessions.isOrphaned(queue)
+        let isAbandoned = isOrphaned || queue.declaration.isAutoDelete && queue.marks.contains(.wasConsumed)
         guard let lifetime = isAbandoned ? 0 : queue.settings.unusedLifetime, !queue.isDeleted else { return }
         let (deadline, now) = (max(queue.usage.lastAt + .milliseconds(lifetime), queue.usage.keptUntil), context.now)
         if deadline > now { return scheduler.schedule(queue, afterMilliseconds: (deadline - now).wholeMilliseconds) }
-        guard queue.backlogs.isEmpty, !log.changing.contains(queue.name) else { return scheduler.scheduleRetry(queue) }
+        // A client may reject a message and close its connection at once. That dead letter must not be lost.
+        let isDrained = queue.backlogs.isEmpty || isOrphaned && now - queue.usage.lastAt >= Self.drainTimeout
+        guard isDrained, !log.changing.contains(queue.name) else { return scheduler.scheduleRetry(queue) }
         if isExpiryHeld(queue) { return }
+        if registry.sessions.awaitsConsumers(of: queue) {
+            registry.sessions.wait(queue)
+            return swap(&cascades, &queue.waiters.cascades)
+        }
         guard scheduler.mayPropose(for: queue) else { return swap(&cascades, &queue.waiters.cascades) }
         scheduler.beginOwnCommand()
         delete(queue, for: cascades) { [scheduler] _ in scheduler.endOwnCommand() }
@@ -159,57 +128,35 @@ final class QueueLifecycle {
     /// Whether expiry is suspended for the queue and its messages after a restore. Call this when something is about to
     /// expire. If the result is true, the queue is scheduled for another check.
     func isExpiryHeld(_ queue: LeaderQueue) -> Bool {
-        guard let key = queue.key, context.broker.holdsExpiry(of: key) else { return false }
+        guard context.broker.holdsExpiry(of: queue.key) else { return false }
         scheduler.schedule(queue, afterMilliseconds: Self.holdCheckMilliseconds)
         return true
     }
 
-    // MARK: Connections
-
-    func newClient() -> QueueClient {
-        lastClient += 1
-        clients.insert(lastClient)
-        return lastClient
-    }
-
-    /// Deletes the exclusive queues of a connection that has ended. If there are many, later turns delete the rest.
+    /// Begins to delete the exclusive queues of a connection that has ended.
     func disconnect(_ client: QueueClient, _ cascade: Cascade) {
-        clients.remove(client)
-        for (number, queue) in registry.exclusive.queues(of: client).enumerated() {
-            if number < 8 || !context.isBudgetSpent {
-                delete(exclusive: queue, for: [cascade])
-            } else {
-                [cascade].begin()
-                orphaned.append((queue, [cascade]))
-            }
-        }
-    }
-
-    /// Deletes a batch of the exclusive queues that `disconnect` has left.
-    func deleteOrphanedQueues() {
-        for _ in 0..<min(orphaned.count, QueueScheduler.batchSize) where !context.isBudgetSpent {
-            let (queue, cascades) = orphaned.removeFirst()
-            delete(exclusive: queue, for: cascades)
-            cascades.end()
+        registry.sessions.disconnected.insert(client)
+        for number in context.broker.exclusiveQueues.numbers(of: client) {
+            guard let queue = registry.queue(QueueID(number)) else { continue }
+            context.charge(Steps.message)
+            queue.usage = (context.now, .zero)
+            [cascade].begin()
+            queue.waiters.cascades.append(cascade)
+            scheduler.markDue(queue)
         }
     }
 
     // MARK: Exchanges
 
-    private var hasUnsweptBindings: Bool {
-        context.broker.routing.bindings.needsSweep || registry.router.transient.needsSweep
-    }
+    private var hasUnsweptBindings: Bool { context.broker.routing.bindings.needsSweep }
 
     /// Whether an auto-delete exchange can be checked now. The check waits until removed bindings are swept, because it
     /// would have to scan them all.
     private var hasUnboundExchange: Bool { !unbound.isEmpty && !hasUnsweptBindings }
 
     func hasBindings(_ exchange: QueueName) -> Bool {
-        if hasUnsweptBindings {
-            context.charge(context.broker.routing.bindings.count + registry.router.transient.count)
-        }
+        if hasUnsweptBindings { context.charge(context.broker.routing.bindings.count) }
         return context.broker.routing.bindings.hasBindings(from: exchange)
-            || registry.router.transient.hasBindings(from: exchange)
     }
 
     func delete(
@@ -218,10 +165,7 @@ final class QueueLifecycle {
         cascades.begin()
         let sources = context.broker.routing.bindings.autoDeleteSources(of: .exchange(name.name), near: name)
         log.propose(.routing(.delete(name, ifUnused: ifUnused)), changing: name) { [self] result in
-            if case .success = result {
-                registry.router.remove(exchange: name)
-                onUnbound(sources, for: cascades)
-            }
+            if case .success = result { onUnbound(sources, for: cascades) }
             cascades.end()
             reply(result)
         }

@@ -5,7 +5,7 @@ import HoldfastNode
 /// Finds queues by name or id. It loads a `LeaderQueue` when it is first needed, and keeps it up to date with the log.
 final class QueueRegistry {
     /// Time that consumers have to reconnect after a change of leader, before their queues are deleted as unused.
-    private static let gracePeriod = Duration.seconds(60)
+    static let gracePeriod = Duration.seconds(60)
 
     private let context: QueueContext
     private let scheduler: QueueScheduler
@@ -15,7 +15,7 @@ final class QueueRegistry {
     private let inheritedBelow: UInt32
     private let startedAt: Instant
 
-    /// Queues that are in use in this term, including the exclusive ones.
+    /// Queues that are in use in this term.
     private(set) var loaded: [QueueID: LeaderQueue] = [:]
     private var queueOfName: [QueueName: LeaderQueue] = [:]
     /// Cache of the queue that was last found by name. Consecutive messages usually go to the same queue.
@@ -24,7 +24,7 @@ final class QueueRegistry {
     private var unexamined: ArraySlice<UInt32>
     /// Topics that applied entries have changed since the last turn.
     private var changedTopics: [UInt32] = []
-    var exclusive = ExclusiveQueues()
+    let sessions: SessionTracker
     var router: Router
 
     init(_ context: QueueContext, _ scheduler: QueueScheduler, _ monitor: QueueMonitor, _ reader: MessageReader) {
@@ -32,7 +32,8 @@ final class QueueRegistry {
         inheritedBelow = context.broker.directoryVersion.numbers
         startedAt = context.now
         router = Router(maximumSteps: context.settings.maximumRoutingSteps)
-        unexamined = context.broker.queueCount > 0 ? context.broker.topicNumbers[...] : []
+        unexamined = context.broker.queueCandidates[...]
+        sessions = SessionTracker(context, scheduler)
     }
 
     var hasUnexaminedTopics: Bool { !unexamined.isEmpty }
@@ -41,7 +42,7 @@ final class QueueRegistry {
 
     func queue(named name: QueueName) -> LeaderQueue? {
         if let recent, recent.name == name { return recent }
-        recent = queueOfName[name] ?? context.broker.topicNumber(named: name.topicName).flatMap { queue(QueueID($0)) }
+        recent = queueOfName[name] ?? context.broker.number(ofQueue: name).flatMap { queue(QueueID($0)) }
         return recent
     }
 
@@ -73,12 +74,13 @@ final class QueueRegistry {
     /// Builds a `LeaderQueue` from the replicated state, without adding it to `loaded`; nil if the topic is not a
     /// queue, or an internal one.
     func restored(_ number: UInt32) -> LeaderQueue? {
-        guard context.broker.isQueue(topic: number) == true, let state = context.broker.queue(ofTopic: number),
+        guard let state = context.broker.queue(ofTopic: number),
+            state.session != nil || context.broker.isQueue(topic: number) == true,
             let partition = context.broker.partition(PartitionKey(queue: number))
         else { return nil }
         let messages = ReadyMessages(state, partition, term: context.replica.term)
         let queue = LeaderQueue(
-            id: QueueID(number), state.declaration, owner: nil, messages, priorities: state.priorities,
+            id: QueueID(number), state.declaration, owner: state.session, messages, priorities: state.priorities,
             now: context.now)
         queue.marks = state.marks
         if number < inheritedBelow { queue.usage.keptUntil = startedAt + Self.gracePeriod }
@@ -87,18 +89,17 @@ final class QueueRegistry {
 
     // MARK: Changing
 
-    func add(_ queue: LeaderQueue) {
+    private func add(_ queue: LeaderQueue) {
         loaded[queue.id] = queue
         (queueOfName[queue.name], recent) = (queue, nil)
         if queue.hasBackgroundWork { scheduler.markDue(queue) }
     }
 
     /// Forgets a deleted queue, and tells its clients.
-    func remove(_ queue: LeaderQueue) {
+    private func remove(_ queue: LeaderQueue) {
         guard !queue.isDeleted else { return }
-        let waiting = queue.owner == nil ? queue.pendingDeadLetters : 0
         let unsettled = queue.messages.ready.count + Int64(queue.unacked.count) + queue.unstable
-        monitor.countDrop(.deleted, in: queue, count: unsettled + waiting)
+        monitor.countDrop(.deleted, in: queue, count: unsettled + queue.pendingDeadLetters)
         queue.isDeleted = true
         (loaded[queue.id], recent) = (nil, nil)
         router.deleting.remove(queue.id)
@@ -114,8 +115,8 @@ final class QueueRegistry {
 
     /// Brings a queue up to date with the applied entries.
     func refresh(_ queue: LeaderQueue) {
-        guard let key = queue.key, let state = context.broker.queue(ofTopic: key.topic),
-            let partition = context.broker.partition(key)
+        guard let state = context.broker.queue(ofTopic: queue.key.topic),
+            let partition = context.broker.partition(queue.key)
         else { return }
         let end = queue.messages.end
         let deleted = queue.messages.update(state, partition)
@@ -163,9 +164,9 @@ final class QueueRegistry {
             if !queue.waiters.isEmpty { awaited.append(queue) }
             queue.consumers = ConsumerRing(hasSingleActive: false)
         }
-        for (_, queue) in exclusive.byName { monitor.countDrop(.deleted, in: queue, count: Int64(queue.memory.count)) }
         (loaded, queueOfName, recent, unexamined) = ([:], [:], nil, [])
-        (exclusive, router) = (ExclusiveQueues(), Router(maximumSteps: 0))
+        router = Router(maximumSteps: 0)
+        sessions.close()
         return awaited.sorted { $0.id < $1.id }
     }
 }

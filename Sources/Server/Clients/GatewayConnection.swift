@@ -12,7 +12,7 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
     private var hasReceived = false
     /// Whether the session has closed the connection with its protocol's closing handshake, which is the normal end.
     private var isClosingInOrder = false
-    private var input: (any ClientInput)?
+    private var link: ClientLink?
 
     /// Memory for the large frames of clients that have logged in.
     private let memory: ReceiveMemory
@@ -29,11 +29,9 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
         if listener.needsLogin, case .lengthPrefixed(let maximum) = descriptor.framing {
             connection.maximumFrame = min(maximum, descriptor.maximumLoginFrame)
         }
-        switch descriptor.placement {
-        case .leader: input = hub.openOnLeader(self, by: listener, of: gateway, user: subject)
         // If the listener needs a login, the login identifies the client, not the subject of its certificate.
-        case .local: input = hub.open(self, by: listener, of: gateway, user: listener.needsLogin ? nil : subject)
-        }
+        let user = listener.needsLogin && !descriptor.hasCertificateLogin ? nil : subject
+        link = hub.open(self, by: listener, of: gateway, user: user)
     }
 
     func loginSucceeded() {
@@ -43,12 +41,12 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
 
     func connection(_ connection: Connection, received bytes: ByteSlice) {
         hasReceived = true
-        input?.receive(bytes)
+        link?.receive(bytes)
     }
 
     func connectionClosed(_ connection: Connection, reason: CloseReason) {
-        input?.connectionEnded()
-        input = nil
+        link?.connectionEnded()
+        link = nil
         if case .closedByPeer = reason { return }
         if isClosingInOrder { return }
         let text = Self.describe(reason, hasReceived: hasReceived, protocolName: descriptor.displayName)
@@ -65,7 +63,7 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
     }
 
     func connectionDrained(_ connection: Connection) {
-        input?.drained()
+        link?.drained()
     }
 
     func send(_ pieces: [StoredBytes]) {

@@ -63,6 +63,8 @@ final class GracefulShutdown {
             // Requests on their way to the leader get their responses first. Otherwise clients would repeat them.
             if closeDeadline == nil, hub.proxy.pendingBytes > 0, replica.leaderID != nil, !isTimedOut { return }
             guard closeSessions() else { return }
+            // Publishes and acks of the closed sessions still reach the leader.
+            if hub.proxy.queues.count > 0, !isTimedOut { return }
             isDisconnected = true
             listeners.closeConnections("shutting down")
             closeOtherPorts()

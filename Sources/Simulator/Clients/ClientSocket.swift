@@ -16,7 +16,7 @@ final class ClientSocket: ClientConnection {
     private unowned let simulation: Simulation
 
     // State of the broker's end.
-    private var link: (any ClientInput)?
+    private var link: ClientLink?
     private var backlog: [ByteSlice] = []
     private var isReading = true
     private(set) var hasSessionEnded = false
@@ -90,7 +90,7 @@ final class ClientSocket: ClientConnection {
         while isReading, let link, !backlog.isEmpty { pass(backlog.removeFirst(), to: link) }
     }
 
-    private func pass(_ request: ByteSlice, to link: any ClientInput) {
+    private func pass(_ request: ByteSlice, to link: ClientLink) {
         receiver?.onRead?()
         link.receive(request)
     }
@@ -106,12 +106,12 @@ final class ClientSocket: ClientConnection {
         if isReading, backlog.isEmpty { pass(request, to: link) } else { backlog.append(request) }
     }
 
-    private func open(at machine: Machine) -> (any ClientInput)? {
+    private func open(at machine: Machine) -> ClientLink? {
         switch receiver?.listener ?? .kafka {
         case .kafka: return machine.kafka.map { $0.hub.open(self, by: KafkaListener.plain.listener, of: $0) }
         case .amqp:
             let listener = AMQPListener.plain.listener(needsLogin: false)
-            return machine.amqp.flatMap { machine.gateways?.openOnLeader(self, by: listener, of: $0) }
+            return machine.amqp.flatMap { machine.gateways?.open(self, by: listener, of: $0) }
         case .rocketMQ:
             let listener = RocketMQListener.plain.listener(needsLogin: false)
             return machine.rocketMQ.flatMap { machine.gateways?.open(self, by: listener, of: $0) }

@@ -40,9 +40,8 @@ final class ConnectionResource: AdminHandler {
             let (client, summary) = (link.client, link.summary)
             let fields = [summary.name ?? "", client.user, client.host, client.listener.name]
             guard fields.contains(where: { search.matches($0) }) else { return }
-            let key = fields + [summary.node.description]
-            if let index = indexes[key] { return rows[index].append(link) }
-            indexes[key] = rows.count
+            if let index = indexes[fields] { return rows[index].append(link) }
+            indexes[fields] = rows.count
             rows.append([link])
         } then: { [self] in
             let largest = rows.sorted { $0.count > $1.count }.prefix(Self.maximumRows)
@@ -60,7 +59,7 @@ final class ConnectionResource: AdminHandler {
             sent += link.summary.sentBytes
         }
         return [
-            "node": summary.node, "protocol": gateway?.descriptor.name,
+            "node": localID, "protocol": gateway?.descriptor.name,
             "listener": client.listener.name, "tls": client.listener.usesTLS, "client": summary.name ?? "",
             "user": client.user, "host": client.host, "count": links.count, "since": summary.openedAt,
             "bytesIn": received, "bytesOut": sent,

@@ -97,7 +97,7 @@ final class OverviewResource: AdminHandler {
         let lacksVoters = replica.isLeader && inTouch < replica.raft.membership.voters.count
         let counts: Document = [
             "topics": broker.topicCount - broker.queueCount, "partitions": broker.partitionCount - broker.queueCount,
-            "queues": broker.queueCount + (replica.leader?.queues?.exclusiveCount ?? 0), "groups": broker.groupCount,
+            "queues": broker.queueCount + broker.exclusiveQueues.count, "groups": broker.groupCount,
         ]
         return [
             "source": source, "status": status.nodeDocument, "since": roleSince, "followers": status.followersDocument,

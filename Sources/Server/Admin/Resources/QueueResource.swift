@@ -22,29 +22,14 @@ final class QueueResource: AdminHandler {
         let (paging, search) = (try Paging(&parameters), try NameSearch(&parameters))
         let isByName = try parameters.choice("sort", "name", "messages") == "name"
         try parameters.finish()
-        replica.compute({ [all = replica.leader?.queues?.exclusiveDepths ?? []] in all.sorted { $0.id < $1.id } }) {
-            [self] in
-            listQueues(exclusive: $0, paging, search, isByName: isByName, respond)
-        }
-    }
-
-    private func listQueues(
-        exclusive: [(id: QueueID, name: QueueName, messages: Int64)], _ paging: Paging, _ search: NameSearch,
-        isByName: Bool, _ respond: @escaping Responder
-    ) {
-        let numbers = broker.queueCount > 0 ? broker.topicNumbers : []
-        let name = { [self] (position: Int) -> QueueName? in
-            guard position < numbers.count else { return exclusive[position - numbers.count].name }
-            return broker.queue(ofTopic: numbers[position])?.declaration.name
-        }
+        let numbers = broker.queueCandidates
+        let name = { [self] (position: Int) in broker.queue(ofTopic: numbers[position])?.declaration.name }
         var messages: Int64 = 0
-        makePage(numbers.count + exclusive.count, paging) { [self] position in
-            let isStored = position < numbers.count
-            guard !isStored || broker.isQueue(topic: numbers[position]) == true,
-                search.matches(name(position).map { $0.host.escaped + " " + $0.name.escaped } ?? "")
-            else { return nil }
-            let count = isStored
-                ? broker.size(ofTopic: numbers[position]).records : exclusive[position - numbers.count].messages
+        makePage(numbers.count, paging) { [self] position in
+            guard let name = name(position), search.matches(name.host.escaped + " " + name.name.escaped) else {
+                return nil
+            }
+            let count = broker.size(ofTopic: numbers[position]).records
             messages += count
             return isByName ? 0 : count
         } row: { [self] position in
@@ -84,14 +69,14 @@ final class QueueResource: AdminHandler {
         _ name: QueueName, bindings rows: Range<Int>, _ respond: @escaping Responder
     ) throws(AdminError) {
         guard let report = replica.report(ofQueue: name) else { throw .missing("queue", name) }
-        let subscribers = hub.gateways.flatMap { $0.subscribers(of: name, limit: Self.maximumSubscribers) }
-        let subscriberRows = subscribers.map { tag, acknowledges, link -> Document in
+        let subscribers = replica.leader?.queues?.subscribers(of: name, limit: Self.maximumSubscribers) ?? []
+        let subscriberRows = subscribers.map { one -> Document in
             [
-                "tag": tag, "client": link.summary.name ?? "", "user": link.client.user, "host": link.client.host,
-                "acknowledges": acknowledges,
+                "tag": one.tag, "client": one.clientName, "user": one.client.user, "host": one.client.host,
+                "acknowledges": one.acknowledges,
             ]
         }
-        let bytes = broker.topicNumber(named: name.topicName).map { broker.size(ofTopic: $0).bytes }
+        let bytes = broker.number(ofQueue: name).map { broker.size(ofTopic: $0).bytes }
         let bindings = replica.leader?.queues?.bindings(to: name, rows: rows) ?? BindingPage()
         let usage: Document = ["bytes": bytes ?? 0, "subscribers": subscriberRows]
         compute(respond) { [source] in source + Document(report.members) + usage + bindings.document }

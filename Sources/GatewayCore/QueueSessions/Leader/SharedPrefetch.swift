@@ -11,18 +11,18 @@ final class SharedPrefetch {
     private var limit = 0
     /// Number of unacked deliveries to all consumers. Deliveries by `basic.get` do not count.
     private var used = 0
-    /// Sum of `Consumer.reserved`.
+    /// Sum of `LeaderConsumer.reserved`.
     private var reserved = 0
     /// Consumers that wait for credit, in order. An entry that no longer waits is removed when it reaches the head.
-    private var waiting = Deque<Consumer>()
+    private var waiting = Deque<LeaderConsumer>()
 
     private var free: Int { limit - used - reserved }
 
     /// Number of deliveries that the limit allows for a consumer.
-    func credit(for consumer: Consumer) -> Int { limit == 0 ? .max : max(consumer.reserved + free, consumer.reserved) }
+    func credit(for consumer: LeaderConsumer) -> Int { limit == 0 ? .max : consumer.reserved + max(free, 0) }
 
     /// Whether a consumer may get a message. If not, it waits for its turn.
-    func admit(_ consumer: Consumer) -> Bool {
+    func admit(_ consumer: LeaderConsumer) -> Bool {
         if limit == 0 || consumer.reserved > 0 || free > 0 { return true }
         consumer.wantsTurn = true
         if !consumer.isWaiting { waiting.append(consumer) }
@@ -30,7 +30,7 @@ final class SharedPrefetch {
         return false
     }
 
-    func onDelivered(to consumer: Consumer) {
+    func onDelivered(to consumer: LeaderConsumer) {
         used += 1
         guard consumer.reserved > 0 else { return }
         consumer.reserved -= 1
@@ -59,7 +59,7 @@ final class SharedPrefetch {
     }
 
     /// Frees the credit that a consumer has not used in its turn.
-    func endTurn(of consumer: Consumer) {
+    func endTurn(of consumer: LeaderConsumer) {
         guard consumer.reserved > 0 else { return }
         reserved -= consumer.reserved
         (consumer.reserved, consumer.wantsTurn) = (0, false)

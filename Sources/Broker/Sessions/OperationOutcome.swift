@@ -1,0 +1,114 @@
+import HoldfastBytes
+
+/// Reason why a request about queues was refused, in the words of the client's protocol.
+package struct QueueRefusal: Error, Equatable, Sendable {
+    /// Class of a refusal, for the choice of a status code.
+    package enum Kind: UInt8, Sendable, BinaryCodable {
+        case notFound = 1
+        /// The queue is exclusive to another connection.
+        case locked
+        /// The request contradicts the state or a limit, or has invalid arguments.
+        case conflict
+        case forbidden
+        case notLeading
+    }
+
+    package let kind: Kind
+    package let text: String
+
+    package init(_ kind: Kind, _ text: String) { (self.kind, self.text) = (kind, text) }
+}
+
+/// Result of a purge, or of a deletion that a leader has begun.
+package struct QueueRemoval: Equatable, Sendable {
+    package let queue: QueueID
+    /// Number of removed messages.
+    package let messages: UInt32
+
+    package init(_ queue: QueueID, messages: Int) { (self.queue, self.messages) = (queue, UInt32(clamping: messages)) }
+}
+
+/// Outcome of consecutive operations of a session. An operation that has simply succeeded has none.
+package struct OperationOutcome: Equatable, Sendable {
+    package enum Kind: Equatable, Sendable {
+        /// The message has reached no queue.
+        case unrouted
+        /// A full queue has refused the message.
+        case refused
+        /// The operation has failed. The later operations of its channel have no effect.
+        case failed(QueueRefusal)
+        /// The transaction is committed. Its messages at these positions have reached no queue.
+        case committed(unrouted: [UInt32])
+        case removed(QueueRemoval)
+    }
+
+    package fileprivate(set) var numbers: ClosedRange<UInt64>
+    package let kind: Kind
+
+    package init(_ number: UInt64, _ kind: Kind) { (numbers, self.kind) = (number...number, kind) }
+}
+
+extension [OperationOutcome] {
+    /// Appends an outcome, or joins it with an equal outcome just before it.
+    package mutating func add(_ outcome: OperationOutcome) {
+        guard let last, last.kind == outcome.kind, last.numbers.upperBound < .max,
+            last.numbers.upperBound + 1 == outcome.numbers.lowerBound
+        else { return append(outcome) }
+        self[count - 1].numbers = last.numbers.lowerBound...outcome.numbers.upperBound
+    }
+}
+
+extension OperationOutcome: BinaryCodable {
+    private enum Tag: UInt8, BinaryCodable {
+        case unrouted = 1, refused, failed, committed, removed
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(numbers)
+        switch kind {
+        case .unrouted: writer.write(Tag.unrouted)
+        case .refused: writer.write(Tag.refused)
+        case .failed(let refusal): writer.write(Tag.failed, refusal)
+        case .committed(let unrouted): writer.write(Tag.committed, unrouted)
+        case .removed(let removal): writer.write(Tag.removed, removal)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        numbers = try reader.read()
+        switch try Tag(from: &reader) {
+        case .unrouted: kind = .unrouted
+        case .refused: kind = .refused
+        case .failed: kind = .failed(try reader.read())
+        case .committed: kind = .committed(unrouted: try reader.read())
+        case .removed: kind = .removed(try reader.read())
+        }
+    }
+}
+
+extension QueueRefusal: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(kind, text) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) { self.init(try reader.read(), try reader.read()) }
+}
+
+extension QueueRemoval: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(queue, messages) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (queue, messages) = (try reader.read(), try reader.read())
+    }
+}
+
+extension ClosedRange<UInt64>: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.uint64(lowerBound)
+        writer.uint64(upperBound)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        let (first, last) = (try reader.uint64(), try reader.uint64())
+        guard first <= last else { throw .badValue("end of a range", Int64(truncatingIfNeeded: last)) }
+        self = first...last
+    }
+}

@@ -1,0 +1,211 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastQueues
+
+package enum PublishResult {
+    /// The message is committed in all its queues, or has none.
+    case accepted
+    /// A full queue has refused the message.
+    case refused
+    /// The node has no leader, and does not repeat the message. It may be stored.
+    case unknown
+}
+
+/// A protocol's side of a `QueueChannel`.
+package protocol QueueChannelDelegate: AnyObject {
+    /// Whether the client is told the results of its publishes.
+    var isConfirming: Bool { get }
+    /// Called with the result of the next `count` publishes outside a transaction, in their order.
+    func onPublished(_ count: Int, _ result: PublishResult)
+    /// Called for a message that has reached no queue, before its result or the end of its transaction.
+    func onUnrouted(_ publish: (message: RoutableMessage, options: PublishOptions))
+    /// Called when a publish or a commit has failed. Later operations have no effect, so the channel must be closed.
+    func onFailed(_ refusal: QueueRefusal, inCommit: Bool)
+    func onDelivery(_ delivery: ChannelDelivery, for subscription: Subscription)
+    /// Called when a subscription has ended because its queue is deleted.
+    func onCancelled(_ subscription: Subscription)
+}
+
+/// A consumer on its client's node.
+package final class Subscription {
+    package let queueName: QueueName
+    fileprivate var description: ConsumerDescription
+    fileprivate let queue: QueueID
+    fileprivate var wasActive = false
+    fileprivate var isLeaving = false
+
+    fileprivate init(_ description: ConsumerDescription, of queue: QueueID, named name: QueueName) {
+        (self.description, self.queue, queueName) = (description, queue, name)
+    }
+
+    package var tag: ByteString { description.tag }
+    /// Whether the queue is exclusive to the consumer's connection.
+    package var ownsQueue: Bool { queue >= ExclusiveQueues.firstNumber }
+}
+
+/// One channel of a `QueueConnection`: its consumers, its unacked deliveries and its transaction. It checks no rights.
+package final class QueueChannel {
+    package typealias Completion<Value> = (Result<Value, QueueRefusal>) -> Void
+
+    let id: UInt64
+    private let connection: QueueConnection
+    /// Receiver of the channel's events. It is released when the channel's end is committed.
+    package var delegate: (any QueueChannelDelegate)?
+    /// Whether publishes and settlements wait for `commit`.
+    package var isTransactional = false
+    private(set) var isClosed = false
+    /// Number of the operation that has failed; nil if none has.
+    private(set) var failedAt: UInt64?
+    /// Messages of the open transaction.
+    var staged: [MessageBatch] = []
+    private var stagedSettlements: [(claim: Claim, disposition: Disposition)] = []
+    private var unacked = UnackedDeliveries<Claim>()
+    private var lastTag: UInt64 = 0
+    private var sharedPrefetch: UInt16 = 0
+    private var subscriptions: [UInt64: Subscription] = [:]
+    /// Subscription of the last delivery, to save a lookup.
+    private var recent: Subscription?
+
+    init(id: UInt64, of connection: QueueConnection) { (self.id, self.connection) = (id, connection) }
+
+    /// Number of deliveries that the client has not settled, or only in its open transaction.
+    package var unackedCount: Int { unacked.count + stagedSettlements.count }
+
+    // MARK: Operations
+
+    /// Publishes a message, exactly once and after the earlier ones. Check `QueueConnection.hasCapacity` first.
+    package func publish(_ message: RoutableMessage, _ options: PublishOptions) {
+        connection.add(message, options, of: self)
+    }
+
+    /// Settles the delivery with `tag`, and with `multiple` all earlier ones. With `multiple`, tag 0 stands for all
+    /// deliveries. Returns false, and settles nothing, if no unacked delivery has the tag.
+    package func settle(_ tag: UInt64, multiple: Bool, _ disposition: Disposition) -> Bool {
+        guard multiple && tag == 0 || unacked.contains(tag) else { return false }
+        unacked.remove((multiple ? 0 : tag)...(tag == 0 ? .max : tag)) {
+            guard isTransactional else { return connection.add($0, disposition, of: self) }
+            stagedSettlements.append(($0, disposition))
+        }
+        return true
+    }
+
+    /// Requeues the unacked deliveries at once, even in a transaction.
+    package func requeueAll() { unacked.remove(0...UInt64.max) { connection.add($0, .requeue, of: self) } }
+
+    /// Commits the transaction. The response to the next request tells that it is stored, unless `onFailed` is called.
+    package func commit(reportsUnrouted: Bool) {
+        connection.finishOpenOperation()
+        var builder = SettlementBuilder()
+        for (claim, disposition) in stagedSettlements { builder.add(claim, disposition) }
+        let pending = PendingOperation(.commit(builder.settlements, reportsUnrouted: reportsUnrouted), of: self)
+        (pending.claims, pending.staged) = (builder.claims, staged)
+        (staged, stagedSettlements) = ([], [])
+        connection.submit(pending)
+    }
+
+    /// Drops the transaction's messages. The deliveries that it has settled are unacked again.
+    package func rollBack() {
+        connection.finishOpenOperation()
+        if !staged.isEmpty { submit(.rollBack) }
+        unacked.restore(stagedSettlements.map(\.claim))
+        (staged, stagedSettlements) = ([], [])
+    }
+
+    /// Limits the unacked deliveries of all consumers together; 0 is no limit.
+    package func limitChannel(to count: UInt16) {
+        if count != sharedPrefetch { submit(.limitChannel(count)) }
+        sharedPrefetch = count
+    }
+
+    /// Limits the unacked deliveries of each running consumer; 0 is no limit.
+    package func limitConsumers(to count: UInt16) {
+        for subscription in subscriptions.values { subscription.description.prefetch = count }
+        if !subscriptions.isEmpty { submit(.limitConsumers(count)) }
+    }
+
+    /// Cancels the consumers, drops the transaction, and requeues the unacked deliveries. Earlier publishes still get
+    /// their results.
+    package func close() {
+        guard !isClosed else { return }
+        submit(.close(lastTag: lastTag))
+        (isClosed, staged, stagedSettlements, unacked) = (true, [], [], UnackedDeliveries())
+    }
+
+    private func submit(_ operation: ChannelOperation) { connection.submit(PendingOperation(operation, of: self)) }
+
+    // MARK: Requests
+
+    /// Sends a request. `completion` is called once, unless the connection ends first. The caller must not publish
+    /// until then. Use `consume` and `cancel` for consumers.
+    package func request(_ request: QueueRequest, _ completion: @escaping Completion<QueueResponse>) {
+        connection.submit(request, of: self, completion)
+    }
+
+    /// Subscribes a consumer. `completion` is called before the first delivery.
+    package func consume(
+        _ name: QueueName, tag: ByteString, _ options: ConsumerOptions, prefetch: UInt16,
+        _ completion: @escaping Completion<Subscription>
+    ) {
+        let description = ConsumerDescription(id: connection.newID(), tag: tag, options: options, prefetch: prefetch)
+        connection.beginConsuming()
+        request(.consume(name, description)) { [self] response in
+            let result = response.map { Subscription(description, of: $0.queue, named: name) }
+            if case .success(let subscription) = result { subscriptions[description.id] = subscription }
+            completion(result)
+        }
+    }
+
+    /// Ends a subscription, after the deliveries that earlier operations have caused. The client keeps its unacked
+    /// messages.
+    package func cancel(_ subscription: Subscription, _ completion: @escaping Completion<QueueResponse>) {
+        subscription.isLeaving = true
+        request(.cancel(consumer: subscription.description.id)) { [self] in
+            (subscriptions[subscription.description.id], recent) = (nil, nil)
+            completion($0)
+        }
+    }
+
+    // MARK: Events
+
+    /// Keeps the claim for a delivery. Returns false if the client must not get it, because the channel is closed.
+    @discardableResult func accept(_ delivery: ChannelDelivery) -> Bool {
+        guard !isClosed, delivery.tag > lastTag else { return false }
+        lastTag = delivery.tag
+        let claim = Claim(tag: delivery.tag, consumer: delivery.consumer, receipt: delivery.content.receipt)
+        if claim.receipt.needsAck { unacked.append(claim) } else { connection.add(claim, .ack, of: self) }
+        return true
+    }
+
+    func onDelivery(_ delivery: ChannelDelivery) {
+        if recent?.description.id != delivery.consumer { recent = subscriptions[delivery.consumer] }
+        guard let recent, accept(delivery) else { return }
+        recent.wasActive = true
+        delegate?.onDelivery(delivery, for: recent)
+    }
+
+    func onCancelled(_ consumer: UInt64) {
+        recent = nil
+        guard let subscription = subscriptions.removeValue(forKey: consumer), !isClosed, !subscription.isLeaving else {
+            return
+        }
+        delegate?.onCancelled(subscription)
+    }
+
+    func fail(at number: UInt64, _ refusal: QueueRefusal, inCommit: Bool) {
+        guard failedAt == nil else { return }
+        failedAt = number
+        delegate?.onFailed(refusal, inCommit: inCommit)
+    }
+
+    /// Describes the channel for a leader. `pending` has the claims of its operations that may not be committed.
+    func attachment(with pending: [Claim]) -> Attachment.Channel {
+        let consumers = subscriptions.sorted { $0.key < $1.key }.map { _, own in
+            Attachment.Consumer(
+                description: own.description, queue: own.queue, wasActive: own.wasActive,
+                isLeaving: own.isLeaving || isClosed)
+        }
+        let claims = (pending + stagedSettlements.map(\.claim) + unacked.all).sorted { $0.tag < $1.tag }
+        return Attachment.Channel(
+            id: id, lastTag: lastTag, sharedPrefetch: sharedPrefetch, consumers: consumers, claims: claims)
+    }
+}

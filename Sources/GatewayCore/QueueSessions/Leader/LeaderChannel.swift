@@ -1,0 +1,161 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastQueues
+
+/// A channel on the leader: its consumers, its unacked deliveries, and the routed messages of its transaction.
+final class LeaderChannel {
+    private struct Unacked: TaggedDelivery {
+        let tag: UInt64
+        let receipt: Receipt
+        /// Consumer whose prefetch the delivery uses; nil if it uses none.
+        let consumer: LeaderConsumer?
+    }
+
+    let id: UInt64
+    let session: LeaderSession
+    let manager: QueueManager
+    var consumers: [UInt64: LeaderConsumer] = [:]
+    let sharedPrefetch = SharedPrefetch()
+    /// Whether an operation has failed. The channel then ignores all operations but its end.
+    var hasFailed = false
+    private(set) var isClosed = false
+    private var lastTag: UInt64 = 0
+    private var unacked = UnackedDeliveries<Unacked>()
+    private var staged: [(publication: Publication, options: PublishOptions)] = []
+    /// Memory of the routes in `staged`, in bytes. The client's node limits the messages themselves.
+    private var routeBytes = 0
+
+    init(id: UInt64, of session: LeaderSession) { (self.id, self.session, manager) = (id, session, session.manager) }
+
+    var hasStagedMessages: Bool { !staged.isEmpty }
+    private var sortedConsumers: [LeaderConsumer] { consumers.sorted { $0.key < $1.key }.map(\.value) }
+
+    /// Takes over the deliveries and consumers that the client's node reports.
+    func restore(_ state: Attachment.Channel) {
+        lastTag = state.lastTag
+        sharedPrefetch.change(to: Int(state.sharedPrefetch))
+        for known in state.consumers { consumers[known.description.id] = LeaderConsumer(known.description, of: self) }
+        // Deliveries to consumers that have ended still use the channel's prefetch.
+        let ended = LeaderConsumer(.init(id: 0, tag: "", options: ConsumerOptions(), prefetch: 0), of: self)
+        for claim in state.claims where manager.claim(claim.receipt) {
+            let consumer = claim.consumer > 0 && claim.receipt.needsAck ? consumers[claim.consumer] ?? ended : nil
+            hold(Unacked(tag: claim.tag, receipt: claim.receipt, consumer: consumer))
+        }
+        for known in state.consumers {
+            guard let consumer = consumers[known.description.id], consumer.queue == nil else { continue }
+            (consumer.queue, consumer.isLeaving) = (known.queue, known.isLeaving)
+            let wasActive = known.wasActive && !known.isLeaving
+            if manager.restore(consumer, known.description.options, of: known.queue, wasActive: wasActive) { continue }
+            consumer.onQueueDeleted()
+        }
+    }
+
+    // MARK: Deliveries
+
+    /// Gives a delivery its tag, and keeps its receipt until it is settled.
+    func record(_ delivery: Delivery, for consumer: LeaderConsumer?) -> ChannelDelivery {
+        lastTag &+= 1
+        hold(Unacked(tag: lastTag, receipt: delivery.receipt, consumer: delivery.receipt.needsAck ? consumer : nil))
+        return ChannelDelivery(channel: id, consumer: consumer?.description.id ?? 0, tag: lastTag, content: delivery)
+    }
+
+    private func hold(_ delivery: Unacked) {
+        unacked.append(delivery)
+        guard let consumer = delivery.consumer else { return }
+        consumer.unacked += 1
+        sharedPrefetch.onDelivered(to: consumer)
+    }
+
+    /// Frees the prefetch credit that a delivery has used.
+    private func release(_ delivery: Unacked) {
+        guard let consumer = delivery.consumer else { return }
+        consumer.unacked -= 1
+        sharedPrefetch.onSettled()
+    }
+
+    /// Settles deliveries. Unknown tags are ignored, so a settlement is safe to repeat.
+    func settle(_ settlements: [Settlement]) {
+        guard !hasFailed else { return }
+        for settlement in settlements { settle(settlement.tags, settlement.disposition) }
+    }
+
+    private func settle(_ tags: ClosedRange<UInt64>, _ disposition: Disposition) {
+        unacked.remove(tags) { delivery in
+            release(delivery)
+            manager.settle(delivery.receipt, disposition)
+        }
+    }
+
+    func limitConsumers(to count: UInt16) {
+        manager.charge(items: consumers.count)
+        for consumer in sortedConsumers {
+            consumer.description.prefetch = count
+            consumer.wake()
+        }
+    }
+
+    // MARK: Transactions
+
+    func stage(_ publication: Publication, _ options: PublishOptions) throws(QueueError) {
+        let bytes = 8 * publication.queues.count
+        try session.chargeRoutes(bytes)
+        routeBytes += bytes
+        staged.append((publication, options))
+    }
+
+    func rollBack() {
+        session.releaseRoutes(routeBytes)
+        (staged, routeBytes) = ([], 0)
+    }
+
+    /// Adds the whole transaction to the pending log entry, or nothing of it. Returns its outcome.
+    func commit(_ settlements: [Settlement], reportsUnrouted: Bool) throws(QueueError) -> OperationOutcome.Kind? {
+        defer { rollBack() }
+        var publications = try manager.withoutDeletedQueues(staged.map(\.publication))
+        if reportsUnrouted, case let last?? = publications.last {
+            publications.removeLast()
+            publications.append(manager.recording(unrouted: publications.map { $0 == nil }, in: last))
+        }
+        var settled: [(delivery: Unacked, disposition: Disposition)] = []
+        for settlement in settlements {
+            unacked.remove(settlement.tags) { settled.append(($0, settlement.disposition)) }
+        }
+        do {
+            try manager.commit(publications.compactMap { $0 }, settled.map { ($0.receipt, $1) })
+        } catch {
+            unacked.restore(settled.map(\.delivery))
+            throw error
+        }
+        for (delivery, _) in settled { release(delivery) }
+        let unrouted = publications.indices.filter { publications[$0] == nil }
+        for position in unrouted { session.countUnrouted(staged[position].publication, staged[position].options) }
+        return unrouted.isEmpty ? nil : .committed(unrouted: unrouted.map { UInt32($0) })
+    }
+
+    // MARK: Ending
+
+    /// Cancels the consumers, and requeues the deliveries. Those up to `lastSeenTag` count as failed.
+    func close(lastSeenTag: UInt64) {
+        for consumer in sortedConsumers { consumer.cancel() }
+        settle(0...lastSeenTag, .fail)
+        settle(0...UInt64.max, .requeue)
+        abandon()
+    }
+
+    /// Gives up the deliveries and consumers without any other effect, because the node reports them again.
+    func suspend() {
+        for consumer in sortedConsumers {
+            if let queue = consumer.queue.take() { manager.suspend(consumer, of: queue) }
+        }
+        unacked.remove(0...UInt64.max) { manager.unclaim($0.receipt) }
+        abandon()
+    }
+
+    /// Drops all state, and breaks the reference cycles.
+    func abandon() {
+        rollBack()
+        for consumer in consumers.values { consumer.queue = nil }
+        sharedPrefetch.prune(activeCount: 0)
+        (isClosed, consumers, unacked) = (true, [:], UnackedDeliveries())
+    }
+}

@@ -1,0 +1,317 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastQueues
+
+/// The leader's side of a `QueueConnection`. It carries out the operations in order, and reports their commit. It
+/// serves one attachment. When its node is silent, it only keeps the client's messages and consumers.
+final class LeaderSession {
+    enum Progress {
+        case idle
+        /// The budget of this turn of the event loop is spent.
+        case outOfBudget
+        /// The next publish waits for the log, for disk space or for a quota.
+        case stalled
+    }
+
+    private struct Entry {
+        var number: UInt64
+        let channel: UInt64
+        var operation: ChannelOperation
+    }
+
+    /// Maximum size of the operations that wait, in bytes. A node that keeps to its own limits stays below it.
+    private static let maximumInboxBytes = 256 << 20
+    /// Time for which the publishes of a closed connection may wait for a quota or for the log.
+    private static let lingerTime = Duration.seconds(30)
+
+    let id: QueueClient
+    let manager: QueueManager
+    let link: SessionLink
+    /// The attachment, without its channels.
+    let identity: Attachment
+    /// Tracks the automatic deletions that begin when the connection or one of its consumers ends.
+    let cascade = Cascade()
+    private let publisher: SessionPublisher
+    /// Whether the session is restored, and still reaches its node.
+    private(set) var isAttached = false
+    /// Value of `SessionState.hasClaims`, including a change that is not applied yet.
+    var hasClaims = false
+    private var channels: [UInt64: LeaderChannel] = [:]
+    private var inbox = Deque<(entry: Entry, size: Int)>()
+    private var inboxBytes = 0
+    /// Whether the session is in a list of those with operations to carry out.
+    var isListed = false
+    /// Whether the next publish waits for disk space. Settlements pass it then, because they free space.
+    private var isBlocked = false
+    /// Time at which the connection's end has arrived; nil while the connection is open.
+    private(set) var closingSince: Instant?
+    /// Last operation that is carried out, if no report covers it yet.
+    private var unreported: UInt64?
+    private var outcomes: [OperationOutcome] = []
+    /// Whether the client waits for the next report. Other reports wait for a tick, so that acks share log entries.
+    private var isReportUrgent = false
+    private var isReportScheduled = false
+    private var credit = 0
+    private var blockedConsumers = BlockedConsumers()
+    private var events: [SessionEvent] = []
+    /// Deliveries that follow `events`.
+    private var deliveries: [ChannelDelivery] = []
+    private var outputBytes = 0
+
+    init(id: QueueClient, _ attachment: Attachment, _ manager: QueueManager, over link: SessionLink) {
+        (self.id, self.manager, self.link) = (id, manager, link)
+        var identity = attachment
+        identity.channels = []
+        self.identity = identity
+        publisher = SessionPublisher(identity, manager, link.server.hub)
+    }
+
+    var server: SessionServer { link.server }
+    private var sortedChannels: [LeaderChannel] { channels.values.sorted { $0.id < $1.id } }
+
+    private func channel(_ id: UInt64) -> LeaderChannel {
+        if let known = channels[id] { return known }
+        let channel = LeaderChannel(id: id, of: self)
+        channels[id] = channel
+        return channel
+    }
+
+    // MARK: Beginning and ending
+
+    func restore(_ reported: [Attachment.Channel], _ state: SessionState, appliedIndex: UInt64) {
+        (isAttached, hasClaims) = (true, state.hasClaims)
+        send(.attached(lastOperation: state.lastOperation, state.outcomes, appliedIndex: appliedIndex))
+        for known in reported where channels[known.id] == nil { channel(known.id).restore(known) }
+        manager.onRestored(id)
+    }
+
+    /// Stops all work, because the channel to the node has ended. The node sends the waiting operations again.
+    func detach() {
+        (isAttached, inbox, blockedConsumers) = (false, [], BlockedConsumers())
+        for channel in channels.values { channel.rollBack() }
+    }
+
+    /// Detaches the session, and passes each channel to `end`.
+    func end(_ end: (LeaderChannel) -> Void) {
+        detach()
+        sortedChannels.forEach(end)
+        channels = [:]
+    }
+
+    // MARK: Input
+
+    func addCredit(_ bytes: Int64) {
+        credit &+= Int(bytes)
+        if credit > 0, !blockedConsumers.isEmpty { blockedConsumers.wake() }
+    }
+
+    func enqueue(_ operation: ChannelOperation, number: UInt64, channel: UInt64) {
+        let (entry, size) = (Entry(number: number, channel: channel, operation: operation), operation.size)
+        guard number <= Int64.max, inboxBytes < Self.maximumInboxBytes else { return link.channel.close() }
+        if isBlocked, overtake(entry) { return }
+        if case .request(.close) = operation { closingSince = server.hub.now }
+        inbox.append((entry, size))
+        inboxBytes += size
+        server.list(self)
+    }
+
+    /// Carries out a settlement ahead of blocked publishes. Returns false for other operations.
+    private func overtake(_ entry: Entry) -> Bool {
+        guard case .settle(let settlements) = entry.operation else { return false }
+        channels[entry.channel]?.settle(settlements)
+        manager.whenStored { [self] in if $0 { send(.settled(through: entry.number)) } }
+        return true
+    }
+
+    private func setBlocked(_ value: Bool) {
+        guard value != isBlocked else { return }
+        isBlocked = value
+        send(.blocked(value))
+        guard value else { return }
+        for item in inbox.takeAll() {
+            if overtake(item.entry) { inboxBytes -= item.size } else { inbox.append(item) }
+        }
+    }
+
+    /// Carries out the waiting operations, as far as possible.
+    func serve() -> Progress {
+        defer { if isReportUrgent { report() } else { scheduleReport() } }
+        while case (var entry, let size)? = inbox.popFirst() {
+            let progress = manager.isBusy ? .outOfBudget : perform(&entry)
+            guard progress == .idle else {
+                inbox.prepend((entry, size))
+                return progress
+            }
+            inboxBytes -= size
+        }
+        return .idle
+    }
+
+    private func perform(_ entry: inout Entry) -> Progress {
+        manager.charge(items: 1)
+        switch entry.operation {
+        case .publish(var batch):
+            defer { entry.operation = .publish(batch) }
+            return take(&batch, from: &entry.number, on: channel(entry.channel), isStaged: false)
+        case .stage(var batch):
+            defer { entry.operation = .stage(batch) }
+            return take(&batch, from: &entry.number, on: channel(entry.channel), isStaged: true)
+        case .commit(let settlements, let reportsUnrouted):
+            let channel = channel(entry.channel)
+            do {
+                if !channel.hasFailed {
+                    if channel.hasStagedMessages, try mustWait(toStore: true) { return .stalled }
+                    record(entry.number, try channel.commit(settlements, reportsUnrouted: reportsUnrouted))
+                }
+            } catch {
+                fail(channel, at: entry.number, error)
+            }
+        case .rollBack: channels[entry.channel]?.rollBack()
+        case .settle(let settlements): channels[entry.channel]?.settle(settlements)
+        case .limitChannel(let count): channel(entry.channel).sharedPrefetch.change(to: Int(count))
+        case .limitConsumers(let count): channels[entry.channel]?.limitConsumers(to: count)
+        case .close(let lastTag): channels.removeValue(forKey: entry.channel)?.close(lastSeenTag: lastTag)
+        case .request(let request):
+            report()
+            let channel = request.takesMessages ? channel(entry.channel) : channels[entry.channel]
+            SessionRequest(request, number: entry.number, of: self, channel).run()
+            return .idle
+        }
+        unreported = entry.number
+        return .idle
+    }
+
+    // MARK: Publishing
+
+    /// Publishes or stages the messages of a batch. `number` is that of the batch's first message.
+    private func take(_ batch: inout MessageBatch, from number: inout UInt64, on channel: LeaderChannel, isStaged: Bool)
+        -> Progress
+    {
+        publisher.refreshQuota()
+        while batch.count > 0, !channel.hasFailed {
+            if manager.isBusy { return .outOfBudget }
+            do throws(QueueError) {
+                if try mustWait(toStore: !isStaged) { return .stalled }
+                let next: (message: RoutableMessage, options: PublishOptions)
+                do { next = try batch.next() } catch { throw .broker(.unreadableRecords) }
+                (unreported, isReportUrgent) = (number, true)
+                number += 1
+                take(next.message, next.options, number: number - 1, on: channel, isStaged: isStaged)
+            } catch {
+                fail(channel, at: number, error)
+            }
+        }
+        if batch.count > 0 { (unreported, isReportUrgent) = (number + UInt64(batch.count - 1), true) }
+        return .idle
+    }
+
+    private func take(
+        _ message: RoutableMessage, _ options: PublishOptions, number: UInt64, on channel: LeaderChannel, isStaged: Bool
+    ) {
+        do {
+            let publication = try publisher.route(message, options)
+            if isStaged { return try channel.stage(publication, options) }
+            if publication.queues.isEmpty {
+                countUnrouted(publication, options)
+                record(number, .unrouted)
+            } else if !manager.publish(publication, as: OperationID(id, number)) {
+                outcomes.add(OperationOutcome(number, .refused))
+            }
+        } catch {
+            fail(channel, at: number, error)
+        }
+    }
+
+    /// Whether the next message must wait. Throws instead if its client has gone, and the wait could be long: the
+    /// client's unacked messages would wait, too.
+    private func mustWait(toStore: Bool) throws(QueueError) -> Bool {
+        let replica = publisher.replica
+        if toStore { setBlocked(replica.diskSpace.areWritesBlocked) }
+        guard toStore && (isBlocked || replica.isCongested) || publisher.isThrottled else { return false }
+        if let closingSince, isBlocked || server.hub.now - closingSince >= Self.lingerTime { throw .disconnected }
+        return true
+    }
+
+    private func record(_ number: UInt64, _ outcome: OperationOutcome.Kind?) {
+        manager.record(OperationID(id, number), outcome)
+        if let outcome { outcomes.add(OperationOutcome(number, outcome)) }
+        isReportUrgent = true
+    }
+
+    private func fail(_ channel: LeaderChannel, at number: UInt64, _ error: QueueError) {
+        channel.hasFailed = true
+        record(number, .failed(manager.refusal(for: error)))
+    }
+
+    /// Counts a message that has reached no queue as dropped, unless its publisher gets it back.
+    func countUnrouted(_ publication: Publication, _ options: PublishOptions) {
+        guard !options.contains(.mandatory) else { return }
+        let exchange = QueueName(host: identity.host, name: publication.exchange)
+        manager.countDrop(options.contains(.reply) ? .replyLost : .unroutable, at: exchange)
+    }
+
+    func chargeRoutes(_ bytes: Int) throws(QueueError) { try server.chargeRoutes(bytes, to: identity.client) }
+    func releaseRoutes(_ bytes: Int) { if bytes > 0 { server.releaseRoutes(bytes, of: identity.client) } }
+
+    // MARK: Output
+
+    /// Tells the node when the operations so far are committed.
+    private func report() {
+        guard isAttached, let last = unreported.take() else { return }
+        let event = SessionEvent.committed(through: last, outcomes)
+        (outcomes, isReportUrgent) = ([], false)
+        server.hub.acknowledgements.whenAcknowledged(manager) { [self] in if $0 { send(event) } }
+    }
+
+    private func scheduleReport() {
+        guard unreported != nil, !isReportScheduled else { return }
+        isReportScheduled = true
+        server.atNextTick { [self] in
+            isReportScheduled = false
+            report()
+        }
+    }
+
+    /// Whether the connection and its node can take a delivery. If not, `consumer` is woken later.
+    func admit(_ consumer: LeaderConsumer) -> Bool {
+        guard isAttached else { return false }
+        if credit > 0 { return link.admit(consumer) }
+        blockedConsumers.add(consumer)
+        return false
+    }
+
+    /// Sends a delivery, and returns its number among those to the same node.
+    func deliver(_ delivery: consuming ChannelDelivery) -> UInt64 {
+        let size = delivery.size
+        credit -= size
+        addOutput(bytes: size)
+        deliveries.append(delivery)
+        link.deliveries += 1
+        return link.deliveries
+    }
+
+    func send(_ event: SessionEvent, bytes: Int = 0) {
+        guard isAttached else { return }
+        addOutput(bytes: 64 + bytes)
+        finishDeliveries()
+        events.append(event)
+    }
+
+    private func addOutput(bytes: Int) {
+        if outputBytes == 0 { link.list(self) }
+        outputBytes += bytes
+        link.backlogBytes += bytes
+    }
+
+    private func finishDeliveries() {
+        if !deliveries.isEmpty { events.append(.deliveries(deliveries)) }
+        deliveries = []
+    }
+
+    func takeMessage() -> ProxyMessage {
+        finishDeliveries()
+        defer { (events, outputBytes) = ([], 0) }
+        return .events(id, events, size: outputBytes)
+    }
+}

@@ -1,0 +1,206 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+
+/// Serves the `QueueConnection`s of all nodes while this node leads. It attaches their sessions, lets them take turns,
+/// and ends the sessions of silent nodes.
+final class SessionServer {
+    /// Memory for the routes of all open transactions, in bytes.
+    private static let routeBytes = 256 << 20
+    /// Maximum number of sessions that one tick ends, so that the tick stays short.
+    private static let maximumEndsPerTick = 1_000
+
+    unowned let hub: GatewayHub
+    /// One link for each node, oldest first. Closed links stay until the next `serve`.
+    private(set) var links: [SessionLink] = []
+    /// Manager of the current term; nil if this node does not lead.
+    private var manager: QueueManager?
+    /// Latest restored session of each client. It holds the client's messages, also while it is detached.
+    private var sessions: [QueueClient: LeaderSession] = [:]
+    /// Sessions in the replicated state without an attachment, each with the value of `clock` at which it ends.
+    private var absent: [QueueClient: Duration] = [:]
+    /// Time for which this node has been a ready leader, without the pauses of this process.
+    private var clock = Duration.zero
+    /// Sessions with operations to carry out, in round-robin order.
+    private var ready = Deque<LeaderSession>()
+    /// Sessions that are tried again in the next turn of the event loop.
+    private var stalled: [LeaderSession] = []
+    private var deferred: [() -> Void] = []
+    private var routeUsage = SharedUsage<String>()
+
+    init(_ hub: GatewayHub) { self.hub = hub }
+
+    // MARK: For the proxy
+
+    /// Begins to serve a node's channel, and closes its earlier one.
+    func add(_ channel: ProxyChannel) {
+        for link in links where link.channel.peer == channel.peer { link.channel.close() }
+        links.append(SessionLink(channel, self))
+    }
+
+    func beginTurn() {
+        guard !stalled.isEmpty else { return }
+        ready.append(contentsOf: stalled)
+        stalled = []
+    }
+
+    func serve(isReady: Bool) {
+        guard !links.isEmpty else { return }
+        updateManager()
+        while let position = links.firstIndex(where: { !$0.channel.isOpen }) {
+            let link = links.remove(at: position)
+            if manager != nil { for client in link.sessions.keys { markAbsent(client) } }
+            link.end()
+        }
+        if isReady, let manager {
+            for link in links { receive(from: link, manager) }
+            while !ready.isEmpty, !manager.isBusy {
+                let session = ready.removeFirst()
+                switch session.serve() {
+                case .idle: session.isListed = false
+                case .outOfBudget: ready.append(session)
+                case .stalled: stalled.append(session)
+                }
+            }
+        }
+        for link in links { link.flush() }
+    }
+
+    func tick(elapsed: Duration, isReady: Bool) {
+        updateManager()
+        guard isReady, let manager else { return }
+        let due = deferred
+        deferred = []
+        for work in due { work() }
+        clock = clock + elapsed
+        endAbsentSessions(manager)
+    }
+
+    func abandon() {
+        forgetTerm()
+        links = []
+    }
+
+    /// Follows the end and the beginning of a term. A new leader counts all sessions as absent.
+    private func updateManager() {
+        if manager?.isOpen == true { return }
+        if manager != nil { forgetTerm() }
+        guard hub.broker.level >= .sessions, let new = hub.replica.leader?.queues, new.isOpen else { return }
+        manager = new
+        for client in hub.broker.sessions.clients { markAbsent(client) }
+    }
+
+    private func forgetTerm() {
+        for link in links { link.end() }
+        for session in sessions.values { session.end { $0.abandon() } }
+        (manager, sessions, absent, ready, stalled, deferred) = (nil, [:], [:], [], [], [])
+    }
+
+    // MARK: Input
+
+    private func receive(from link: SessionLink, _ manager: QueueManager) {
+        while link.channel.isOpen, let message = link.channel.next() {
+            switch message {
+            case .commands(let client, let commands, _):
+                for command in commands { handle(command, of: client, from: link, manager) }
+            case .allAttached:
+                // The node's other sessions have ended, for example with a restart.
+                let node = link.channel.peer.rawValue
+                for client in absent.keys where hub.broker.sessions[client]?.node == node { absent[client] = clock }
+                endAbsentSessions(manager)
+            default: link.channel.close()
+            }
+        }
+    }
+
+    private func handle(
+        _ command: SessionCommand, of client: QueueClient, from link: SessionLink, _ manager: QueueManager
+    ) {
+        guard let session = link.sessions[client] else {
+            if case .attach(let attachment) = command { attach(client, attachment, over: link, manager) }
+            return
+        }
+        switch command {
+        case .end:
+            link.sessions.removeValue(forKey: client)?.detach()
+            end(client, manager)
+        case _ where !session.isAttached, .attach: link.channel.close()
+        case .operation(let number, let channel, let operation):
+            session.enqueue(operation, number: number, channel: channel)
+        case .credit(let bytes): session.addCredit(bytes)
+        case .forget(let number): manager.change(client, .forget(through: number))
+        }
+    }
+
+    /// Restores a session when all earlier entries are applied. Its replicated state is then final, because the node's
+    /// earlier link is closed.
+    private func attach(
+        _ client: QueueClient, _ attachment: Attachment, over link: SessionLink, _ manager: QueueManager
+    ) {
+        let (node, appliedIndex) = (link.channel.peer.rawValue, hub.replica.appliedIndex)
+        let expired = ProxyMessage.events(client, [.expired], size: 0)
+        guard client != 0, hub.broker.sessions[client]?.node ?? node == node else { return link.channel.send(expired) }
+        let session = LeaderSession(id: client, attachment, manager, over: link)
+        (link.sessions[client], absent[client]) = (session, nil)
+        if attachment.isNew { manager.change(client, .open(node: node)) }
+        manager.whenStored { [unowned self] _ in
+            guard manager.isOpen, link.sessions[client] === session else { return }
+            guard let state = hub.broker.sessions[client] else {
+                link.sessions[client] = nil
+                return link.channel.send(expired)
+            }
+            sessions.updateValue(session, forKey: client)?.end { $0.suspend() }
+            session.restore(attachment.channels, state, appliedIndex: appliedIndex)
+        }
+    }
+
+    // MARK: Ending sessions
+
+    private func markAbsent(_ client: QueueClient) {
+        let timeouts = hub.settings.sessionTimeouts
+        let hasClaims = hub.broker.sessions[client]?.hasClaims == true || sessions[client]?.hasClaims == true
+        absent[client] = clock + (hasClaims ? timeouts.claims : timeouts.publisher)
+    }
+
+    private func endAbsentSessions(_ manager: QueueManager) {
+        guard !absent.isEmpty else { return }
+        let due = absent.compactMap { $0.value <= clock ? $0.key : nil }
+        for client in due.sorted().prefix(Self.maximumEndsPerTick) {
+            absent[client] = nil
+            hub.metrics.expiredSessions += 1
+            end(client, manager)
+        }
+    }
+
+    private func end(_ client: QueueClient, _ manager: QueueManager) {
+        manager.endSession(client) { [unowned self] in
+            sessions.removeValue(forKey: client)?.end { $0.close(lastSeenTag: 0) }
+        }
+    }
+
+    // MARK: For the sessions
+
+    func list(_ session: LeaderSession) {
+        if !session.isListed { ready.append(session) }
+        session.isListed = true
+    }
+
+    /// Runs `work` at the next tick, unless the term ends first.
+    func atNextTick(_ work: @escaping () -> Void) { deferred.append(work) }
+
+    /// Whether the session has ended, is closing, or has a silent node.
+    func isEnding(_ client: QueueClient) -> Bool {
+        sessions[client].map { !$0.isAttached || $0.closingSince != nil } ?? true
+    }
+
+    func chargeRoutes(_ bytes: Int, to client: ClientIdentity) throws(QueueError) {
+        guard bytes <= routeUsage.availableBytes(for: client.principal, limit: Self.routeBytes) else {
+            throw .outOfMemory(.transactions, user: ByteString(client.user))
+        }
+        routeUsage.add(bytes, to: client.principal)
+    }
+
+    func releaseRoutes(_ bytes: Int, of client: ClientIdentity) { routeUsage.add(-bytes, to: client.principal) }
+}

@@ -1,0 +1,89 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastQueues
+import HoldfastRecords
+
+/// A message on its way to a channel.
+package struct ChannelDelivery: Equatable {
+    let channel: UInt64
+    /// Id of the consumer; 0 for a `get`.
+    let consumer: UInt64
+    /// Number of the delivery in its channel, from 1. Each leader goes on after the last delivery that has arrived.
+    package let tag: UInt64
+    package let content: Delivery
+
+    /// Credit that the delivery uses, in bytes.
+    var size: Int {
+        content.message.body.count + content.message.properties.count + content.message.routingKey.count + 128
+    }
+}
+
+/// Message from a `LeaderSession` to its `QueueConnection`.
+enum SessionEvent: Equatable {
+    /// The session is restored. Publishes and transactions up to `lastOperation` have taken effect, and later ones
+    /// never will. The leader had applied `appliedIndex` when the attachment arrived.
+    case attached(lastOperation: UInt64, [OperationOutcome], appliedIndex: UInt64)
+    /// A leader has ended the session, because its node was silent.
+    case expired
+    /// The operations up to this number are committed, except for the requests among them.
+    case committed(through: UInt64, [OperationOutcome])
+    /// The settlements up to this number are committed, although publishes before them wait for disk space.
+    case settled(through: UInt64)
+    /// Publishes have begun or ceased to wait for disk space.
+    case blocked(Bool)
+    indirect case response(number: UInt64, QueueResponse)
+    case refusal(number: UInt64, QueueRefusal)
+    case deliveries([ChannelDelivery])
+    /// The consumer's queue is deleted.
+    case cancelled(channel: UInt64, consumer: UInt64)
+}
+
+extension ChannelDelivery: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.uint64(channel)
+        writer.uint64(consumer)
+        writer.uint64(tag)
+        content.encode(into: &writer)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (channel, consumer, tag) = (try reader.uint64(), try reader.uint64(), try reader.uint64())
+        content = try Delivery(from: &reader)
+    }
+}
+
+extension SessionEvent: BinaryCodable {
+    private enum Tag: UInt8, BinaryCodable {
+        case attached = 1, expired, committed, settled, blocked, response, refusal, deliveries, cancelled
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .attached(let lastOperation, let outcomes, let appliedIndex):
+            writer.write(Tag.attached, lastOperation, outcomes, appliedIndex)
+        case .expired: writer.write(Tag.expired)
+        case .committed(let through, let outcomes): writer.write(Tag.committed, through, outcomes)
+        case .settled(let through): writer.write(Tag.settled, through)
+        case .blocked(let isBlocked): writer.write(Tag.blocked, isBlocked)
+        case .response(let number, let response): writer.write(Tag.response, number, response)
+        case .refusal(let number, let refusal): writer.write(Tag.refusal, number, refusal)
+        case .deliveries(let deliveries): writer.write(Tag.deliveries, deliveries)
+        case .cancelled(let channel, let consumer): writer.write(Tag.cancelled, channel, consumer)
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        switch try Tag(from: &reader) {
+        case .attached:
+            self = .attached(lastOperation: try reader.read(), try reader.read(), appliedIndex: try reader.read())
+        case .expired: self = .expired
+        case .committed: self = .committed(through: try reader.read(), try reader.read())
+        case .settled: self = .settled(through: try reader.read())
+        case .blocked: self = .blocked(try reader.read())
+        case .response: self = .response(number: try reader.read(), try reader.read())
+        case .refusal: self = .refusal(number: try reader.read(), try reader.read())
+        case .deliveries: self = .deliveries(try reader.read())
+        case .cancelled: self = .cancelled(channel: try reader.read(), consumer: try reader.read())
+        }
+    }
+}

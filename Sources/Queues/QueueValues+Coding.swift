@@ -1,0 +1,98 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
+
+extension Receipt: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.uint64(queue)
+        writer.int64(message.offset)
+        writer.int32(message.size)
+        writer.uint8(message.priority)
+        writer.int32(attempts.requeues)
+        writer.int32(attempts.failures)
+        writer.uint8(needsAck ? 1 : 0)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        queue = try reader.uint64()
+        message = .init(offset: try reader.int64(), size: try reader.int32(), priority: try reader.uint8())
+        var attempts = ReadyMessages.Attempts()
+        (attempts.requeues, attempts.failures) = (try reader.int32(), try reader.int32())
+        self.attempts = attempts
+        needsAck = try reader.uint8() != 0
+        if message.offset < 0 || message.size < 0 || attempts.failures < 0 { throw .badValue("receipt", offset) }
+    }
+}
+
+extension QueueMessage: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.shortString(exchange)
+        writer.shortString(routingKey)
+        properties.encode(into: &writer)
+        body.encode(into: &writer)
+    }
+
+    /// Decodes a message. Its properties and body are slices of the reader's bytes.
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(
+            exchange: try reader.shortString(), routingKey: try reader.shortString(),
+            properties: try reader.bytes(Int(try reader.uint32())), body: try reader.bytes(Int(try reader.uint32())))
+    }
+}
+
+extension Delivery: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        message.encode(into: &writer)
+        receipt.encode(into: &writer)
+        writer.uint8(isRedelivered ? 1 : 0)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        message = try QueueMessage(from: &reader)
+        receipt = try Receipt(from: &reader)
+        isRedelivered = try reader.uint8() != 0
+    }
+}
+
+extension RoutableMessage: BinaryCodable {
+    /// Encodes the message. Most messages have no keys of their own, and then need only one byte for them.
+    package func encode(into writer: inout ByteWriter) {
+        message.encode(into: &writer)
+        writer.int64(attributes.lifetime ?? -1)
+        writer.int16(attributes.priority.map { Int16($0) } ?? -1)
+        let hasKeys = recordKey != nil || !extraKeys.isEmpty || !hiddenKeys.isEmpty
+        writer.uint8(hasKeys ? 1 : 0)
+        if hasKeys { writer.write(recordKey, extraKeys, hiddenKeys) }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(try QueueMessage(from: &reader))
+        let lifetime = try reader.int64()
+        attributes.lifetime = lifetime < 0 ? nil : lifetime
+        attributes.priority = UInt8(exactly: try reader.int16())
+        guard try reader.uint8() != 0 else { return }
+        recordKey = try ByteSlice?(from: &reader)
+        (extraKeys, hiddenKeys) = (try reader.read(), try reader.read())
+    }
+}
+
+extension ConsumerOptions: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(isExclusive, acknowledges, priority, Int64(maximumPropertyBytes))
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (isExclusive, acknowledges, priority) = (try reader.read(), try reader.read(), try reader.read())
+        maximumPropertyBytes = Int(try reader.int64())
+    }
+}
+
+extension BindingRequest: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(source, target, destination, key, arguments) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(
+            source: try reader.read(), target: try reader.read(), destination: try reader.read(),
+            key: try reader.read(), arguments: try reader.read())
+    }
+}
