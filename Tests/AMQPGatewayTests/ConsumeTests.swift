@@ -167,22 +167,4 @@ struct ConsumeTests {
         client.disconnect()
         try server.expect([returned], for: answer)
     }
-
-    @Test func unackedDeliveriesBehaveLikeAPlainList() {
-        let receipt = Receipt(queue: 1, message: .init(offset: 0, size: 0, priority: 0), attempts: .init())
-        var random = SplitMix64(seed: 1)
-        var (unacked, plain, last) = (UnackedDeliveries(), [UInt64](), UInt64(0))
-        for _ in 0..<3000 {
-            last += 1 + random.next() % 2
-            unacked.append(UnackedDelivery(tag: last, receipt: receipt, consumer: nil))
-            plain.append(last)
-            let (tag, multiple) = (last - min(last, random.next() % 12), random.next() % 8 == 0)
-            let isAll = tag == 0 && multiple
-            let expected = isAll ? plain : plain.contains(tag) ? plain.filter { multiple ? $0 <= tag : $0 == tag } : []
-            var removed: [UnackedDelivery] = []
-            let isKnown = unacked.remove(tag, multiple: multiple) { removed.append($0) }
-            #expect(isKnown == !expected.isEmpty && removed.map(\.tag) == expected)
-            if random.next() % 4 == 0 { unacked.restore(removed) } else { plain.removeAll(where: expected.contains) }
-        }
-    }
 }

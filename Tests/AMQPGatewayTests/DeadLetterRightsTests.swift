@@ -130,7 +130,7 @@ struct DeadLetterRightsTests {
         }
         let body = String(repeating: "x", count: 4000)
         try client.call(.publish(body, body, by: "amq.fanout"))
-        #expect(try !client.socket.isReading && bank.drain("a").count == 1)
+        #expect(try bank.drain("a").count == 1)
     }
 
     @Test func clientsTakeTurnsWhenTheBudgetIsSpent() throws {

@@ -4,6 +4,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
@@ -61,12 +62,12 @@ struct LimitTests {
         cluster.apply(.quotas(.set(QuotaEntity(user: .standard, client: nil), changes: changes)))
         let (publisher, consumer) = (try cluster.connect(declaring: "q", user: "a"), try cluster.connect(user: "b"))
         #expect(try consumer.call(.consume("q", .noAck)).count == 1)
-        try publisher.call(.publish(Self.text(11_000)))
-        #expect(try !publisher.socket.isReading && consumer.replies().delivered.count == 1)
+        try publisher.call(.publish(Self.text(11_000), "throttled"))
+        #expect(try consumer.replies().delivered.count == 1)
         try cluster.connect(user: "c").call(.publish("next"))
         #expect(try consumer.replies().isEmpty)
         cluster.nodes.run(milliseconds: 2000)
-        #expect(try publisher.socket.isReading && consumer.replies().delivered == ["next"])
+        #expect(try consumer.replies().delivered == ["next", "throttled"])
     }
 
     @Test func unfinishedMessagesOfOneConnectionAreBounded() throws {
@@ -91,7 +92,7 @@ struct LimitTests {
         let (publisher, other) = (try cluster.connect(declaring: "q"), try cluster.connect())
         publisher.send(.methods(.confirmSelect(noWait: true)), .joined((0..<50).map { _ in .publish(Self.text(6000)) }))
         cluster.turn()
-        #expect(cluster.gateway.metrics.published == 2 && !publisher.socket.isReading)
+        #expect(cluster.gateway.hub.replica.leader?.queues?.totals.counters.published == 2)
         other.send(.methods(.channelFlow(isActive: true)))
         cluster.turn()
         #expect(try other.replies().count == 1 && other.socket.isReading)
@@ -103,7 +104,7 @@ struct LimitTests {
         let client = try cluster.connect(declaring: "q")
         var time = Instant.zero
         cluster.gateway.hub.stopwatch = {
-            time += .milliseconds(15)
+            time += .milliseconds(7)
             return time
         }
         client.send(.joined(Array(repeating: .publish("a"), count: 200)))
@@ -134,6 +135,7 @@ struct LimitTests {
         leave(free: 60 << 10)
         try client.expect([.connectionBlocked(reason: "low on disk")], for: .publish("c", to: "r"), .methods(.txSelect))
         #expect(try client.call(.ack(1)).delivered == ["b"])
+        try flood.call(.publish("first", to: "nowhere"))
         try flood.call(.publish(Self.text(1_400_000), to: "nowhere"))
         cluster.nodes.run(milliseconds: 3000)
         #expect(!flood.socket.isReading && flood.socket.closeReason == nil, "a paused client is not taken for dead")

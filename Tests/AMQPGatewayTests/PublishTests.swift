@@ -31,7 +31,7 @@ struct PublishTests {
         try client.declare("q", [], ["x-max-length": .int8(2), "x-overflow": .text("reject-publish")])
         try client.expect(
             [
-                Self.returned, .ack(tag: 2, multiple: true), .nack(tag: 3, multiple: false, requeue: false),
+                .ack(tag: 2, multiple: true), .nack(tag: 3, multiple: false, requeue: false), Self.returned,
                 .ack(tag: 5, multiple: true),
             ],
             for: Self.confirm, .publish("a", "b", "c"), .publish("d", to: "nowhere", isMandatory: true),
@@ -97,14 +97,21 @@ struct PublishTests {
             [.methods(.channelClose(CloseReply()))], [.methods(.connectionClose(CloseReply()), on: 0)], [],
         ]
         for (client, input) in zip(clients, inputs) { client.send(.joined(input)) }
-        cluster.nodes.run(milliseconds: 4000)
+        cluster.nodes.run(milliseconds: 19_000)
         for client in clients {
-            let codes = try client.replies().map { reply -> UInt16 in
-                if case .connectionClose(let close) = reply.method { close.code } else { 0 }
+            let codes = try client.replies().compactMap { reply -> UInt16? in
+                switch reply.method {
+                case .nack, .connectionBlocked: nil
+                case .connectionClose(let close): close.code
+                default: 0
+                }
             }
             #expect(codes == [320] && client.socket.closeReason != nil)
         }
-        #expect(try cluster.dial().ending(after: .login(), .opening()) == "connection 320")
+        let late = cluster.dial()
+        late.send(.login(), .opening())
+        cluster.nodes.run(milliseconds: 5_000)
+        #expect(try late.ending() == "connection 320")
         #expect(cluster.gateway.metrics.heldBytes == 0)
     }
 

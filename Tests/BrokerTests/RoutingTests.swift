@@ -37,12 +37,12 @@ struct RoutingTests {
         return (part == words.first || part == "*" && !words.isEmpty) && matches(pattern.dropFirst(), words.dropFirst())
     }
 
-    /// Binds the queues 0, 1, … to a standard exchange, as if they were exclusive.
+    /// Binds the queues 0, 1, … to a standard exchange. Missing queues are declared.
     private mutating func bindAll(_ exchange: ByteString, _ bindings: [(key: String, arguments: FieldTable)]) throws {
-        let source = try #require(leader.broker.routing[Self.name(exchange)])
         for (number, (key, arguments)) in bindings.enumerated() {
             let binding = Binding(key: ByteString(key), destination: .queue(QueueID(number)), arguments: arguments)
-            router.bind(source, binding, payer: "")
+            if number >= leader.broker.queueCount { _ = try leader.declare(ByteString("q\(number)")) }
+            #expect(try leader.run(.routing(.bind(source: Self.name(exchange), binding))) == .done)
         }
     }
 
@@ -133,9 +133,7 @@ struct RoutingTests {
 
     @Test mutating func routingByManyKeysAndBindingsIsGivenUp() throws {
         let topic = try #require(leader.broker.routing[Self.name("amq.topic")])
-        for id in 0..<3_000 as Range<QueueID> {
-            router.bind(topic, Binding(key: "k", destination: .queue(id), arguments: [:]), payer: "")
-        }
+        try bindAll("amq.topic", Array(repeating: ("k", [:]), count: 3_000))
         for count in [10, 1_000] {
             let keys = [ByteString](repeating: "k", count: count)
             let targets = router.route(from: topic, keys: keys, headers: nil, leader.broker.routing)

@@ -138,7 +138,7 @@ struct ProxyTests {
 
     @Test func theLeaderProposesInTheSameTurnAndLargeAppendsCrossTheWindow() throws {
         let nodes = try ProxyCluster()
-        let (leader, large) = (try nodes.leader(), String(repeating: "x", count: RelayStream.window + 1))
+        let (leader, large) = (try nodes.leader(), String(repeating: "x", count: 256 << 10 + 1))
         nodes.append("a", at: leader)
         try nodes.result("a")
         let before = nodes.hub(leader).replica.view.lastIndex
@@ -148,7 +148,7 @@ struct ProxyTests {
         nodes.append(large, "c", at: try nodes.follower())
         try nodes.result("c")
         #expect(try nodes.stored() == ["a", "b", large, "c"])
-        #expect(nodes.cluster.members.allSatisfy { nodes.hub($0).connectionCount + nodes.hub($0).relayedCount == 0 })
+        #expect(nodes.cluster.members.allSatisfy { nodes.hub($0).connectionCount == 0 })
     }
 
     @Test func aLinkPausesWhileTheProxyIsFull() throws {

@@ -201,7 +201,7 @@ struct WaitingSendTests {
         let (queues, tail) = (try #require(hub.replica.leader?.queues), hub.replica.leader?.tailIndex)
         let queue = QueueDeclaration(
             name: QueueName(host: "/", name: "auto"), isDurable: true, isAutoDelete: false, arguments: FieldTable())
-        queues.declare(queue, isExclusive: false, by: queues.newClient()) { _ in }
+        queues.declare(queue, isExclusive: false, by: 0) { _ in }
         while hub.replica.leader?.tailIndex == tail, cluster.nodes.step() {}
         // The leader has proposed the topic's deletion, and the client's node does not know that yet.
         if isRace { #expect(try client.code(send) == .topicNotExist) }

@@ -168,7 +168,7 @@ def topic(cluster):
 
 @pytest.fixture
 def amqp_port(request):
-    """AMQP port of a follower of the shared cluster, so that the relay to the leader is tested as well."""
+    """AMQP port of a follower of the shared cluster, so that the way to the leader is tested as well."""
     return RABBITMQ or follower(request.getfixturevalue("cluster")).amqp_port
 
 

@@ -143,6 +143,7 @@ extension Channel {
 
 extension Channel: QueueChannelDelegate {
     var isConfirming: Bool { confirmed != nil && state != .closed }
+    var reachesClient: Bool { session.link.isOpen }
 
     func onPublished(_ count: Int, _ result: PublishResult) {
         if result == .refused { gateway.metrics.refused += UInt64(count) }

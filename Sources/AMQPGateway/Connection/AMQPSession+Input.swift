@@ -215,6 +215,8 @@ extension AMQPSession {
 
     func onProgress() {
         guard phase == .open else { return }
+        // The socket may take seconds to close. Other consumers should get the messages now.
+        guard link.isOpen else { return transition(to: .closed, reason: "") }
         let reason = connection?.blockReason
         if inputState.isBlocked != (reason != nil) { setBlocked(reason) }
         if inputState.awaitsCommit { (inputState.awaitsCommit, inputState.hasWaitEnded) = (false, true) }

@@ -32,7 +32,9 @@ final class MessageRouter {
     /// Decodes the headers for a headers exchange. Invalid properties, which no gateway accepts, have no headers.
     private func headers(of message: QueueMessage) -> FieldTable? {
         let format = context.environment.format
-        guard case .success(let properties) = Result(catching: { try format.init(message.properties) }) else { return nil }
+        guard case .success(let properties) = Result(catching: { try format.init(message.properties) }) else {
+            return nil
+        }
         context.charge(Steps.coding(properties.attributes, bytes: message.properties.count))
         return properties.headers
     }

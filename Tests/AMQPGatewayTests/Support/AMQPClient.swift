@@ -87,7 +87,7 @@ final class AMQPClient {
         return bodies
     }
 
-    func disconnect() { if let link = socket.link { cluster.gateway.hub.close(link) } }
+    func disconnect() { socket.link?.connectionEnded() }
 }
 
 extension [AMQPReply] {

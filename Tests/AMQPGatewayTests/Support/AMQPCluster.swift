@@ -12,7 +12,7 @@ final class AMQPCluster {
     let leader: Machine
     let gateway: AMQPGateway
 
-    /// Starts the nodes, and waits for a leader. Clients connect to that node.
+    /// Starts the nodes, and waits for a leader. Clients connect to that node, unless a test names another.
     init(
         count: Int = 1, node: (inout NodeSettings) -> Void = { _ in }, amqp: (inout AMQPSettings) -> Void = { _ in },
         clients: (inout GatewaySettings) -> Void = { _ in }
@@ -27,7 +27,7 @@ final class AMQPCluster {
             throw TestError("no leader was elected")
         }
         (self.nodes, self.leader) = (nodes, leader)
-        leader.serve(clientSettings, amqp: amqpSettings)
+        for member in nodes.members { member.serve(clientSettings, amqp: amqpSettings) }
         guard let amqp = leader.amqp else { throw TestError("the leader has no AMQP gateway") }
         gateway = amqp
         nodes.run(milliseconds: 50)
@@ -36,7 +36,10 @@ final class AMQPCluster {
     deinit { for member in nodes.members where member.node != nil { nodes.crash(member, losesPower: false) } }
 
     /// A client that has not sent anything yet. `user` is the subject of its certificate.
-    func dial(from host: String = "127.0.0.1", needsLogin: Bool = false, user: String? = nil) -> AMQPClient {
+    func dial(
+        _ machine: Machine? = nil, from host: String = "127.0.0.1", needsLogin: Bool = false, user: String? = nil
+    ) -> AMQPClient {
+        let gateway = machine?.amqp ?? gateway
         let client = AMQPClient(self, host: host)
         let listener = AMQPListener.plain.listener(needsLogin: needsLogin)
         client.socket.link = gateway.hub.open(client.socket, by: listener, of: gateway, user: user)
@@ -44,8 +47,10 @@ final class AMQPCluster {
     }
 
     /// A client whose channel 1 is open. It has declared `queues`.
-    func connect(declaring queues: String..., user: String? = nil, heartbeat: UInt16 = 0) throws -> AMQPClient {
-        let client = dial(user: user)
+    func connect(
+        to machine: Machine? = nil, declaring queues: String..., user: String? = nil, heartbeat: UInt16 = 0
+    ) throws -> AMQPClient {
+        let client = dial(machine, user: user)
         try client.open(heartbeat: heartbeat)
         for queue in queues { try client.declare(queue) }
         return client
@@ -66,7 +71,9 @@ final class AMQPCluster {
     }
 
     /// Cuts the leader off from all other nodes.
-    func isolateLeader() {
-        for other in nodes.members where other !== leader { nodes.network.setLink(leader.id, other.id, up: false) }
+    func isolateLeader() { setLinks(of: leader, up: false) }
+
+    func setLinks(of machine: Machine, up: Bool) {
+        for other in nodes.members where other !== machine { nodes.network.setLink(machine.id, other.id, up: up) }
     }
 }

@@ -112,7 +112,7 @@ struct DeadLetterTests {
         let rig = try QueueRig()
         let topic = TopicCommand.create(name: "dlq.q", id: TopicID(high: 7, low: 7), partitionCount: 1, configs: [])
         _ = try rig.replica.leader?.propose(.topics(topic), waiter: Writer(rig.cluster), ticket: .max)
-        try rig.declare("dlq2.q", exclusiveTo: try rig.manager.newClient())
+        try rig.declare("dlq2.q", exclusiveTo: try rig.newClient())
         try rig.declare("q", ["x-dead-letter-exchange": .text("not declared yet")])
         try rig.publish(["a"], to: "q", expiration: "10")
         rig.cluster.run(milliseconds: 200)
@@ -195,7 +195,7 @@ struct DeadLetterTests {
 
     @Test func anExclusiveQueueMovesItsDeadLettersAfterItsClientHasLeft() throws {
         let rig = try QueueRig()
-        let client = try rig.manager.newClient()
+        let client = try rig.newClient()
         try rig.declare("mine", ["x-dead-letter-exchange": .text("amq.fanout")], exclusiveTo: client)
         try rig.declare("dead")
         try rig.bind("dead", to: "amq.fanout")
@@ -203,7 +203,7 @@ struct DeadLetterTests {
         try rig.manager.settle(try #require(try rig.get("mine")?.receipt), .reject)
         try rig.manager.disconnect(client)
         rig.cluster.run(milliseconds: 100)
-        #expect(try rig.drain("dead") == ["a"] && rig.manager.registry.exclusive.memoryBytes == 0)
+        #expect(try rig.drain("dead") == ["a"] && rig.replica.broker.exclusiveQueues.count == 0)
     }
 
     @Test(arguments: [true, false], ["amq.direct", "missing"] as [ByteString])
@@ -211,7 +211,7 @@ struct DeadLetterTests {
         let rig = try QueueRig(count: 1)
         let arguments: FieldTable = ["x-dead-letter-exchange": .text(exchange), "x-delivery-limit": .int32(0)]
         try rig.declare(
-            "q", arguments, autoDelete: !isExclusive, exclusiveTo: isExclusive ? rig.manager.newClient() : 0)
+            "q", arguments, autoDelete: !isExclusive, exclusiveTo: isExclusive ? rig.newClient() : 0)
         try rig.publish(["rejected", "failed"], to: "q")
         try rig.publish(["expired"], to: "q", expiration: "1")
         for disposition in [Disposition.reject, .fail] { try rig.settle([try rig.get("q")], disposition) }

@@ -132,22 +132,21 @@ struct QueueBoundsTests {
         try rig.bind("1", to: "amq.topic", Self.headers(400))
     }
 
-    @Test func oneConnectionCannotUseUpTheMemoryForExclusiveQueues() throws {
-        let rig = try QueueRig { $0.exclusiveQueueBytes = 40_000 }
-        let (first, second, before) = (
-            try rig.manager.newClient(), try rig.manager.newClient(), try rig.replica.appliedIndex
-        )
+    @Test func exclusiveQueuesAreNoTopicsAndLeaveNothingBehind() throws {
+        let rig = try QueueRig()
+        let (first, second) = (try rig.newClient(), try rig.newClient())
+        let before = try rig.replica.broker.directoryVersion
         try rig.declare("mine", exclusiveTo: first)
         #expect(throws: QueueError.self) { try rig.declare("mine", exclusiveTo: second) }
-        #expect(try rig.publish(Array(repeating: "a", count: 30), to: "mine").count { $0 } == 15)
-        try rig.declare("other", exclusiveTo: second)
-        #expect(try rig.publish(["b"], to: "other") == [true] && rig.drain("mine").count == 15)
-        #expect(try rig.publish(["c"], to: "mine") == [true])
-        for client in [first, second] { try rig.manager.disconnect(client) }
+        try rig.bind("mine", to: "amq.fanout")
+        #expect(try rig.publish(["a", "b"], to: "mine") == [true, true])
+        let broker = try rig.replica.broker
+        #expect(broker.topicNumber(named: "mine") == nil && broker.directoryVersion == before)
+        let restored = try Broker(snapshot: .joined(broker.encodeSnapshot()))
+        #expect(restored.digest() == broker.digest() && restored.exclusiveQueues.numbers(of: first).count == 1)
+        try rig.manager.disconnect(first)
         rig.cluster.settle()
-        #expect(
-            try !rig.exists("mine") && rig.manager.registry.exclusive.memoryBytes == 0
-                && rig.replica.appliedIndex == before)
+        #expect(try !rig.exists("mine") && rig.replica.broker.queueUsage.total == 0)
     }
 
     @Test func moreQueuesThanSlotsAreReadFromTheDisk() throws {

@@ -54,13 +54,6 @@ import Testing
         try expectBroken("the queues cache 0 bytes")
     }
 
-    @Test func anExclusiveQueueHasOnlyUnsettledMessages() throws {
-        try rig.declare("own", exclusiveTo: try rig.manager.newClient())
-        try rig.publish(["a"], to: "own")
-        _ = try rig.manager.registry.queue(named: rig.name("own"))?.messages.takeAll(isPadded: false)
-        try expectBroken("has 1 messages in memory, but 0 are unsettled")
-    }
-
     @Test func theCheapCheckLooksAtTheQueuesOfTheLastTurn() throws {
         let (manager, leader) = (try rig.manager, try #require(rig.cluster.leader))
         queue.uncommitted.add(bytes: 1)

@@ -48,19 +48,6 @@ import Testing
         #expect(try rig.drain("q") == ["a", "b", "c"])
     }
 
-    @Test func anExclusiveQueueRefusesTheMoveAndKeepsTheMessage() throws {
-        try rig.declare("own", exclusiveTo: try rig.manager.newClient())
-        try rig.publish(["x"], to: "own")
-        let (manager, receipt) = (try rig.manager, try take("own"))
-        let error = #expect(throws: QueueError.self) { try manager.move(receipt, to: target, as: record("x")) }
-        #expect(error?.kind == .locked)
-        manager.settle(receipt, .requeue)
-        rig.cluster.settle()
-        let leader = try #require(rig.cluster.leader)
-        #expect(try writer.readAll(at: leader, rig.cluster).isEmpty)
-        #expect(try rig.drain("own") == ["x"] && rig.manager.checkInvariants() == nil)
-    }
-
     @Test func theClientKeepsTheMessageAfterAnError() throws {
         let (manager, receipt) = (try rig.manager, try take())
         let missing = PartitionKey(topic: target.topic, partition: 1)

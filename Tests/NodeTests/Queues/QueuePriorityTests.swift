@@ -62,7 +62,7 @@ struct QueuePriorityTests {
             // Some messages are returned, and some are still held when the leader changes.
             for (delivery, number) in zip(taker.got, expected) where !random.happens(10) {
                 let isAcked = random.happens(80)
-                try rig.manager.settle(try #require(delivery.receipt), isAcked ? .ack : .requeue)
+                try rig.manager.settle(delivery.receipt, isAcked ? .ack : .requeue)
                 if isAcked { settled.insert(number) }
             }
             rig.cluster.settle()

@@ -26,7 +26,7 @@ struct QueueCensusTests {
         try rig.declare("a")
         try rig.publish(["1", "2"], to: "a")
         try rig.changeLeader()
-        try rig.declare("own", exclusiveTo: try rig.manager.newClient())
+        try rig.declare("own", exclusiveTo: try rig.newClient())
         try rig.publish(["3"], to: "own")
         let totals = try rig.manager.totals
         #expect(totals.queues == 2 && totals.ready == 3 && totals.counters.published == 1)

@@ -55,6 +55,14 @@ final class QueueRig {
 
     func name(_ name: ByteString) -> QueueName { QueueName(host: "/", name: name) }
 
+    /// Opens a session, and returns its id.
+    func newClient() throws -> QueueClient {
+        let client = QueueClient(try replica.broker.sessions.count + 1)
+        try manager.change(client, .open(node: 1))
+        cluster.settle()
+        return client
+    }
+
     func ask<Value>(_ request: (QueueManager, @escaping QueueReply<Value>) -> Void) throws -> Value {
         var result: Result<Value, QueueError>?
         request(try manager) { result = $0 }
@@ -110,7 +118,7 @@ final class QueueRig {
     ) throws -> Publication {
         let message = QueueMessage(
             exchange: exchange, routingKey: queue, properties: properties.encode(), body: ByteSlice(utf8: body))
-        return try manager.route(try AMQPProperties.prepare(message, properties, for: manager), host: "/")
+        return try manager.route(try AMQPProperties.prepare(message, properties), host: "/")
     }
 
     /// Publishes in one turn of the event loop. Returns for each message whether it was taken.
@@ -136,7 +144,9 @@ final class QueueRig {
     func get(_ queue: ByteString, acknowledges: Bool = true) throws -> Delivery? {
         var options = ConsumerOptions()
         options.acknowledges = acknowledges
-        return try ask { $0.get(name(queue), options, by: 0, $1) }?.delivery
+        let delivery = try ask { $0.get(name(queue), options, by: 0, $1) }?.delivery
+        if delivery != nil, !acknowledges { try settle([delivery], .ack) }
+        return delivery
     }
 
     /// Takes all ready messages for good, and returns their bodies.

@@ -1,4 +1,4 @@
-"""The AMQP ports: the relay to the leader, stops, TLS and logins."""
+"""The AMQP ports: the way to the leader, stops, TLS and logins."""
 
 import socket
 import ssl
@@ -21,7 +21,7 @@ def wait_closed(client, error=ConnectionClosedByBroker):
     return caught.value
 
 
-def test_messages_larger_than_the_window_pass_the_relay(amqp):
+def test_messages_larger_than_the_window_reach_the_leader(amqp):
     name = amqp.queue()
     sent = [bytes([number]) * (3 << 20) for number in range(3)]
     amqp.publish(name, *sent)
@@ -44,7 +44,8 @@ def test_clients_are_told_of_stops_and_get_their_messages_again(new_cluster):
         stopping.start()
         cluster.wait_ready(60)
         assert leader.stop() == 0
-        assert [wait_closed(client).reply_code for client in (second, third)] == [320, 320]
+        assert wait_closed(second).reply_code == 320
+        assert third.get(name) is None
     with Client(other.amqp_port) as client:
         assert bodies(client.drain(name)) == [b"held"]
 

@@ -431,9 +431,10 @@ def test_a_new_leader_goes_on_where_the_killed_one_was(amqp, cluster):
     with Client(follower(cluster).amqp_port) as second:
         second.publish("", b"new", exchange=exchange)
         received = second.drain(queue)
-        assert bodies(received) == [b"1", b"3", b"4", b"new"]
-        assert [received[index].method.redelivered for index in (0, 1, 3)] == [True, True, False]
+        assert bodies(received) == [b"4", b"new"] and not received[1].method.redelivered
+        channel.close()
+        assert [(one.body, one.method.redelivered) for one in second.drain(queue)] == [(b"1", True), (b"3", True)]
         assert second.take(late).body == b"delayed"
-        assert not second.has_queue(private)
+        assert bodies(amqp.drain(private)) == [*numbered(5), b"new"]
     leader.start()
     cluster.wait_ready(60)

@@ -44,7 +44,7 @@ def test_a_queue_is_shown_purged_and_deleted(amqp, cluster, tool):
     metrics = cluster.leader().get("/metrics")[1].decode()
     for metric, value in (("ready", 2), ("unacked", 1), ("published_total", 4), ("redelivered_total", 1)):
         assert f'\nholdfast_queue_{metric}{{vhost="/",queue="{name}"}} {value}\n' in metrics
-    assert "\nholdfast_amqp_relayed_connections 0\n" not in follower(cluster).get("/metrics")[1].decode()
+    assert "\nholdfast_amqp_detached_sessions 0\n" in follower(cluster).get("/metrics")[1].decode()
 
     assert "not empty" in tool("queue", "delete", name, "--if-empty", code=1)
     assert "deleted 2 messages" in tool("queue", "purge", name)

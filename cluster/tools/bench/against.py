@@ -13,7 +13,7 @@ from bench.costs import idle_percent, processor_seconds, resident_megabytes, res
 from bench.rabbitmq import rabbitmq_cluster
 from nodes import ClusterError
 
-OURS, RELAYED, THEIRS = "Holdfast", "Holdfast by a follower", "RabbitMQ"
+OURS, FOLLOWER, THEIRS = "Holdfast", "Holdfast by a follower", "RabbitMQ"
 UNLIMITED = 10 ** 12
 SIZE, UNCONFIRMED, LARGE_SIZE = 100, 1000, 10_000
 # Rows of the section queue-speed: label, series, key of its result, and the target for ours divided by RabbitMQ's.
@@ -67,7 +67,7 @@ class Against:
             target, met = f"≤ {most:,}", ours <= most
         elif ratio is not None and times is not None:
             target, met = f"{ratio[0]} {ratio[1]} ×", times >= ratio[1] if ratio[0] == "≥" else times <= ratio[1]
-        cells = (figure(values.get(name)) for name in (OURS, RELAYED, THEIRS))
+        cells = (figure(values.get(name)) for name in (OURS, FOLLOWER, THEIRS))
         self.lines.append((self.bench.section, label, *cells, figure(times), target,
                            {True: "yes", False: "NO", None: ""}[met]))
 
@@ -105,7 +105,7 @@ class Against:
     def section_queue_speed(self):
         with ExitStack() as stack:
             nodes = {broker: stack.enter_context(self.cluster(broker)).wait_ready() for broker in self.brokers}
-            nodes[RELAYED] = next(node for node in nodes[OURS].cluster.nodes if node is not nodes[OURS])
+            nodes[FOLLOWER] = next(node for node in nodes[OURS].cluster.nodes if node is not nodes[OURS])
             for run in range(self.arguments.runs):
                 for number, (name, node) in enumerate(nodes.items()):
                     self.speed(name, node, f"speed-{run}-{number}")

@@ -29,7 +29,7 @@ def parse(arguments):
     parser.add_argument("--client", choices=sorted(CLIENTS), help="run only this client's suite")
     parser.add_argument("--only", metavar="PATTERN", help="run only the tests that match (pytest -k)")
     parser.add_argument("--through", choices=("follower", "leader"), default="follower",
-                        help="the node that AMQP clients connect to (default follower, which relays to the leader)")
+                        help="the node that AMQP clients connect to (default follower)")
     parser.add_argument("--port-offset", type=whole, default=6000, help="first port offset to try (default 6000)")
     parser.add_argument("--keep", action="store_true", help="keep the clusters' data and logs in .cluster/")
     return parser.parse_args(arguments)

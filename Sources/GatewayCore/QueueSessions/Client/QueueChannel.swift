@@ -15,6 +15,8 @@ package enum PublishResult {
 package protocol QueueChannelDelegate: AnyObject {
     /// Whether the client is told the results of its publishes.
     var isConfirming: Bool { get }
+    /// Whether deliveries still reach the client. Once this is false, it stays false, and the channel must be closed.
+    var reachesClient: Bool { get }
     /// Called with the result of the next `count` publishes outside a transaction, in their order.
     func onPublished(_ count: Int, _ result: PublishResult)
     /// Called for a message that has reached no queue, before its result or the end of its transaction.
@@ -167,9 +169,9 @@ package final class QueueChannel {
 
     // MARK: Events
 
-    /// Keeps the claim for a delivery. Returns false if the client must not get it, because the channel is closed.
+    /// Keeps the claim for a delivery. Returns false if the client cannot get it. `close` then requeues the message.
     @discardableResult func accept(_ delivery: ChannelDelivery) -> Bool {
-        guard !isClosed, delivery.tag > lastTag else { return false }
+        guard !isClosed, delivery.tag > lastTag, delegate?.reachesClient == true else { return false }
         lastTag = delivery.tag
         let claim = Claim(tag: delivery.tag, consumer: delivery.consumer, receipt: delivery.content.receipt)
         if claim.receipt.needsAck { unacked.append(claim) } else { connection.add(claim, .ack, of: self) }
