@@ -22,8 +22,10 @@ package final class AMQPGateway: Gateway {
     let replica: Replica
     let maximumBodyBytes: Int
     package internal(set) var metrics = AMQPMetrics()
-    /// Called when a connection is closed because of its client or for lack of a leader, for the operator's log.
+    /// Called when a connection is closed because of its client, for the operator's log.
     package var onWarning: ((_ host: String, _ reason: String) -> Void)?
+    /// Called when a connection has ended for lack of a leader. `abandoned` messages of it may not be stored.
+    package var onSessionLost: ((_ host: String, _ reason: String, _ abandoned: Int) -> Void)?
 
     /// All sessions, oldest first. Ended sessions stay here until `tick` removes them.
     private var sessions: [AMQPSession] = []

@@ -162,6 +162,13 @@ groups:
           summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} makes dead letters"
           description: "Its messages are rejected, expire or exceed a limit of the queue."
 
+      - alert: HoldfastPublishesAbandoned
+        expr: increase(holdfast_amqp_abandoned_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} had no leader, and has given up messages of AMQP publishers"
+          description: "Publishers without confirms may have lost messages. The node's log names their hosts."
+
       - alert: HoldfastQueueNeedsAttention
         expr: max by (job) (holdfast_queues_with_alarm) > 0
         for: 1m

@@ -161,7 +161,7 @@ final class AMQPSession: ClientSession, QueueConnectionDelegate {
         if let failure {
             gateway.metrics.lostSessions += 1
             gateway.metrics.abandoned += UInt64(abandoned)
-            gateway.onWarning?(link.client.host, failure + (abandoned > 0 ? "; \(abandoned) messages may be lost" : ""))
+            gateway.onSessionLost?(link.client.host, failure, abandoned)
         }
         if awaitsCloseOk {
             timeLeft = Self.closingMilliseconds

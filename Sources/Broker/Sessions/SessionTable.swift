@@ -45,20 +45,29 @@ package struct SessionChange: Equatable, Sendable {
 /// Sessions of all nodes, from `ClusterLevel.sessions` on.
 package struct SessionTable: Sendable {
     private var states: [QueueClient: SessionState] = [:]
+    private var countByNode: [UInt32: Int] = [:]
 
     package var count: Int { states.count }
     /// Ids of all sessions, ascending.
     package var clients: [QueueClient] { states.keys.sorted() }
     package subscript(client: QueueClient) -> SessionState? { states[client] }
 
+    package func hasAny(on node: UInt32) -> Bool { countByNode[node] ?? 0 > 0 }
+
+    private mutating func insert(_ state: SessionState, for client: QueueClient) {
+        guard states[client] == nil else { return }
+        states[client] = state
+        countByNode[state.node, default: 0] += 1
+    }
+
     mutating func apply(_ change: SessionChange) {
         let client = change.client
         switch change.kind {
-        case .open(let node): if states[client] == nil { states[client] = SessionState(node: node) }
+        case .open(let node): insert(SessionState(node: node), for: client)
         case .claim: states[client]?.hasClaims = true
         case .progress(let number, let outcomes): states[client]?.advance(to: number, outcomes)
         case .forget(let number): states[client]?.outcomes.removeAll { $0.numbers.upperBound <= number }
-        case .end: states[client] = nil
+        case .end: if let state = states.removeValue(forKey: client) { countByNode[state.node]? -= 1 }
         }
     }
 }
@@ -80,9 +89,10 @@ extension SessionTable {
     init(from reader: inout ByteReader) throws(DecodeError) {
         for _ in 0..<(try reader.uint32()) {
             let client: QueueClient = try reader.read()
-            states[client] = SessionState(
+            let state = SessionState(
                 node: try reader.read(), hasClaims: try reader.read(), lastOperation: try reader.read(),
                 outcomes: try reader.read())
+            insert(state, for: client)
         }
     }
 }

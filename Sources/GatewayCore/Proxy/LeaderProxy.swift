@@ -190,6 +190,8 @@ package final class LeaderProxy {
     func serveRound() {
         guard isDue else { return }
         (rounds, hasWork) = (rounds + 1, false)
+        // The order lets the operations of a client on the leader get there and back in one round.
+        if let channel = connection?.queues { queues.send(over: channel) }
         server.serve()
         if isActive { serveConnection() }
         if budget.recover() { for link in hub.clients(where: \.isPaused) { link.markDirty() } }
@@ -200,10 +202,14 @@ package final class LeaderProxy {
         if let connection {
             receive(from: connection.calls)
             receive(from: connection.appends)
-            if let channel = connection.queues { receive(from: channel) }
+            if let channel = connection.queues {
+                receive(from: channel)
+                channel.flush()
+                if queues.hasOutput, channel.hasRoom { markDue() }
+            }
         }
         reconnectIfNeeded()
-        if queues.isActive { serveQueues() }
+        if queues.isActive, connection?.queues == nil { openQueueChannel() }
         guard let connection, connection.calls.isEstablished else { return }
         if !connection.isAnnounced {
             self.connection?.isAnnounced = true
@@ -217,15 +223,12 @@ package final class LeaderProxy {
         connection.calls.flush()
     }
 
-    private func serveQueues() {
-        if let leader = connection?.calls.peer, connection?.queues == nil {
-            let channel = ProxyChannel.open(.queues, to: leader, count: openedChannels, self)
-            connection?.queues = channel
-            openedChannels &+= 1
-        }
-        guard let channel = connection?.queues else { return }
-        queues.send(over: channel)
-        channel.flush()
+    private func openQueueChannel() {
+        guard let leader = connection?.calls.peer else { return }
+        let channel = ProxyChannel.open(.queues, to: leader, count: openedChannels, self)
+        connection?.queues = channel
+        openedChannels &+= 1
+        markDue()
     }
 
     private func receive(from channel: ProxyChannel) {

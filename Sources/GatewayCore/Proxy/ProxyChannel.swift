@@ -105,8 +105,13 @@ final class ProxyChannel {
     var hasRoom: Bool { isOpen && isEstablished && backlogBytes < window }
 
     func send(_ message: ProxyMessage) {
+        if isOpen { proxy.markDue() }
+        write(message)
+    }
+
+    /// Like `send`, for a caller in a round of the proxy that goes on to pass the message on. This saves a round.
+    func write(_ message: ProxyMessage) {
         guard isOpen else { return }
-        proxy.markDue()
         if let twin { return twin.enqueue(message) }
         let (start, payload) = (writer.count, message.payload ?? .empty)
         writer.uint32(0)
@@ -139,6 +144,7 @@ final class ProxyChannel {
 
     // MARK: Receiving
 
+    var hasInput: Bool { !inbox.isEmpty }
     var first: ProxyMessage? { inbox.first }
 
     func next() -> ProxyMessage? {

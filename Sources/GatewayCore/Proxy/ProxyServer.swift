@@ -55,8 +55,8 @@ final class ProxyServer {
 
     func serve() {
         guard hasSessions else { return }
-        let replica = hub.replica
-        forEachChannel { if $0.isOpen, $0.term != replica.term || !replica.isLeader { $0.close() } }
+        let term = hub.replica.isLeader ? hub.replica.term : nil
+        forEachChannel { if $0.term != term, $0.isOpen { $0.close() } }
         while let position = appendSessions.firstIndex(where: { !$0.channel.isOpen }) {
             appendSessions.remove(at: position).end()
         }
@@ -64,8 +64,10 @@ final class ProxyServer {
             let session = sessions.remove(at: position)
             for gateway in hub.gateways { gateway.onProxyClosed(session) }
         }
-        for session in appendSessions { session.serve(by: self) }
-        for session in sessions { session.serve(by: self) }
+        for session in appendSessions where session.channel.hasInput || session.hasWaitingWrites {
+            session.serve(by: self)
+        }
+        for session in sessions where session.channel.hasInput { session.serve(by: self) }
         queueSessions.serve(isReady: isReady)
         forEachChannel { $0.flush() }
         announceCommit()

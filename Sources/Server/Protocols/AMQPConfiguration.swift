@@ -55,6 +55,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
         settings.isSpool = common.spoolBytes != nil
         let gateway = AMQPGateway(hub, settings: settings)
         gateway.onWarning = { logger.warning("error of an AMQP client", ["host": $0, "reason": $1]) }
+        gateway.onSessionLost = { logger.warning("AMQP session lost", ["host": $0, "reason": $1, "abandoned": $2]) }
         return gateway
     }
 }

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 import pika
@@ -18,8 +19,7 @@ from celery import Celery
 
 from amqp_client import SECONDS, Client
 from clusters import follower
-from commands import run
-from nodes import wait_until
+from nodes import ClusterError, wait_until
 
 # The worker imports this file.
 app = Celery(set_as_current=False)
@@ -93,8 +93,12 @@ class Calls(Load):
 
 def hand_over(cluster, node):
     """Makes `node` the leader. The command fails while that node still catches up."""
-    wait_until(lambda: run("cluster", "transfer", "--to", node.number, "--admin", cluster.admin)[0] == 0, SECONDS,
-               f"{node} to lead")
+    def has_succeeded():
+        with suppress(ClusterError):
+            cluster.change("transfer", "--to", node.number)
+        return cluster.leader() is node
+
+    wait_until(has_succeeded, SECONDS, f"{node} to lead")
 
 
 def strike(cluster, own, fault, await_progress):

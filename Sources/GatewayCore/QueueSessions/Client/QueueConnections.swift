@@ -86,23 +86,25 @@ package final class QueueConnections {
 
     // MARK: For the proxy
 
+    var hasOutput: Bool { !ready.isEmpty || !unreported.isEmpty || !hasReportedAll }
+
     func receive(_ events: [SessionEvent], for id: QueueClient) {
         guard let connection = byID[id] else { return }
         for event in events { connection.handle(event) }
+        if hasFreedMemory, !awaitingMemory.isEmpty { wakeAwaitingMemory() }
     }
 
     func send(over channel: ProxyChannel) {
-        if hasFreedMemory, !awaitingMemory.isEmpty { wakeAwaitingMemory() }
         while channel.hasRoom, let connection = unreported.popFirst() {
-            if connection.isDetached { channel.send(connection.attach()) }
+            if connection.isDetached { channel.write(connection.attach()) }
         }
         if !hasReportedAll, channel.hasRoom {
             hasReportedAll = true
-            channel.send(.allAttached)
+            channel.write(.allAttached)
         }
         while !ready.isEmpty, channel.hasRoom {
             let connection = ready.removeFirst()
-            if let message = connection.takeMessage() { channel.send(message) }
+            if let message = connection.takeMessage() { channel.write(message) }
             if connection.hasUnsent { ready.append(connection) } else { connection.isListed = false }
         }
     }
@@ -123,7 +125,8 @@ package final class QueueConnections {
 
     func tick(elapsed: Duration) {
         // After a restart, the leader learns in this way that the node's earlier sessions have ended.
-        if !isActive, hub.broker.sessions.count > 0 { activate() }
+        if !isActive, hub.broker.sessions.hasAny(on: hub.replica.node.rawValue) { activate() }
+        if hasFreedMemory { wakeAwaitingMemory() }
         guard !detached.isEmpty else { return }
         for connection in detached { connection.tick(elapsed: elapsed, hub.settings.sessionTimeouts) }
         detached.removeAll { $0.isAttached || $0.hasEnded }

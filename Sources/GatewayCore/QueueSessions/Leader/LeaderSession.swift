@@ -299,7 +299,11 @@ final class LeaderSession {
     }
 
     private func addOutput(bytes: Int) {
-        if outputBytes == 0 { link.list(self) }
+        if outputBytes == 0 {
+            link.list(self)
+        } else if outputBytes + bytes > ProxyMessage.maximumPayloadBytes {
+            link.channel.send(takeMessage())
+        }
         outputBytes += bytes
         link.backlogBytes += bytes
     }

@@ -1,5 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
 
 /// The leader's end of the `ProxyChannel` that carries the sessions of one node.
 final class SessionLink {
@@ -35,12 +37,15 @@ final class SessionLink {
         withOutput.append(session)
     }
 
+    /// Passes the events of the sessions to the channel.
     func flush() {
-        for session in withOutput { channel.send(session.takeMessage()) }
+        guard backlogBytes > 0 else { return }
+        for session in withOutput { channel.write(session.takeMessage()) }
         withOutput.removeAll(keepingCapacity: true)
-        channel.flush()
         backlogBytes = channel.backlogBytes
         if backlogBytes < Self.deliveryLimit, !blockedConsumers.isEmpty { blockedConsumers.wake() }
+        // On the leader itself, the rest of this round empties the channel.
+        if !blockedConsumers.isEmpty, channel.peer == server.hub.replica.node { server.hub.proxy.markDue() }
     }
 
     /// Detaches all sessions, and breaks the reference cycles.

@@ -46,7 +46,7 @@ final class SessionServer {
         stalled = []
     }
 
-    func serve(isReady: Bool) {
+    func serve(isReady: @autoclosure () -> Bool) {
         guard !links.isEmpty else { return }
         updateManager()
         while let position = links.firstIndex(where: { !$0.channel.isOpen }) {
@@ -54,7 +54,7 @@ final class SessionServer {
             if manager != nil { for client in link.sessions.keys { markAbsent(client) } }
             link.end()
         }
-        if isReady, let manager {
+        if !ready.isEmpty || links.contains(where: { $0.channel.hasInput }), isReady(), let manager {
             for link in links { receive(from: link, manager) }
             while !ready.isEmpty, !manager.isBusy {
                 let session = ready.removeFirst()
