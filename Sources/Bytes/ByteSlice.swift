@@ -6,11 +6,16 @@
 
     @inlinable package init(storage: ByteStorage, lower: Int, count: Int) {
         guard lower >= 0 && count >= 0 && lower <= storage.capacity - count else {
-            fatalError("ByteSlice: \(lower)+\(count) of \(storage.capacity)")
+            Self.outOfBounds(lower, count, of: storage.capacity)
         }
         self.storage = storage
         self.lower = lower
         self.count = count
+    }
+
+    /// Stops the process. It is a function of its own, so that its callers are small enough to be inlined.
+    @usableFromInline @inline(never) static func outOfBounds(_ offset: Int, _ length: Int, of size: Int) -> Never {
+        fatalError("ByteSlice: \(offset)+\(length) of \(size)")
     }
 
     @usableFromInline package static let empty = ByteSlice(storage: ByteStorage(capacity: 0), lower: 0, count: 0)
@@ -38,14 +43,14 @@
     }
 
     @inlinable package subscript(position: Int) -> UInt8 {
-        guard position >= 0 && position < count else { fatalError("ByteSlice: byte \(position) of \(count)") }
+        guard position >= 0 && position < count else { Self.outOfBounds(position, 1, of: count) }
         return (storage.base + lower + position).load(as: UInt8.self)
     }
 
     /// Returns `length` bytes from `offset` on. Traps if they are not inside this slice, so decoders use `ByteReader`.
     @inlinable package func slice(_ offset: Int, _ length: Int) -> ByteSlice {
         guard offset >= 0 && length >= 0 && offset <= count - length else {
-            fatalError("ByteSlice: \(offset)+\(length) of \(count)")
+            Self.outOfBounds(offset, length, of: count)
         }
         return ByteSlice(storage: storage, lower: lower + offset, count: length)
     }
@@ -71,9 +76,7 @@
     /// Big-endian integer at `offset`, which must lie inside the slice.
     @inlinable package func load<Integer: FixedWidthInteger>(_ offset: Int, as type: Integer.Type) -> Integer {
         let width = MemoryLayout<Integer>.size
-        guard offset >= 0 && offset <= count - width else {
-            fatalError("ByteSlice: \(width) bytes at \(offset) of \(count)")
-        }
+        guard offset >= 0 && offset <= count - width else { Self.outOfBounds(offset, width, of: count) }
         return Integer(bigEndian: (storage.base + lower + offset).loadUnaligned(as: Integer.self))
     }
 }

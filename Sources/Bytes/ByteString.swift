@@ -47,6 +47,15 @@ extension ByteReader {
         return count == 0 ? ByteString([]) : ByteString(try bytes(count))
     }
 
+    /// Like `shortString`, but keeps `text` if it has the same bytes. That saves an allocation.
+    package mutating func shortString(replacing text: inout ByteString) throws(DecodeError) {
+        let count = Int(try uint8())
+        try require(count)
+        let found = UnsafeRawBufferPointer(rebasing: slice.unsafeBytes[position..<position + count])
+        if count != text.count || !text.bytes.elementsEqual(found) { text = ByteString(Array(found)) }
+        position += count
+    }
+
     /// Reads a string with a length prefix (u32).
     package mutating func longString() throws(DecodeError) -> ByteString { ByteString(try bytes(Int(try uint32()))) }
 }

@@ -44,8 +44,9 @@
     }
 
     @inlinable package mutating func bytes(_ source: UnsafeRawBufferPointer) {
+        guard source.count > 0, let start = source.baseAddress else { return }
         reserve(source.count)
-        UnsafeMutableRawBufferPointer(start: storage.base + count, count: source.count).copyMemory(from: source)
+        (storage.base + count).copyMemory(from: start, byteCount: source.count)
         count += source.count
     }
 
@@ -89,7 +90,7 @@
         if storage.capacity - count < extra { grow(extra) }
     }
 
-    @usableFromInline package mutating func grow(_ extra: Int) {
+    @usableFromInline @inline(never) package mutating func grow(_ extra: Int) {
         let larger = ByteStorage(capacity: max(count + extra, storage.capacity * 2, 64))
         larger.base.copyMemory(from: storage.base, byteCount: count)
         storage = larger

@@ -106,6 +106,18 @@ extension QueueManager {
 
     package func settle(_ receipt: Receipt, _ disposition: Disposition) { dispatcher.settle(receipt, disposition) }
 
+    /// Like `settle` for each receipt, but faster: neighbours in a queue are acknowledged together.
+    package func settle(_ receipts: [Receipt], _ disposition: Disposition) {
+        guard disposition == .ack else { return receipts.forEach { settle($0, disposition) } }
+        var start = 0
+        for end in receipts.indices {
+            if end + 1 < receipts.count, receipts[end + 1].follows(receipts[end]) { continue }
+            log.ensureCapacity(for: PendingQueueUpdate.settleBytes)
+            dispatcher.acknowledge(end + 1 - start, from: receipts[start])
+            start = end + 1
+        }
+    }
+
     /// Acknowledges a message and appends `record` to a partition of an ordinary topic, in one log entry. If the topic
     /// is deleted first, the message becomes ready again. Use `whenStored` to wait for the commit.
     ///

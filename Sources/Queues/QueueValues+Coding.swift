@@ -24,31 +24,34 @@ extension Receipt: BinaryCodable {
     }
 }
 
-extension QueueMessage: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
+extension QueueMessage {
+    fileprivate func encode(into writer: inout ByteWriter) {
         writer.shortString(exchange)
         writer.shortString(routingKey)
         properties.encode(into: &writer)
         body.encode(into: &writer)
     }
 
-    /// Decodes a message. Its properties and body are slices of the reader's bytes.
-    package init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(
-            exchange: try reader.shortString(), routingKey: try reader.shortString(),
-            properties: try reader.bytes(Int(try reader.uint32())), body: try reader.bytes(Int(try reader.uint32())))
+    /// Replaces this message by the next one. Its properties and body are slices of the reader's bytes.
+    fileprivate mutating func replace(from reader: inout ByteReader) throws(DecodeError) {
+        try reader.shortString(replacing: &exchange)
+        try reader.shortString(replacing: &routingKey)
+        properties = try reader.bytes(Int(try reader.uint32()))
+        body = try reader.bytes(Int(try reader.uint32()))
     }
 }
 
-extension Delivery: BinaryCodable {
+extension Delivery {
     package func encode(into writer: inout ByteWriter) {
         message.encode(into: &writer)
         receipt.encode(into: &writer)
         writer.uint8(isRedelivered ? 1 : 0)
     }
 
-    package init(from reader: inout ByteReader) throws(DecodeError) {
-        message = try QueueMessage(from: &reader)
+    /// Decodes a delivery. `last` is the message before it, whose exchange and routing key it shares if they are equal.
+    package init(from reader: inout ByteReader, last: inout QueueMessage) throws(DecodeError) {
+        try last.replace(from: &reader)
+        message = last
         receipt = try Receipt(from: &reader)
         isRedelivered = try reader.uint8() != 0
     }
@@ -66,7 +69,8 @@ extension RoutableMessage: BinaryCodable {
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(try QueueMessage(from: &reader))
+        self.init(.empty)
+        try message.replace(from: &reader)
         let lifetime = try reader.int64()
         attributes.lifetime = lifetime < 0 ? nil : lifetime
         attributes.priority = UInt8(exactly: try reader.int16())

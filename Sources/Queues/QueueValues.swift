@@ -30,6 +30,10 @@ package struct Receipt: Equatable, Sendable {
     package let needsAck: Bool
 
     package var offset: Int64 { message.offset }
+
+    func follows(_ other: Receipt) -> Bool {
+        offset - 1 == other.offset && queue == other.queue && needsAck == other.needsAck
+    }
 }
 
 /// A message for a client.

@@ -6,9 +6,14 @@ protocol TaggedDelivery {
 
 /// The deliveries of a channel that wait for their ack, in the order of their tags.
 struct UnackedDeliveries<Element: TaggedDelivery> {
+    private struct Slot {
+        let delivery: Element
+        var isGap = false
+    }
+
     /// Deliveries in tag order. An ack only marks its slot as a gap. Gaps are removed once they fill over half the
     /// slots.
-    private var slots: [(delivery: Element, isGap: Bool)] = []
+    private var slots: [Slot] = []
     /// Index of the first slot that is not a gap.
     private var head = 0
     private var gaps = 0
@@ -16,13 +21,13 @@ struct UnackedDeliveries<Element: TaggedDelivery> {
     var count: Int { slots.count - gaps }
     var all: [Element] { slots.compactMap { $0.isGap ? nil : $0.delivery } }
 
-    mutating func append(_ delivery: Element) { slots.append((delivery, false)) }
+    mutating func append(_ delivery: Element) { slots.append(Slot(delivery: delivery)) }
 
     /// Inserts removed deliveries again, in tag order.
     mutating func restore(_ deliveries: [Element]) {
         guard !deliveries.isEmpty else { return }
         closeGaps()
-        slots += deliveries.map { ($0, false) }
+        slots += deliveries.map { Slot(delivery: $0) }
         slots.sort { $0.delivery.tag < $1.delivery.tag }
     }
 
@@ -51,7 +56,8 @@ struct UnackedDeliveries<Element: TaggedDelivery> {
     }
 
     private mutating func closeGaps() {
-        slots.removeAll { $0.isGap }
+        slots.removeFirst(head)
+        if gaps > head { slots.removeAll { $0.isGap } }
         if slots.capacity > 4 * slots.count + 1024 { slots = slots.map { $0 } }
         (head, gaps) = (0, 0)
     }

@@ -317,6 +317,14 @@ final class Dispatcher {
         apply(disposition, to: receipt)
     }
 
+    /// Acknowledges `count` messages that follow each other in their queue, and whose receipts are like `first`.
+    func acknowledge(_ count: Int, from first: Receipt) {
+        guard let queue = registry.loaded[first.queue] else { return }
+        endDelivery(first, count: count, from: queue)
+        if first.needsAck { queue.traffic.counters.acked += UInt64(count) }
+        log.settle(first.offset..<first.offset + Int64(count), in: queue)
+    }
+
     /// Makes the messages in `pendingRequeues` ready. Returns false if some are left for a later turn of the event
     /// loop.
     private func finishRequeues(of queue: LeaderQueue) -> Bool {
@@ -329,15 +337,13 @@ final class Dispatcher {
 
     /// Applies a client's ack, reject or requeue now. Any change for the log goes into the pending entry.
     func apply(_ disposition: Disposition, to receipt: Receipt) {
+        if disposition == .ack { return acknowledge(1, from: receipt) }
         guard let queue = registry.loaded[receipt.queue] else { return }
         endDelivery(receipt, from: queue)
         var attempts = receipt.attempts
         switch disposition {
-        case .ack:
-            if receipt.needsAck { queue.traffic.counters.acked += 1 }
-            return log.settle(receipt.offset, in: queue)
         case .reject: return deadLetters.add(receipt.message, of: queue, .rejected)
-        case .requeue: break
+        case .ack, .requeue: break
         case .fail:
             if attempts.failures >= queue.settings.deliveryLimit ?? .max {
                 return deadLetters.add(receipt.message, of: queue, .deliveryLimit)
@@ -352,11 +358,11 @@ final class Dispatcher {
         if queue.settings.isQuorum, queue.consumers.count > 0 { queue.assigned.deliveriesBeforeLimit += 1 }
     }
 
-    /// Records that a client no longer holds one of the queue's messages.
-    func endDelivery(_ receipt: Receipt, from queue: LeaderQueue) {
-        if receipt.needsAck { queue.unacked.count -= 1 }
+    /// Records that a client no longer holds `count` of the queue's messages.
+    func endDelivery(_ receipt: Receipt, count: Int = 1, from queue: LeaderQueue) {
+        if receipt.needsAck { queue.unacked.count -= count }
         queue.priorityScan.resetGoal()
         scheduler.markDue(queue)
-        context.charge(Steps.message)
+        context.charge(Steps.message + count - 1)
     }
 }

@@ -45,6 +45,8 @@ struct MessageWindow: Sendable {
     /// Cost of the decoding, in `Steps`.
     private(set) var steps = 0
     private let maximumSteps: Int
+    /// Message of the last decoded record. The next one usually shares its exchange and routing key.
+    private var message = QueueMessage.empty
 
     /// Stored batches of a queue, with all that is needed to decode them on any thread.
     struct Source: Sendable {
@@ -122,10 +124,24 @@ struct MessageWindow: Sendable {
         byteCount += batch.count
     }
 
+    /// Sets `message` to the record's message, and returns its attributes.
+    private mutating func read(_ record: Record, of queue: ByteString, _ isFromClient: Bool) -> MessageAttributes {
+        if !isFromClient, let header = record.headers.first, header.name == QueueMessage.envelopeHeader,
+            let envelope = header.value,
+            case .success(let attributes) = Result(catching: {
+                try message.replace(envelope: envelope, body: record.value ?? .empty)
+            })
+        {
+            return attributes
+        }
+        let decoded = QueueMessage.read(record, of: queue, isFromClient: isFromClient)
+        message = decoded.0
+        return decoded.1.attributes
+    }
+
     /// Adds a record as a message. Returns false instead if its properties are too large or its history is invalid.
     private mutating func add(_ record: Record, of queue: ByteString, _ isFromClient: Bool) -> Bool {
-        let (message, decoded) = QueueMessage.read(record, of: queue, isFromClient: isFromClient)
-        let attributes = decoded.attributes
+        let attributes = read(record, of: queue, isFromClient)
         steps += Steps.message + 4 * record.headers.count + Steps.coding(attributes, bytes: message.properties.count)
         guard message.properties.count <= QueueMessage.maximumPropertyBytes else { return false }
         var stored = StoredMessage(

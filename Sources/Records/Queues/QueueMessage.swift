@@ -33,6 +33,10 @@ package struct QueueMessage: Equatable, Sendable {
         self.body = body
     }
 
+    package static var empty: Self {
+        Self(exchange: .init([]), routingKey: .init([]), properties: .empty, body: .empty)
+    }
+
     /// Value of the record's header `hf.amqp`.
     package var envelope: ByteSlice {
         var writer = ByteWriter(capacity: 2 + exchange.count + routingKey.count + properties.count)
@@ -74,6 +78,16 @@ package struct QueueMessage: Equatable, Sendable {
         }
     }
 
+    /// A faster `read` for consecutive records that the broker has written. It replaces this message by the one with
+    /// this `envelope` and `body`. Throws if the envelope is invalid.
+    package mutating func replace(envelope: ByteSlice, body: ByteSlice) throws(DecodeError) -> MessageAttributes {
+        var reader = ByteReader(envelope)
+        try reader.shortString(replacing: &exchange)
+        try reader.shortString(replacing: &routingKey)
+        (properties, self.body) = (envelope.dropFirst(reader.position), body)
+        return try MessageAttributes(properties)
+    }
+
     /// Makes a message of a Kafka client's record, as if it had been published through the default exchange.
     private static func convert(_ record: Record, of queue: ByteString) -> (QueueMessage, MessageProperties) {
         var headers = FieldTable()
@@ -101,6 +115,29 @@ package struct MessageAttributes: Sendable {
     package var headerValues = 0
 
     package init() {}
+
+    /// Reads the attributes from encoded `MessageProperties`. Without headers and expiration, it allocates no memory.
+    package init(_ bytes: ByteSlice) throws(DecodeError) {
+        let (headers, deliveryMode, priority, expiration, timestamp): (UInt16, UInt16, UInt16, UInt16, UInt16) =
+            (0x2000, 0x1000, 0x0800, 0x0100, 0x0040)
+        var reader = ByteReader(bytes)
+        var flags = try reader.uint16()
+        guard flags & (headers | expiration | 3) == 0 else {
+            self = try MessageProperties(bytes).attributes
+            return
+        }
+        while flags != 0 {
+            let flag = UInt16(0x8000) >> flags.leadingZeroBitCount
+            flags ^= flag
+            switch flag {
+            case deliveryMode: try reader.skip(1)
+            case priority: self.priority = try reader.uint8()
+            case timestamp: try reader.skip(8)
+            default: try reader.skip(Int(try reader.uint8()))
+            }
+        }
+        try reader.requireEnd()
+    }
 }
 
 extension MessageProperties {

@@ -80,10 +80,12 @@ final class LeaderChannel {
     }
 
     private func settle(_ tags: ClosedRange<UInt64>, _ disposition: Disposition) {
+        var receipts: [Receipt] = []
         unacked.remove(tags) { delivery in
             release(delivery)
-            manager.settle(delivery.receipt, disposition)
+            receipts.append(delivery.receipt)
         }
+        manager.settle(receipts, disposition)
     }
 
     func limitConsumers(to count: UInt16) {

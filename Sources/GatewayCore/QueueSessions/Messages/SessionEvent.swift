@@ -47,8 +47,23 @@ extension ChannelDelivery: BinaryCodable {
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
+        var last = QueueMessage.empty
+        try self.init(from: &reader, last: &last)
+    }
+
+    /// Decodes a list, faster than the generic code for arrays.
+    fileprivate static func list(from reader: inout ByteReader) throws(DecodeError) -> [Self] {
+        let count = Int(try reader.uint32())
+        try reader.requireElements(count, minimumSize: 64)
+        var (list, last) = ([Self](), QueueMessage.empty)
+        list.reserveCapacity(count)
+        for _ in 0..<count { list.append(try Self(from: &reader, last: &last)) }
+        return list
+    }
+
+    private init(from reader: inout ByteReader, last: inout QueueMessage) throws(DecodeError) {
         (channel, consumer, tag) = (try reader.uint64(), try reader.uint64(), try reader.uint64())
-        content = try Delivery(from: &reader)
+        content = try Delivery(from: &reader, last: &last)
     }
 }
 
@@ -67,7 +82,9 @@ extension SessionEvent: BinaryCodable {
         case .blocked(let isBlocked): writer.write(Tag.blocked, isBlocked)
         case .response(let number, let response): writer.write(Tag.response, number, response)
         case .refusal(let number, let refusal): writer.write(Tag.refusal, number, refusal)
-        case .deliveries(let deliveries): writer.write(Tag.deliveries, deliveries)
+        case .deliveries(let deliveries):
+            writer.write(Tag.deliveries, UInt32(deliveries.count))
+            for position in deliveries.indices { deliveries[position].encode(into: &writer) }
         case .cancelled(let channel, let consumer): writer.write(Tag.cancelled, channel, consumer)
         }
     }
@@ -82,7 +99,7 @@ extension SessionEvent: BinaryCodable {
         case .blocked: self = .blocked(try reader.read())
         case .response: self = .response(number: try reader.read(), try reader.read())
         case .refusal: self = .refusal(number: try reader.read(), try reader.read())
-        case .deliveries: self = .deliveries(try reader.read())
+        case .deliveries: self = .deliveries(try ChannelDelivery.list(from: &reader))
         case .cancelled: self = .cancelled(channel: try reader.read(), consumer: try reader.read())
         }
     }
