@@ -81,6 +81,23 @@ struct FailoverTests {
         #expect(try rig.other.call().delivered == ["held"])
     }
 
+    /// The leader ignores an ack behind a failed publish. Until the node knows that, it claims the message.
+    @Test(arguments: steps) func aClaimedMessageStaysWithItsFailedChannel(steps: Int) throws {
+        let rig = try Rig()
+        let nodes = rig.cluster.nodes
+        try rig.client.call(.publish("m"), .get)
+        try rig.other.call(.consume())
+        rig.client.send(.publish("fails", by: "none"), .ack(1))
+        rig.client.disconnect()
+        rig.node.endTurn()
+        for _ in 0..<steps { nodes.step() }
+        nodes.network.setLink(rig.cluster.leader.id, rig.node.id, up: false)
+        let early = try rig.other.call().delivered
+        #expect(early.isEmpty || rig.node.gateways?.proxy.queues.pendingBytes == 0)
+        try rig.strike(.breakLink, after: 0)
+        #expect(try early + rig.other.call().delivered == ["m"])
+    }
+
     /// Schedules 8, 11 and 12.
     @Test(arguments: Fault.allCases, steps) func temporaryQueuesGetEachMessageOnce(_ fault: Fault, steps: Int) throws {
         let rig = try Rig()

@@ -129,7 +129,7 @@ package final class QueueChannel {
     /// their results.
     package func close() {
         guard !isClosed else { return }
-        submit(.close(lastTag: lastTag))
+        submit(.close(lastTag: lastTag, hasFailed: failedAt != nil))
         (isClosed, staged, stagedSettlements, unacked) = (true, [], [], UnackedDeliveries())
     }
 
@@ -196,6 +196,8 @@ package final class QueueChannel {
     func fail(at number: UInt64, _ refusal: QueueRefusal, inCommit: Bool) {
         guard failedAt == nil else { return }
         failedAt = number
+        // The leader ignores an end that was sent without knowledge of the failure.
+        if isClosed { submit(.close(lastTag: lastTag, hasFailed: true)) }
         delegate?.onFailed(refusal, inCommit: inCommit)
     }
 

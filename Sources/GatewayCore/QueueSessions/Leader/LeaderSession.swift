@@ -171,7 +171,11 @@ final class LeaderSession {
         case .settle(let settlements): channels[entry.channel]?.settle(settlements)
         case .limitChannel(let count): channel(entry.channel).sharedPrefetch.change(to: Int(count))
         case .limitConsumers(let count): channels[entry.channel]?.limitConsumers(to: count)
-        case .close(let lastTag): channels.removeValue(forKey: entry.channel)?.close(lastSeenTag: lastTag)
+        case .close(let lastTag, let hasFailed):
+            // A failed channel has ignored its later acks. The node claims those messages until it learns of the
+            // failure, so no other client may get them yet. The node then ends the channel again.
+            guard hasFailed || channels[entry.channel]?.hasFailed != true else { break }
+            channels.removeValue(forKey: entry.channel)?.close(lastSeenTag: lastTag)
         case .request(let request):
             report()
             let channel = request.takesMessages ? channel(entry.channel) : channels[entry.channel]

@@ -40,7 +40,8 @@ enum ChannelOperation: Equatable {
     /// Sets the prefetch limit of each consumer that the channel has now.
     case limitConsumers(UInt16)
     /// Cancels the consumers, and requeues the deliveries. Those after `lastTag` have not reached the client.
-    case close(lastTag: UInt64)
+    /// `hasFailed` tells whether the node knows that an operation of the channel has failed.
+    case close(lastTag: UInt64, hasFailed: Bool)
     indirect case request(QueueRequest)
 
     var batch: MessageBatch? {
@@ -154,7 +155,7 @@ extension ChannelOperation: BinaryCodable {
         case .settle(let settlements): writer.write(Tag.settle, settlements)
         case .limitChannel(let count): writer.write(Tag.limitChannel, count)
         case .limitConsumers(let count): writer.write(Tag.limitConsumers, count)
-        case .close(let lastTag): writer.write(Tag.close, lastTag)
+        case .close(let lastTag, let hasFailed): writer.write(Tag.close, lastTag, hasFailed)
         case .request(let request): writer.write(Tag.request, request)
         }
     }
@@ -168,7 +169,7 @@ extension ChannelOperation: BinaryCodable {
         case .settle: self = .settle(try reader.read())
         case .limitChannel: self = .limitChannel(try reader.read())
         case .limitConsumers: self = .limitConsumers(try reader.read())
-        case .close: self = .close(lastTag: try reader.read())
+        case .close: self = .close(lastTag: try reader.read(), hasFailed: try reader.read())
         case .request: self = .request(try reader.read())
         }
     }
