@@ -98,6 +98,20 @@ struct FailoverTests {
         #expect(try early + rig.other.call().delivered == ["m"])
     }
 
+    /// The log says that the queue has had a consumer, but the node has no response and so reports none.
+    @Test(arguments: steps) func anAutoDeleteQueueWaitsForARepeatedConsume(steps: Int) throws {
+        let rig = try Rig()
+        let nodes = rig.cluster.nodes
+        try rig.client.declare("own", [.exclusive, .autoDelete])
+        rig.client.send(.consume("own"))
+        for _ in 0..<steps { nodes.step() }
+        nodes.network.setLink(rig.cluster.leader.id, rig.node.id, up: false)
+        rig.cluster.settle()
+        try rig.strike(.kill, after: 0)
+        try rig.other.call(.publish("m", to: "own"))
+        #expect(try rig.client.replies().delivered == ["m"])
+    }
+
     /// Schedules 8, 11 and 12.
     @Test(arguments: Fault.allCases, steps) func temporaryQueuesGetEachMessageOnce(_ fault: Fault, steps: Int) throws {
         let rig = try Rig()

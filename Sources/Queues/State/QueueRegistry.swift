@@ -83,7 +83,10 @@ final class QueueRegistry {
             id: QueueID(number), state.declaration, owner: state.session, messages, priorities: state.priorities,
             now: context.now)
         queue.marks = state.marks
-        if number < inheritedBelow { queue.usage.keptUntil = startedAt + Self.gracePeriod }
+        // The number of an exclusive queue does not tell its age, but only an earlier leader can have set this mark.
+        // The owner may have got no response to its `consume`, and then repeats it.
+        let isInherited = number < inheritedBelow || state.marks.contains(.wasConsumed)
+        if isInherited, !sessions.isOrphaned(queue) { queue.usage.keptUntil = startedAt + Self.gracePeriod }
         return queue
     }
 
