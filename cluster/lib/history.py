@@ -265,6 +265,7 @@ class RoundVerdict:
     confirmed, redelivered: totals of the queue clients; `QueueChecker` also counts lost and phantom messages
     returned: delivered after its ack; forgotten: gone without an ack; unflagged: delivered again without the flag
     torn: missing from an AMQP transaction of which a part was delivered
+    disconnected: AMQP connections that broke at a healthy node
     early: read before its commit or its due time; rocketmq: totals of the RocketMQ clients, by kind of message
     log: per partition, the records that the round has stored, each as writer << 40 | number
     """
@@ -286,13 +287,14 @@ class RoundVerdict:
     forgotten: int = 0
     unflagged: int = 0
     torn: int = 0
+    disconnected: int = 0
     early: int = 0
     rocketmq: Counter = field(default_factory=Counter)
     examples: list = field(default_factory=list)
     log: dict = field(default_factory=dict, repr=False)
 
     KINDS = ("lost", "phantom", "duplicates", "reordered", "inconsistent", "unseen", "anomalies", "refused",
-             "ended", "leaks", "returned", "forgotten", "unflagged", "torn", "early")
+             "ended", "leaks", "returned", "forgotten", "unflagged", "torn", "disconnected", "early")
 
     @property
     def good(self):

@@ -16,7 +16,7 @@ QOS, CONSUME, CANCEL, PUBLISH, RETURN, DELIVER, ACK, REJECT, NACK = (
     (60, method) for method in (10, 20, 30, 40, 50, 60, 80, 90, 120))
 TX_SELECT, TX_COMMIT, TX_ROLLBACK = (90, 10), (90, 20), (90, 30)
 METHOD, HEADER, BODY, HEARTBEAT = 1, 2, 3, 8
-# Reply code with which a node closes its connections when it stops leading
+# Reply code with which a node closes its connections when it stops, or has had no leader for too long
 CONNECTION_FORCED = 320
 HEARTBEAT_SECONDS = 1
 
@@ -51,13 +51,13 @@ class Link:
     def __exit__(self, *_):
         self.socket.close()
 
-    def log_in(self):
+    def log_in(self, heartbeat_seconds=HEARTBEAT_SECONDS):
         """Logs in as guest and opens the channel."""
         self._write(b"AMQP\0\0\x09\x01")
         self.expect(CONNECTION_START)
         self.send(CONNECTION_START_OK, bytes(4) + short("PLAIN") + b"\0\0\0\x0c\0guest\0guest" + short("en_US"))
         self.expect(CONNECTION_TUNE)
-        self.send(CONNECTION_TUNE_OK, struct.pack(">HIH", 1, 131072, HEARTBEAT_SECONDS))
+        self.send(CONNECTION_TUNE_OK, struct.pack(">HIH", 1, 131072, heartbeat_seconds))
         self.call(CONNECTION_OPEN, short("/") + bytes(2))
         self.call(CHANNEL_OPEN, bytes(1))
 

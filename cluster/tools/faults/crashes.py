@@ -10,6 +10,7 @@ from nodes import wait_until
 @fault("kill-leader", "kill -9 of the leader")
 def kill_leader(round_):
     leader = round_.leader()
+    round_.hits_only(leader)
     round_.injected(f"kill -9 of node {leader.number}, the leader")
     leader.kill()
     round_.await_failover()
@@ -19,6 +20,7 @@ def kill_leader(round_):
 @fault("kill-follower", "kill -9 of a follower")
 def kill_follower(round_):
     follower = round_.pick(round_.followers())
+    round_.hits_only(follower)
     round_.injected(f"kill -9 of node {follower.number}, a follower")
     follower.kill()
     round_.await_failover()
@@ -57,6 +59,7 @@ def kill_recovering(round_):
 @fault("pause-leader", "SIGSTOP of the leader for 0.1 to 6 s")
 def pause_leader(round_):
     leader = round_.leader()
+    round_.hits_only(leader)
     round_.injected(f"SIGSTOP of node {leader.number}, the leader")
     leader.signal(signal.SIGSTOP)
     round_.hold(0.1, 6)
@@ -110,6 +113,7 @@ def pause_and_kill(round_):
 @fault("transfer", "SIGTERM to the leader, which hands over leadership before it ends", second=False)
 def transfer(round_):
     leader = round_.leader()
+    round_.hits_only(leader)
     round_.injected(f"SIGTERM to node {leader.number}, the leader")
     leader.stop()
     round_.await_failover()

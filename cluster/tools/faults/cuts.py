@@ -32,6 +32,7 @@ def fired(round_):
 @fault("isolate-leader", "the leader is cut off from the other nodes; clients reach all of them", needs={"cut"})
 def isolate_leader(round_):
     leader = round_.leader()
+    round_.hits_only(leader)
     cut(round_, f"node {leader.number}, the leader, cut off from its peers",
         both_ways([place(leader)], map(place, round_.others(leader))))
     round_.await_failover()
@@ -42,6 +43,7 @@ def isolate_leader(round_):
 @fault("isolate-follower", "a follower is cut off from the other nodes; clients reach all of them", needs={"cut"})
 def isolate_follower(round_):
     follower = round_.pick(round_.followers())
+    round_.hits_only(follower)
     cut(round_, f"node {follower.number}, a follower, cut off from its peers",
         both_ways([place(follower)], map(place, round_.others(follower))))
     round_.await_failover()
@@ -120,6 +122,7 @@ for _first, _second in ((1, 2), (1, 3), (2, 3)):
 @fault("deaf-leader", "the leader hears nobody, but everybody hears the leader", needs={"cut"})
 def deaf_leader(round_):
     leader = round_.leader()
+    round_.hits_only(leader)
     cut(round_, f"node {leader.number}, the leader, hears nobody",
         [(place(other), place(leader)) for other in round_.others(leader)])
     round_.await_failover()
@@ -130,6 +133,7 @@ def deaf_leader(round_):
 @fault("mute-leader", "nobody hears the leader, but the leader hears everybody", needs={"cut"})
 def mute_leader(round_):
     leader = round_.leader()
+    round_.hits_only(leader)
     cut(round_, f"nobody hears node {leader.number}, the leader",
         [(place(leader), place(other)) for other in round_.others(leader)])
     round_.await_failover()
@@ -214,6 +218,7 @@ def dropped_connections(round_):
        needs={"silence"})
 def half_open(round_):
     leader = round_.leader()
+    round_.hits_only(leader)
     pairs = [(place(leader), place(other)) for other in round_.others(leader)]
     round_.network.cut(*both_ways([place(leader)], map(place, round_.others(leader))))
     round_.network.silence(pairs)

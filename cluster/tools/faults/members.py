@@ -14,6 +14,7 @@ from nodes import wait_until
        needs={"join"})
 def lost_disk(round_):
     node = round_.pick(round_.cluster.nodes)
+    round_.hits_only(node)
     node.kill()
     shutil.rmtree(node.data)
     round_.injected(f"data of node {node.number} deleted")
@@ -94,6 +95,7 @@ def members_under_cuts(round_):
 @fault("hand-over", "leadership is handed over by command", second=False)
 def hand_over(round_):
     heir = round_.pick(round_.followers())
+    round_.hits_only()
     round_.injected(f"leadership to node {heir.number}")
     round_.cluster.change("transfer", "--to", heir.number)
     round_.await_failover()

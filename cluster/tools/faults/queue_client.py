@@ -1,6 +1,7 @@
-"""The queue clients of one site: a process with one AMQP publisher and one consumer. It takes requests as client.py.
+"""The queue clients of one site: a process with an AMQP publisher, a consumer and an echo client.
 
-When a connection breaks, its client connects to the next node. A message without a confirm is not sent again.
+It takes requests as client.py. When a connection breaks, the publisher and the consumer connect to the next node.
+A message without a confirm is not sent again.
 """
 
 import itertools
@@ -15,10 +16,13 @@ from pathlib import Path
 
 from faults import amqp_link as amqp
 from faults.answering import answer_requests
-from faults.queue_history import Delivery, Publish
+from faults.queue_history import Delivery, EchoConnection, Publish
+from nodes import ClusterError, wait_until
 
 # Seconds that a client waits for an answer of the handshake, and for any later one
 HANDSHAKE_PATIENCE, PATIENCE = 1, 1.5
+# Seconds that the echo client waits for a heartbeat, and for its last messages
+ECHO_PATIENCE, LAST_ECHO_PATIENCE = 12, 15
 TICK = 0.02
 
 
@@ -28,6 +32,8 @@ def body(message, sent):
 
 class Client(threading.Thread):
     """Runs `work(link)` on one connection after the other while it is wanted. `events` is its history."""
+
+    patience, heartbeat_seconds = PATIENCE, amqp.HEARTBEAT_SECONDS
 
     def __init__(self, role, settings):
         super().__init__(daemon=True)
@@ -46,8 +52,8 @@ class Client(threading.Thread):
             self.connection, address = f"{self.name}-{number}", next(self.addresses)
             try:
                 with amqp.Link(address, HANDSHAKE_PATIENCE) as link:
-                    link.log_in()
-                    link.patience = PATIENCE
+                    link.log_in(self.heartbeat_seconds)
+                    link.patience = self.patience
                     self.work(link)
             except (OSError, amqp.Refusal) as error:
                 print(f"{time.monotonic():.3f} {self.connection} to {address}: {error!r}", file=sys.stderr, flush=True)
@@ -192,10 +198,50 @@ class Consumer(Client):
         return next((received for received, sent in later if sent > after), None)
 
 
+class EchoClient(Client):
+    """Stays at one node. It publishes numbers without confirms, and consumes them from an exclusive queue."""
+
+    patience, heartbeat_seconds = ECHO_PATIENCE, 5
+
+    def __init__(self, settings):
+        super().__init__("echo", {**settings, "addresses": [settings["echo_address"]]})
+        self.node, self.acks = settings["echo_node"], settings["acks"] == "plain"
+
+    def work(self, link):
+        record = EchoConnection(self.connection, self.node)
+        self.events.append(record)
+        link.on_delivery = lambda arguments, content: self.take(link, record, arguments, content)
+        try:
+            self.echo(link, record)
+        except OSError as error:
+            record.broken, record.error = time.monotonic(), repr(error)
+            raise
+
+    def echo(self, link, record):
+        queue, exclusive, no_ack = amqp.short(record.name), 4, 2
+        link.call(amqp.QUEUE_DECLARE, bytes(2) + queue + struct.pack(">BI", exclusive, 0))
+        link.call(amqp.CONSUME, bytes(2) + queue + queue + struct.pack(">BI", 0 if self.acks else no_ack, 0))
+        while self.is_wanted.is_set():
+            record.sent += 1
+            link.publish(record.name, str(record.sent).encode())
+            link.receive(time.monotonic() + TICK)
+        deadline = time.monotonic() + LAST_ECHO_PATIENCE
+        while record.sent > max(record.received, default=0) and time.monotonic() < deadline:
+            link.receive(time.monotonic() + TICK)
+
+    def take(self, link, record, arguments, content):
+        record.received.append(int(content) if content.isdigit() else 0)
+        if self.acks:
+            link.send(amqp.ACK, arguments[1 + arguments[0]:][:8] + bytes(1))
+
+    def is_served(self):
+        return any(record.received and record.broken is None for record in self.events)
+
+
 class QueueSite:
     def __init__(self, settings):
         self.name = settings["site"]
-        self.clients = {"publisher": Publisher(settings), "consumer": Consumer(settings)}
+        self.clients = {"publisher": Publisher(settings), "consumer": Consumer(settings), "echo": EchoClient(settings)}
         for client in self.clients.values():
             client.start()
 
@@ -213,20 +259,25 @@ class QueueSite:
             raise TimeoutError(f"{client.name} does not stop")
         return {}
 
+    def await_echo(self, _):
+        wait_until(self.clients["echo"].is_served, 20, f"the first message of the echo client of {self.name}")
+        return {}
+
     def progress(self, request):
-        """Time at which both clients had been served after the time `after`, or null; a refusal."""
-        times = [client.served_at(request["after"]) for client in self.clients.values()]
+        """Time at which the clients with `roles` had been served after the time `after`, or null; a refusal."""
+        times = [self.clients[role].served_at(request["after"]) for role in request["roles"]]
         refusals = [words for client in self.clients.values() for words in client.refusals]
         return {"at": None if None in times else max(times), "fatal": refusals[0] if refusals else None}
 
     def history(self, request):
-        """Writes the round's publishes, deliveries and refusals to a file, and begins the next round."""
-        publisher, consumer = self.clients.values()
-        found = (list(publisher.events), list(consumer.events), publisher.refusals + consumer.refusals)
+        """Writes the events and refusals of all clients to a file, and begins the next round."""
+        publisher, consumer, echo = self.clients.values()
+        refusals = publisher.refusals + consumer.refusals + echo.refusals
+        found = (list(publisher.events), list(consumer.events), list(echo.events), refusals)
         Path(request["directory"], f"{self.name}-queues.history").write_bytes(pickle.dumps(found))
-        publisher.events, consumer.events, consumer.arrivals = [], [], []
+        publisher.events, consumer.events, consumer.arrivals, echo.events = [], [], [], []
         return {}
 
 
 if __name__ == "__main__":
-    answer_requests(QueueSite)
+    answer_requests(QueueSite, ClusterError)

@@ -4,8 +4,8 @@ A delivery that a leader decided before it was deposed can arrive after later on
 deliveries by their arrival. It asks what was known when their consumer subscribed. Times are monotonic seconds.
 """
 
-from collections import defaultdict
-from dataclasses import dataclass
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field
 
 
 @dataclass
@@ -39,6 +39,39 @@ class Delivery:
     is_redelivered: bool
     acked: float | None = None
     settled: float | None = None
+
+
+@dataclass
+class EchoConnection:
+    """One connection that has published the numbers from 1 to `sent` to its own queue.
+
+    broken, error: time and reason of its end; None if it has lasted until the end of the round
+    """
+    name: str
+    node: int
+    sent: int = 0
+    received: list = field(default_factory=list)
+    broken: float | None = None
+    error: str | None = None
+
+
+def judge_echo(verdict, connection, healthy_until):
+    """Judges one `EchoConnection`. healthy_until: by node, the time until which its connections must not break."""
+    def note(kind, words):
+        verdict.note(kind, f"connection {connection.name} at node {connection.node} {words}")
+
+    counts = Counter(connection.received)
+    if connection.broken is not None and connection.broken < healthy_until.get(connection.node, 0):
+        note("disconnected", f"broke although its node was healthy: {connection.error}")
+    if unsent := [number for number in counts if not 1 <= number <= connection.sent]:
+        note("phantom", f"got messages that it has not sent: {unsent[:10]}")
+    if repeated := [number for number, count in counts.items() if count > 1]:
+        note("duplicates", f"got messages twice: {repeated[:10]}")
+    if list(counts) != sorted(counts):
+        note("reordered", "got its messages out of order")
+    last = connection.sent if connection.broken is None else min(max(counts, default=0), connection.sent)
+    if missing := [number for number in range(1, last + 1) if number not in counts]:
+        note("lost", f"never got the messages {missing[:10]}")
 
 
 class QueueChecker:

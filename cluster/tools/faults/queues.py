@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from faults.amqp_link import Link, Refusal
-from faults.queue_history import QueueChecker
+from faults.queue_history import QueueChecker, judge_echo
 from faults.sites import ClientSite, ask_all, wait_served
 from nodes import ClusterError, wait_until
 
@@ -54,18 +54,23 @@ class QueueTraffic:
                                          PROGRAM))
             addresses = [stage.network.site_address(name, node.number, node.amqp_port) for node in stage.cluster.nodes]
             self.sites[-1].ask("begin", site=name, addresses=addresses[number:] + addresses[:number], queues=QUEUES,
-                               rate=stage.rate * RATE_SHARE, **habits)
+                               rate=stage.rate * RATE_SHARE, echo_node=number, echo_address=addresses[number - 1],
+                               **habits)
 
-    def resume(self, roles=("publisher", "consumer")):
+    def resume(self, roles=("publisher", "consumer", "echo")):
         ask_all(self.sites, "resume", roles=roles)
 
-    def wait_served(self, after, seconds, names=None):
+    def wait_for_echoes(self):
+        """Waits until each node has a working connection of an echo client."""
+        ask_all(self.sites, "await_echo")
+
+    def wait_served(self, after, seconds, names=None, roles=("publisher", "consumer")):
         """Waits until each site has sent a message later than `after` that was confirmed, and has received one.
 
         names: the sites to wait for, by default all. Returns the seconds from `after` until the last one was served.
         """
         sites = [site for site in self.sites if names is None or site.name in names]
-        return max(wait_served(sites, after, seconds, "confirm or delivery").values()) - after
+        return max(wait_served(sites, after, seconds, "confirm or delivery", roles=roles).values()) - after
 
     def drain(self, seconds):
         """Stops the publishers, then the consumers, and makes sure that no message is ready or held.
@@ -81,6 +86,7 @@ class QueueTraffic:
 
         deadline = time.monotonic() + seconds
         ask_all(self.sites, "pause", role="publisher")
+        ask_all(self.sites, "pause", role="echo")
         while time.monotonic() < deadline:
             wait_for_no("ready")
             ask_all(self.sites, "pause", role="consumer")
@@ -90,13 +96,15 @@ class QueueTraffic:
         raise ClusterError(f"the queues are not empty {seconds:g} s after publishing ended")
 
     def take_histories(self):
-        """Returns the publishes, deliveries and refusals of all sites. For the sites the next round begins."""
+        """Returns the publishes, deliveries, echo connections and refusals of all sites. Their next round begins."""
         ask_all(self.sites, "history", directory=str(self.stage.directory))
         found = [pickle.loads((self.stage.directory / f"{site.name}-queues.history").read_bytes())
                  for site in self.sites]
-        return [[event for history in found for event in history[kind]] for kind in range(3)]
+        return [[event for history in found for event in history[kind]] for kind in range(4)]
 
-    def judge(self, verdict, publishes, deliveries, refusals):
+    def judge(self, verdict, healthy_until, publishes, deliveries, echoes, refusals):
         self.checker.judge(verdict, publishes, deliveries)
+        for connection in echoes:
+            judge_echo(verdict, connection, healthy_until)
         for words in refusals:
             verdict.note("refused", words)

@@ -72,7 +72,7 @@ def table(outcomes):
 
 def queue_totals(outcomes):
     """One line with the counts of the queue clients. Their lost and phantom messages are in the table."""
-    kinds = ("confirmed", "redelivered", "returned", "forgotten", "unflagged", "torn")
+    kinds = ("confirmed", "redelivered", "returned", "forgotten", "unflagged", "torn", "disconnected")
     return "messages in queues: " + ", ".join(
         f"{sum(getattr(outcome.verdict, kind) for outcome in outcomes):,} {kind}" for kind in kinds)
 

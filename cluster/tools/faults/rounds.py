@@ -1,5 +1,6 @@
 """One round: normal traffic, a fault, healing, perhaps a second fault during the recovery, and the verdict."""
 
+import math
 import random
 import signal
 import time
@@ -84,6 +85,8 @@ class Round:
         self.injected_at = self.healed_at = None
         # Names of the sites whose queue clients must be served before the fault is healed
         self.awaited = []
+        # Time until which a node must keep its AMQP connections, by its number
+        self.healthy_until = {}
 
     def say(self, words):
         self.outcome.say(words)
@@ -111,6 +114,10 @@ class Round:
                 # The messages that wait now become due during the fault. Later ones would prolong the round.
                 self.stage.rocketmq.send_only_plain()
 
+    def hits_only(self, *nodes):
+        """Notes that all other nodes stay up and connected, so they must keep their AMQP connections."""
+        self.healthy_until = {node.number: math.inf for node in self.others(*nodes)}
+
     def hold(self, low, high):
         time.sleep(self.random.uniform(low, high) * self.pace)
 
@@ -118,7 +125,10 @@ class Round:
         # The queue clients are awaited only here, so that they reconnect while the fault lasts anyway.
         if self.awaited:
             names, self.awaited = self.awaited, []
-            self.outcome.queue_failover = self.stage.queues.wait_served(self.injected_at, LIVENESS_SECONDS, names)
+            # Deliveries wait 3 s for the consumers of a silent node. A brief fault is over sooner.
+            roles = ["publisher"] if self.is_brief else ["publisher", "consumer"]
+            self.outcome.queue_failover = self.stage.queues.wait_served(
+                self.injected_at, LIVENESS_SECONDS, names, roles)
             # A RocketMQ client stays for 2 s with a node that has no leader. A brief fault is over sooner.
             if not self.is_brief:
                 self.outcome.rocketmq_failover = self.stage.rocketmq.wait_served(
@@ -145,6 +155,7 @@ class Round:
             self.stage.replace_topic()
             time.sleep(WARM_UP)
             self.stage.queues.wait_served(began, LIVENESS_SECONDS)
+            self.stage.queues.wait_for_echoes()
             self.stage.rocketmq.wait_served(began, LIVENESS_SECONDS)
             self.fault.inject(self)
             if self.healed_at is None:
@@ -166,6 +177,7 @@ class Round:
         if not running:
             return
         victim = self.pick(running)
+        self.healthy_until = dict.fromkeys(self.healthy_until, time.monotonic())
         if self.random.random() < 0.5:
             victim.kill()
             self.say(f"then kill -9 of node {victim.number}")
@@ -201,7 +213,7 @@ class Round:
             self.stage.rocketmq.take_histories()
             if found is not None:
                 self._compare(histories, found)
-                self.stage.queues.judge(self.outcome.verdict, *queue_events)
+                self.stage.queues.judge(self.outcome.verdict, self.healthy_until, *queue_events)
                 self.stage.rocketmq.judge(self.outcome.verdict)
                 self.stage.compare_topics(LIVENESS_SECONDS)
         except (ClusterError, OSError) as error:

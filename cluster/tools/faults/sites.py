@@ -73,14 +73,14 @@ def ask_all(sites, do, seconds=30, **arguments):
     return answers
 
 
-def wait_served(sites, after, seconds, what):
+def wait_served(sites, after, seconds, what, **arguments):
     """Waits until each site has made progress since the time `after`. Returns the time of that progress, by site."""
     times = {}
     deadline = time.monotonic() + seconds
     while waiting := [site for site in sites if site.name not in times]:
         if time.monotonic() > deadline:
             raise ClusterError(f"no {what} for {', '.join(site.name for site in waiting)} within {seconds:g} s")
-        for site, reply in zip(waiting, ask_all(waiting, "progress", after=after)):
+        for site, reply in zip(waiting, ask_all(waiting, "progress", after=after, **arguments)):
             if reply["fatal"]:
                 raise ClusterError(f"a client of {site.name} gave up: {reply['fatal']}")
             if reply["at"] is not None:
