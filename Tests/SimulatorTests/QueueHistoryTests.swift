@@ -147,10 +147,18 @@ struct QueueHistoryTests {
         #expect(history.audit() == nil)
     }
 
-    @Test func anExclusiveQueueProvesNothingAboutOtherCopies() {
+    @Test func aCopyInAnExclusiveQueueProvesTheOtherCopies() {
         let message = history.publish(on: 0, to: [0, 2])
         take(Copy(message: message, queue: 2), nil)
-        #expect(history.audit() == nil)
+        expect(history.audit(), "Q7")
+    }
+
+    @Test func aRejectedMessageComesAgainOnlyAfterItsSessionHasResumed() {
+        let copy = publish()
+        let taker = take(copy, .reject)
+        expect(history.delivered(copy, to: taker, isRedelivered: true), "Q2")
+        history.resumed(taker.channel, failed: [], rejected: [copy])
+        #expect(history.delivered(copy, to: taker, isRedelivered: true) == nil)
     }
 
     @Test func theAcksOfATransactionCountWithItsPublishes() {

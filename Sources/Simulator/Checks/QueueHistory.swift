@@ -137,6 +137,9 @@ final class QueueHistory {
         return messages.count - 1
     }
 
+    /// Time at which a message was sent, in microseconds.
+    func publishTime(of message: Int) -> UInt64 { messages[message].time }
+
     /// Records the confirm or nack for a mandatory publish. `isReturned` is true if a `basic.return` came first.
     func onResponse(_ message: Int, isConfirmed: Bool, isReturned: Bool = false) -> String? {
         let routes = messages[message].queues
@@ -224,6 +227,13 @@ final class QueueHistory {
         }
     }
 
+    /// Records that a channel's session has attached to a leader again. That leader may not count the channel's failed
+    /// deliveries, and may deliver a rejected message that is no dead letter yet.
+    func resumed(_ channel: Int, failed: [Copy], rejected: [Copy]) {
+        for copy in failed { self[copy].failures.removeAll { $0 == channel } }
+        for copy in rejected { self[copy].holders.removeAll { $0 == channel } }
+    }
+
     func ack(_ copy: Copy, in transaction: Int) { writes[transaction].acks.append(copy) }
 
     /// Records that the acks of these copies are known to be committed.
@@ -258,7 +268,6 @@ final class QueueHistory {
                 ? "Q7: \(name(copy)) is visible, but its transaction was not committed"
                 : "Q1: \(name(copy)) is visible, but was refused"
         }
-        if queues[copy.queue].isExclusive { return nil }
         writes[number].isSeen = true
         return write.isSeen ? nil : committed(write.acks)
     }

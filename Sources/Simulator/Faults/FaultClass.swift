@@ -125,6 +125,16 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case deadDiverted = "dead-diverted"
     // Queues: the work budget of a turn was used up, so work was left for the next turn.
     case budgetSpent = "budget-spent"
+    // Sessions: a client's node loses the leader just after the client has sent something.
+    case cutAtRequest = "cut-at-request"
+    // Sessions: an open connection has got a leader again, or is blocked or closed because it has none.
+    case sessionResumed = "session-resumed"
+    case sessionBlocked = "session-blocked"
+    case sessionLost = "session-lost"
+    // Sessions: a node without a leader has nacked a publish, and a publish has closed its channel.
+    case publishAbandoned = "publish-abandoned"
+    case publishFailed = "publish-failed"
+    case directReply = "direct-reply"
     // All further cases are events of RocketMQ clients.
     case sendRetried = "send-retried"
     // A send has got SEND_OK although a new leader was elected while it waited.

@@ -22,6 +22,8 @@ final class Nemesis {
     var isLosingWrites = false
     /// Points at which the fault `crashAtAnswer` is injected next.
     var armedCrashPoints: Set<QueueCrashPoint> = []
+    /// Names of the clients at whose next request the fault `cutAtRequest` is injected.
+    var armedClients: Set<String> = []
     /// Machines whose power fails during their next start, while the node reads its disk.
     private var crashesInRecovery: [Int] = []
 
@@ -113,6 +115,7 @@ final class Nemesis {
             random.chance(perMille: 400)
                 ? loseWritesBehindLeader(in: simulation) : loseWritesWithSurvivor(in: simulation)
         case .crashAtAnswer: armedCrashPoints.insert(random.pick(QueueCrashPoint.allCases))
+        case .cutAtRequest: armCut(in: simulation)
         case .leaderFrozen: freezeLeader(in: simulation)
         case .lowSpace: fillDisks(in: simulation)
         case .leaderRelay: isolateLeaders(4 + random.below(6), after: nil, in: simulation)

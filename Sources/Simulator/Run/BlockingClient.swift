@@ -17,7 +17,7 @@ extension SimulationPlan {
     package init(forBlockingClient seed: UInt64) {
         self.init(seed: seed)
         (queues, rocketMQ, groups, compaction, transactionalProducers) = (nil, nil, nil, nil, 0)
-        faults.removeAll { [.crashAtAnswer, .leaderFrozen].contains($0) }
+        faults.removeAll { [.crashAtAnswer, .leaderFrozen, .cutAtRequest].contains($0) }
         (producers, consumers, maximumValueBytes) = (1, 0, 16)
         produceInterval = max(produceInterval, 100_000)
         settings.levels = SimulationPlan(seed: Self.firstSeedWithQueues).settings.levels

@@ -25,8 +25,6 @@ struct QueueRules: Sendable {
     var hasSingleActiveConsumer = false
     /// False if messages may vanish: the queue is deleted now and then, and its consumers do not ack.
     var isLossless = true
-    /// Whether the queue is exclusive. Such a queue is not in the log, so it can deliver a message before the copies in
-    /// other queues are committed.
     var isExclusive = false
 
     var arguments: FieldTable {
@@ -91,15 +89,17 @@ struct QueuePlan: Sendable {
     var routingSteps = 0
     /// Fault that is aimed at queues. It makes up a third of the run's faults.
     var fault: FaultClass?
+    var sessions: SessionPlan
 
     init(seed: UInt64) {
         var random = SimulationRandom(seed: seed ^ 0x7175_6575_6573)
         self.seed = random.next()
+        sessions = SessionPlan(seed: seed)
         for style in [QueuePublisher.Style.confirming, .transactional, .binding] where random.chance(perMille: 350) {
             publishers.append(style)
         }
         for receiver in Self.moreReceivers where random.chance(perMille: 300) { receivers.append(receiver) }
-        publishInterval = random.between(60_000...300_000)
+        publishInterval = random.between(80_000...400_000)
         channelLifetime = random.pick([200_000, 1_000_000, 4_000_000])
         processingTime = random.pick([1_000, 30_000, 300_000])
         maximumBodyBytes = random.pick([16, 600, 6_000])
@@ -122,6 +122,10 @@ struct QueuePlan: Sendable {
         stepsPerTurn = random.pick([100, 1_000, 5_000, 100_000])
         routingSteps = random.pick([1_000, 250_000])
         queues[Queue.line.rawValue].hasPriorities = random.chance(perMille: 500)
+        if publishers.count < 3, random.chance(perMille: 300) { publishers.append(.unconfirmed) }
+        if self[.more].hasSingleActiveConsumer, receivers.contains(where: { $0 == (.worker, "more") }) {
+            receivers.append((.worker, "more"))
+        }
     }
 
     private static func sharedQueue(_ name: String, _ random: inout SimulationRandom) -> QueueRules {

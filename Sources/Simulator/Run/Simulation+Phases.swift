@@ -97,7 +97,8 @@ extension Simulation {
             fail("I17: nodes \(names) are connected and healthy, but do not serve")
             return 0
         }
-        return now - start
+        let recovery = now - start
+        return wait(for: { self.workload.queues?.sessions.stuckClient(since: start) }) ? recovery : 0
     }
 
     /// Waits for the current membership change to finish. If it takes long, slows the writers so that the new member

@@ -171,6 +171,7 @@ package final class Simulation {
     func finishTurn(_ machine: Machine) {
         let work = machine.endTurn()
         workload.rocketMQ?.observe(machine)
+        workload.queues?.sessions.observe(machine)
         let budget = plan.settings.stepsPerTurn
         if let wrong = MessageLedger.checkTurn(steps: work.steps, budget: budget) { fail(wrong) }
         if work.isCutShort { takeAnotherTurn(machine) }
@@ -244,8 +245,10 @@ package final class Simulation {
 
     private func install(_ node: Node, on machine: Machine) {
         let usesQueues = plan.queues != nil || blockingClient != nil
+        var gateways = plan.rocketMQ?.gateways ?? GatewaySettings()
+        if let queues = plan.queues { gateways.sessionTimeouts = queues.sessions.timeouts }
         machine.serve(
-            plan.rocketMQ?.gateways ?? GatewaySettings(), kafka: plan.kafka, amqp: usesQueues ? AMQPSettings() : nil,
+            gateways, kafka: plan.kafka, amqp: usesQueues ? AMQPSettings() : nil,
             rocketMQ: plan.rocketMQ?.settings, ticksPerGatewayTick: 3)
         machine.runtime?.onRoleChange = { [unowned self, unowned machine] change in
             self.trace.mix(change.term)

@@ -64,6 +64,8 @@ package struct SimulationPlan: Sendable {
         self.queues = queues
         (settings.stepsPerTurn, settings.maximumRoutingSteps) = (queues.stepsPerTurn, queues.routingSteps)
         makeRoom(adding: queues.fault)
+        if queues.sessions.hasOnlyMildFaults { (faults, faultInterval) = (SessionPlan.mildFaults, 500_000) }
+        if queues.sessions.hasCuts { faults += Array(repeating: .cutAtRequest, count: 1 + faults.count / 2) }
     }
 
     /// Adds RocketMQ clients, in place of most other clients.
@@ -228,7 +230,8 @@ extension FaultClass {
     package static let queueEvents: [FaultClass] = [
         .redelivered, .publishRefused, .publishReturned, .queueTransaction, .queueReadByKafka, .queueWrittenByKafka,
         .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit, .crashAtAnswer, .leaderFrozen, .deadDiverted,
-        .budgetSpent,
+        .budgetSpent, .cutAtRequest, .sessionResumed, .sessionBlocked, .sessionLost, .publishAbandoned, .publishFailed,
+        .directReply,
     ]
 
     package static let rocketMQEvents = Array(allCases.drop { $0 != .sendRetried })

@@ -323,6 +323,8 @@ package final class QueueConnection {
         if identity.isNew {
             identity.isNew = false
             owner.whenApplied(appliedIndex) { [self] in delegate?.onOpened() }
+        } else {
+            owner.resumedCount += 1
         }
         wake()
     }

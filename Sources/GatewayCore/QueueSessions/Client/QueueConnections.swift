@@ -20,6 +20,8 @@ package final class QueueConnections {
     private var hasFreedMemory = false
     /// Whether the node needs a channel to the leader. False until its first use.
     private(set) var isActive = false
+    /// Number of times that an open session has attached again.
+    package internal(set) var resumedCount = 0
 
     init(_ hub: GatewayHub) { self.hub = hub }
 

@@ -136,6 +136,7 @@ final class HostileClient: AMQPClient {
     override func onNotification(_ method: AMQPMethod) {
         // The broker may cancel the consumer of `brief`, because that queue can still be deleted.
         if case .cancel = method, tolerates(ReplyCode.notFound.rawValue) { return disconnect() }
+        if case .nack(let tag, false, _) = method, mayLackLeader { return pending.removeAll { $0.tag == tag } }
         guard case .ack(let tag, let multiple) = method, let last = pending.firstIndex(where: { $0.tag == tag }) else {
             return super.onNotification(method)
         }

@@ -1,11 +1,22 @@
 import HoldfastAMQPWire
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastRecords
 import HoldfastSimulatedIO
 
 /// Base class of the simulated AMQP clients. A client connects to a random node, and has one channel at a time. After a
 /// while the client either reopens its channel, or drops the connection and reconnects.
 class AMQPClient {
+    /// State of a connection after `connection.open-ok`.
+    private struct Session {
+        /// Whether the client has asked for messages or for an exclusive queue.
+        var hasClaims = false
+        var isBlocked = false
+        var isClosing = false
+        /// Last known `QueueConnections.resumedCount` of the node.
+        var resumedCount: Int?
+    }
+
     let name: String
     unowned let queues: SimulatedQueues
     var random: SimulationRandom
@@ -26,6 +37,12 @@ class AMQPClient {
     private var content: (method: AMQPMethod, header: ContentHeader?, body: [UInt8])?
     /// Time after which the client closes a connection that does not respond, in microseconds.
     private let timeout: UInt64
+    private let drewPatience: Bool
+    private var session: Session?
+    /// Time at which the connection began, in microseconds.
+    private var connectedAt: UInt64 = 0
+    /// Whether the connection is blocked, or is about to be. A nack then means that the outcome is unknown.
+    private(set) var mayLackLeader = false
 
     init(name: String, queues: SimulatedQueues, random: SimulationRandom, maximumFrame: Int = AMQPFrame.minimumLimit) {
         self.maximumFrame = maximumFrame
@@ -34,10 +51,15 @@ class AMQPClient {
         self.queues = queues
         self.random = random
         timeout = self.random.between(500_000...2_500_000)
+        drewPatience = self.random.chance(perMille: queues.sessions.plan.patientPerMille)
     }
 
     var simulation: Simulation { queues.simulation }
     var history: QueueHistory { queues.history }
+    /// Number of the current connection in the run.
+    var connection: Int { socket?.number ?? 0 }
+    /// Machine of the current connection.
+    var machine: Int { socket?.machine ?? 0 }
 
     func check(_ wrong: String?) {
         if let wrong { simulation.fail("\(wrong) (\(name))") }
@@ -59,6 +81,18 @@ class AMQPClient {
     /// Whether the node may close the channel with this code, although the client has done nothing wrong.
     func tolerates(_ code: UInt16) -> Bool { false }
     var keepsChannel: Bool { false }
+    /// Whether the client has no timeout for answers. It leaves only a node whose heartbeats would be missing.
+    var isPatient: Bool { drewPatience }
+    /// Time at which the oldest publish without a confirm was sent, if the node must have read it; in microseconds.
+    var unconfirmedSince: UInt64? { nil }
+    /// Called before further input if the session may have attached to a leader again.
+    func onResumed() {}
+
+    /// Called when the node closes the channel.
+    func onChannelError(_ reply: CloseReply) {
+        if !tolerates(reply.code) { check("closed with \(reply.code) \(reply.text)") }
+        disconnect()
+    }
 
     // MARK: Connections and channels
 
@@ -69,16 +103,20 @@ class AMQPClient {
         let socket = simulation.open(name, to: machine ?? random.below(simulation.machines.count))
         socket.receiver = ClientSocket.Receiver(
             receive: { [unowned self] in try self.receive($0) }, closed: { [unowned self] in self.disconnected() })
-        self.socket = socket
+        (self.socket, connectedAt) = (socket, simulation.now)
         writer.protocolHeader()
         expect { [unowned self] _ in
+            let capabilities: FieldTable = ["consumer_cancel_notify": .bool(true), "connection.blocked": .bool(true)]
             let login = AMQPMethod.connectionStartOk(
-                properties: ["capabilities": .table(["consumer_cancel_notify": .bool(true)])], mechanism: "PLAIN",
+                properties: ["capabilities": .table(capabilities)], mechanism: "PLAIN",
                 response: "\0guest\0guest", locale: "en_US")
             self.call(login, on: 0) { [unowned self] _ in
                 let limit = UInt32(self.maximumFrame)
                 self.send(.connectionTuneOk(channelMax: 1, frameMax: limit, heartbeat: 0), on: 0)
-                self.call(.connectionOpen(host: "/"), on: 0)
+                self.call(.connectionOpen(host: "/"), on: 0) { [unowned self] _ in
+                    self.session = Session(resumedCount: self.resumedCount)
+                    self.queues.sessions.connected.append(self)
+                }
                 self.openChannel()
             }
         }
@@ -99,7 +137,9 @@ class AMQPClient {
 
     private func disconnected() {
         simulation.logEvent(name, "disconnected", "connection \(socket?.number ?? 0)")
-        (socket, isOpen, calls, content) = (nil, false, [], nil)
+        leaveChannel()
+        queues.sessions.connected.removeAll { $0 === self }
+        (socket, session, calls, content) = (nil, nil, [], nil)
         (splitter, writer) = (FrameSplitter(maximumFrame: maximumFrame), FrameWriter(maximumFrame: maximumFrame))
         simulation.after(random.between(5_000...150_000)) { [unowned self] in self.connect() }
     }
@@ -109,17 +149,45 @@ class AMQPClient {
             self.channel = self.history.addChannel()
             self.isOpen = true
             self.simulation.logEvent(
-                self.name, "opens", "channel \(self.channel), node \((self.socket?.machine ?? 0) + 1)")
+                self.name, "opens", "channel \(self.channel), node \(self.machine + 1)")
             self.schedule(self.random.between(1_000...2 * self.queues.plan.channelLifetime)) { [unowned self] in
                 guard !self.keepsChannel else { return }
-                if self.random.chance(perMille: 200) { self.disconnect() } else { self.closeChannel() }
+                switch self.random.below(20) {
+                case 0..<3: self.disconnect()
+                case 3: self.closeConnection()
+                default: self.closeChannel()
+                }
             }
             self.channelOpened()
         }
     }
 
-    func closeChannel() {
+    private func leaveChannel() {
         isOpen = false
+        queues.sessions.history.close(channel)
+    }
+
+    /// Closes the connection with the closing handshake.
+    func closeConnection() {
+        leaveChannel()
+        session?.isClosing = true
+        call(.connectionClose(CloseReply()), on: 0) { [unowned self] _ in
+            self.channelClosed()
+            self.disconnect()
+        }
+    }
+
+    /// Answers the node's `channel.close`, and opens a new channel. The node has ignored the open requests.
+    func reopenChannel() {
+        guard isOpen else { return disconnect() }
+        leaveChannel()
+        (replies, calls) = (replies + calls.count, [])
+        send(.channelCloseOk)
+        openChannel()
+    }
+
+    func closeChannel() {
+        leaveChannel()
         call(.channelClose(CloseReply())) { [unowned self] _ in
             self.simulation.logEvent(self.name, "has closed", "channel \(self.channel)")
             self.channelClosed()
@@ -141,13 +209,69 @@ class AMQPClient {
     /// Closes the current connection if `isWaiting` is still true after the client's timeout.
     func closeOnTimeout(if isWaiting: @escaping () -> Bool) {
         simulation.after(timeout) { [unowned self, socket] in
-            if self.socket === socket, isWaiting() { self.disconnect() }
+            if self.socket === socket, !self.isPatient || self.session == nil, isWaiting() { self.disconnect() }
         }
+    }
+
+    // MARK: The node's contact with the leader
+
+    private var contact: LeaderContact { queues.sessions.contacts[machine] }
+    private var timeouts: SessionTimeouts { queues.sessions.plan.timeouts }
+
+    /// `QueueConnections.resumedCount` of the connection's process; nil if that has ended.
+    private var resumedCount: Int? {
+        let machine = simulation.machines[machine]
+        return machine.incarnation == socket?.incarnation ? machine.gateways?.proxy.queues.resumedCount : nil
+    }
+
+    /// Checks S8, and lets a patient client leave a dead connection. Called at short intervals.
+    func checkConnection() {
+        guard let socket, let session else { return }
+        let now = simulation.now
+        guard !socket.isBroken, !socket.hasSessionEnded else {
+            if isPatient, now > socket.lastResponseArrival + timeout { disconnect() }
+            return
+        }
+        check(contact.checkDelay(of: "closed its connection", timeout: timeouts.close, now: now))
+        guard !session.isBlocked, !session.isClosing else { return }
+        check(contact.checkDelay(of: "blocked its connection", timeout: timeouts.block, now: now))
+    }
+
+    private func onBlocked(reason: ByteString) {
+        simulation.logEvent(name, "is blocked", "\(reason)")
+        session?.isBlocked = true
+        guard reason == "no leader" else { return }
+        simulation.coverage[.sessionBlocked] += 1
+        check(contact.checkReason(for: "blocked", during: connectedAt...simulation.now, timeout: timeouts.block))
+        guard let unconfirmedSince, unconfirmedSince < contact.lastLed else { return }
+        check(contact.checkDelay(of: "nacked a publish", timeout: .zero, now: simulation.now))
+    }
+
+    private func onConnectionError(_ reply: CloseReply) {
+        defer { disconnect() }
+        // AMQP needs a higher cluster level than the one with which such a run begins.
+        let awaitsUpgrade = simulation.plan.rocketMQ?.upgradeTime != nil && session == nil
+        if awaitsUpgrade, reply.code == ReplyCode.notImplemented.rawValue { return }
+        guard reply.code == ReplyCode.connectionForced.rawValue else {
+            return check("closed with \(reply.code) \(reply.text)")
+        }
+        if session != nil { simulation.coverage[.sessionLost] += 1 }
+        let limit = session.map { min($0.hasClaims ? timeouts.claims : timeouts.publisher, timeouts.close) }
+        // The first tick after a pause counts up to 250 ms, also for a connection that has just begun.
+        let life = connectedAt - min(connectedAt, 250_000)...simulation.now
+        check(contact.checkReason(for: "closed", during: life, timeout: limit ?? timeouts.block))
     }
 
     // MARK: Sending
 
-    func send(_ method: AMQPMethod, on number: UInt16 = 1) { writer.method(method, channel: number) }
+    func send(_ method: AMQPMethod, on number: UInt16 = 1) {
+        writer.method(method, channel: number)
+        switch method {
+        case .consume, .get: session?.hasClaims = true
+        case .queueDeclare(_, let options, _) where options.contains(.exclusive): session?.hasClaims = true
+        default: break
+        }
+    }
 
     /// Sends the content of a `basic.publish`.
     func send(_ properties: MessageProperties, body: ByteSlice) {
@@ -156,7 +280,14 @@ class AMQPClient {
 
     func call(_ method: AMQPMethod, on number: UInt16 = 1, then: @escaping (AMQPMethod) -> Void = { _ in }) {
         send(method, on: number)
-        expect(then)
+        expect { [unowned self, time = queues.sessions.history.nextTimestamp()] reply in
+            switch reply {
+            case .channelCloseOk, .connectionCloseOk, .txCommitOk, .consumeOk, .getOk, .getEmpty:
+                self.check(self.queues.sessions.history.onAnswer(to: self.connection, sentAt: time))
+            default: break
+            }
+            then(reply)
+        }
     }
 
     private func expect(_ then: @escaping (AMQPMethod) -> Void) {
@@ -201,6 +332,7 @@ class AMQPClient {
         guard let socket else { return }
         let bytes = writer.finishJoined()
         guard !bytes.isEmpty else { return }
+        simulation.nemesis.onRequest(of: self, in: simulation)
         let cut = random.chance(perMille: 100) ? random.below(bytes.count) : 0
         if cut > 0 { simulation.transmitRequest(bytes.slice(0, cut), over: socket) }
         simulation.transmitRequest(bytes.dropFirst(cut), over: socket)
@@ -210,7 +342,18 @@ class AMQPClient {
 
     private func receive(_ bytes: ByteSlice) throws {
         splitter.append(bytes)
-        while let frame = try splitter.next() {
+        if let session, session.resumedCount != resumedCount || resumedCount == nil {
+            if resumedCount != nil { simulation.coverage[.sessionResumed] += 1 }
+            self.session?.resumedCount = resumedCount
+            onResumed()
+        }
+        var frames: [AMQPFrame] = []
+        while let frame = try splitter.next() { frames.append(frame) }
+        // A node without a leader sends its nacks and then `connection.blocked`, in one write.
+        let blocked = AMQPMethod.connectionBlocked(reason: "").id
+        mayLackLeader =
+            session?.isBlocked == true || frames.contains { $0.kind == .method && $0.payload.uint32(at: 0) == blocked }
+        for frame in frames where socket != nil {
             switch frame.kind {
             case .method where content == nil: try take(AMQPMethod(frame.payload))
             case .header where content != nil: content?.header = try ContentHeader(frame.payload)
@@ -229,12 +372,11 @@ class AMQPClient {
         switch method {
         case .deliver, .getOk, .returned: content = (method, nil, [])
         case .ack, .nack, .cancel: onNotification(method)
-        case .connectionBlocked, .connectionUnblocked: break
+        case .connectionBlocked(let reason): onBlocked(reason: reason)
+        case .connectionUnblocked: session?.isBlocked = false
         case .connectionClose(let reply), .channelClose(let reply):
             simulation.logEvent(name, "is told", "\(reply.code) \(reply.text)")
-            let isExpected = reply.code == ReplyCode.connectionForced.rawValue || tolerates(reply.code)
-            guard isExpected else { throw ViolationError("closed with \(reply.code) \(reply.text)") }
-            disconnect()
+            if case .channelClose = method { onChannelError(reply) } else { onConnectionError(reply) }
         default: try onResponse(method)
         }
     }

@@ -1,5 +1,6 @@
 import HoldfastAMQPWire
 import HoldfastBytes
+import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulatedIO
 
@@ -10,6 +11,8 @@ final class QueueConsumer: AMQPClient {
         case worker
         /// Like `worker`, with `basic.get`.
         case getter
+        /// Gets one message, and after `wake` another one.
+        case sleeper
         /// Like `worker`, as an exclusive consumer with a prefetch of 1.
         case alone
         /// Acks each message and publishes a new one, in one transaction.
@@ -40,8 +43,13 @@ final class QueueConsumer: AMQPClient {
     private var acked: [QueueHistory.Copy] = []
     /// Copies whose delivery has failed on the current channel.
     private var failed: [QueueHistory.Copy] = []
+    /// Copies that were rejected on the current channel.
+    private var rejected: [QueueHistory.Copy] = []
     private var isInTransaction = false
     private var isDeleting = false
+    private var isAsleep = false
+    /// Whether the session is still attached to a leader that had a successor before the last `basic.get`.
+    private var asksDeposedLeader = false
     /// Time of the last ack, in microseconds.
     private var lastAck: UInt64 = 0
     /// Latest time at which new (not redelivered) messages arrived, and how many arrived at that time.
@@ -56,14 +64,17 @@ final class QueueConsumer: AMQPClient {
 
     private var rules: QueueRules? { position.map { queues.plan.queues[$0] } }
 
-    override var keepsChannel: Bool { style == .holder }
+    /// Oldest message that the client has not settled.
+    var heldMessage: Int? { unacked.first?.copy.message }
+
+    override var keepsChannel: Bool { style == .holder || style == .sleeper }
 
     /// Whether a channel error is expected. For example, an earlier connection of this client may still have exclusive
     /// use of the queue, or the queue may just have been deleted.
     override func tolerates(_ code: UInt16) -> Bool {
         switch ReplyCode(rawValue: code) {
         case .accessRefused: style == .alone || style == .collector
-        case .notFound: rules?.isLossless != true
+        case .notFound: rules?.isLossless != true && (rules?.isExclusive != true || style == .collector)
         case .resourceLocked: rules?.isExclusive == true
         case .preconditionFailed: isDeleting
         default: false
@@ -73,9 +84,9 @@ final class QueueConsumer: AMQPClient {
     // MARK: Subscribing
 
     override func channelOpened() {
-        (unacked, acked, failed, isInTransaction, isDeleting) = ([], [], [], false, false)
+        (unacked, acked, failed, rejected, isInTransaction, isDeleting) = ([], [], [], [], false, false)
         switch style {
-        case .getter: get()
+        case .getter, .sleeper: get()
         case .holder: consume(prefetch: 1)
         case .worker: consume(prefetch: random.pick([1, 3, 0]))
         case .collector: consume(prefetch: 100)
@@ -93,9 +104,13 @@ final class QueueConsumer: AMQPClient {
 
     override func channelClosed() {
         check(history.committed(acked))
-        // Below the level for delayed messages, a new leader forgets the failures.
-        if simulation.plan.rocketMQ?.upgradeTime == nil { history.committed(failures: failed) }
+        history.committed(failures: failed)
         if lastAck + 10_000 > simulation.now || !failed.isEmpty { notifyNemesis(.acksCommitted) }
+    }
+
+    override func onResumed() {
+        history.resumed(channel, failed: failed, rejected: rejected)
+        (failed, rejected, asksDeposedLeader) = ([], [], false)
     }
 
     private func consume(prefetch: UInt16, _ options: ConsumeOptions = []) {
@@ -117,9 +132,21 @@ final class QueueConsumer: AMQPClient {
         consume(prefetch: 0)
     }
 
+    /// Sends another `basic.get`, unless the first one has no reply yet.
+    func wake() {
+        schedule(0) { [unowned self] in
+            guard self.isAsleep else { return }
+            let terms = self.simulation.machines.map { $0.isLeader ? $0.node?.replica.term : nil }
+            self.asksDeposedLeader = terms.contains { $0 ?? 0 > terms[self.machine] ?? .max }
+            self.get()
+        }
+    }
+
     private func get() {
         subscription = history.subscribe(on: channel)
         call(.get(queue: queue, noAck: false)) { [unowned self] _ in
+            if self.asksDeposedLeader { self.check("Q2: a leader answers a basic.get that was sent after its term") }
+            guard self.style == .getter else { return self.isAsleep = true }
             self.schedule(self.random.between(0...self.queues.plan.publishInterval)) { [unowned self] in self.get() }
         }
     }
@@ -140,7 +167,7 @@ final class QueueConsumer: AMQPClient {
             simulation.logEvent(name, "gets", "message \(message), tag \(tag)\(isRedelivered ? ", redelivered" : "")")
             if isRedelivered { simulation.coverage[.redelivered] += 1 } else { recordFirstDelivery() }
             check(history.delivered(copy, to: subscription, isRedelivered: isRedelivered))
-            if isOpen, style != .listener { process(UnackedDelivery(tag: tag, copy: copy)) }
+            if isOpen { process(UnackedDelivery(tag: tag, copy: copy)) }
         default: super.received(method, properties, body)
         }
     }
@@ -168,10 +195,17 @@ final class QueueConsumer: AMQPClient {
     }
 
     private func process(_ delivery: UnackedDelivery) {
+        let sessions = queues.sessions.history
+        sessions.take(.message(delivery.copy), on: channel, of: connection)
+        if style == .alone || style != .getter && rules?.hasSingleActiveConsumer == true {
+            sessions.take(.consumer(queue: delivery.copy.queue), on: channel, of: connection)
+        }
         unacked.append(delivery)
         switch style {
-        case .holder, .listener: break
+        case .holder: break
+        case .listener: sessions.settle(delivery.copy, on: channel, isAck: true)
         case .mover: move()
+        case .sleeper: settle(delivery, .requeue)
         case .collector: settle(delivery, isPoison(delivery.copy) ? .fail : .ack)
         case .worker, .getter, .alone, .renewer:
             if random.chance(perMille: 10) { return }
@@ -212,6 +246,8 @@ final class QueueConsumer: AMQPClient {
         for other in unacked where isMeant(other) {
             simulation.logEvent(name, "says \(disposition)", "message \(other.copy.message)")
             history.settled(other.copy, disposition, on: channel)
+            queues.sessions.history.settle(other.copy, on: channel, isAck: disposition == .ack)
+            if disposition == .reject { rejected.append(other.copy) }
             if disposition == .ack { acked.append(other.copy) }
             if disposition == .fail { failed.append(other.copy) }
         }
@@ -232,6 +268,9 @@ final class QueueConsumer: AMQPClient {
             publish(key: ByteString(queues.plan[.more].name), to: [.more], in: transaction)
         }
         end(transaction) { [unowned self] isCommitted in
+            for delivery in self.unacked.prefix(count) where isCommitted {
+                self.queues.sessions.history.settle(delivery.copy, on: self.channel, isAck: true)
+            }
             if isCommitted { self.unacked.removeFirst(count) }
             self.isInTransaction = false
             self.move()

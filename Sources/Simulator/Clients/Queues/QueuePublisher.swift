@@ -7,11 +7,16 @@ import HoldfastSimulatedIO
 final class QueuePublisher: AMQPClient {
     enum Style {
         case confirming, transactional
+        /// Publishes without confirms. Its messages count as confirmed when it gets `close-ok`.
+        case unconfirmed
         /// Binds a new key, publishes, unbinds and publishes again, all without waiting.
         case binding
         /// Publishes only to the queue `work`, to fill the log at the end of the run.
         case filling
     }
+
+    /// Number of messages that the style `filling` sends together.
+    static let fillingBurst = 8
 
     private let style: Style
     /// Publishes that wait for their confirm, in order.
@@ -28,8 +33,18 @@ final class QueuePublisher: AMQPClient {
 
     override func channelOpened() {
         (pending, lastTag) = ([], 0)
-        if style == .transactional { call(.txSelect) } else { send(.confirmSelect(noWait: true)) }
+        if style == .transactional { call(.txSelect) }
+        if style != .transactional, style != .unconfirmed { send(.confirmSelect(noWait: true)) }
         schedule(random.between(0...20_000)) { [unowned self] in self.step() }
+    }
+
+    override func channelClosed() {
+        if style == .unconfirmed, !pending.isEmpty { onResponse(lastTag, multiple: true, isConfirmed: true) }
+        if let first = pending.first { check("S5: message \(first.message) has no confirm before the close-ok") }
+    }
+
+    override var unconfirmedSince: UInt64? {
+        style == .confirming ? pending.first.map { history.publishTime(of: $0.message) } : nil
     }
 
     private func pause() {
@@ -42,9 +57,13 @@ final class QueuePublisher: AMQPClient {
     private func step() {
         switch style {
         case .confirming: for _ in 0...random.skewed(below: 8) { expectConfirm(to: publishSomewhere(in: nil)) }
+        case .unconfirmed:
+            for _ in 0...random.skewed(below: 8) { expectConfirm(to: publishSomewhere(in: nil)) }
+            return random.chance(perMille: 250) ? closeChannel() : pause()
         case .binding: bindAndPublish()
         case .filling:
-            for _ in 0..<8 { expectConfirm(to: publish(key: ByteString(queues.plan[.work].name), to: [.work])) }
+            let key = ByteString(queues.plan[.work].name)
+            for _ in 0..<Self.fillingBurst { expectConfirm(to: publish(key: key, to: [.work])) }
         case .transactional:
             let transaction = history.begin()
             for _ in 0...random.below(4) { _ = publishSomewhere(in: transaction) }
@@ -62,8 +81,8 @@ final class QueuePublisher: AMQPClient {
             if transaction == nil { notifyNemesis(.storing) }
             return publish(exchange: "amq.fanout", key: "", to: SimulatedQueues.fanOut, in: transaction)
         }
-        // A transaction must not publish to a full queue: its commit would fail.
-        let queue: QueuePlan.Queue = random.pick([.work, .work, .more, .wait] + (transaction == nil ? [.line] : []))
+        // A transaction must not publish to a full queue: its commit would fail. Without confirms, a refusal is silent.
+        let queue: QueuePlan.Queue = random.pick([.work, .work, .more, .wait] + (style == .confirming ? [.line] : []))
         let rules = queues.plan[queue]
         var expiration: Int?
         if queue == .wait, rules.lifetimeMilliseconds == nil || random.chance(perMille: 300) {
@@ -97,6 +116,10 @@ final class QueuePublisher: AMQPClient {
     override func onNotification(_ method: AMQPMethod) {
         switch method {
         case .ack(let tag, let multiple): onResponse(tag, multiple: multiple, isConfirmed: true)
+        case .nack(let tag, false, _) where mayLackLeader && pending.first?.tag == tag:
+            let message = pending.removeFirst().message
+            simulation.logEvent(name, "has no outcome", "message \(message)")
+            simulation.coverage[.publishAbandoned] += 1
         case .nack(let tag, let multiple, _): onResponse(tag, multiple: multiple, isConfirmed: false)
         default: super.onNotification(method)
         }

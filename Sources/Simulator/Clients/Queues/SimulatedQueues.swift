@@ -19,6 +19,7 @@ final class SimulatedQueues {
     unowned let simulation: Simulation
     let plan: QueuePlan
     let history: QueueHistory
+    let sessions: SessionWorkload
     private var random: SimulationRandom
     private var declarers: [QueueDeclarer] = []
     private var isDeclaring = false
@@ -36,12 +37,14 @@ final class SimulatedQueues {
         self.plan = plan
         history = QueueHistory(queues: plan.queues)
         random = SimulationRandom(seed: plan.seed)
+        sessions = SessionWorkload(simulation: simulation, plan: plan.sessions)
     }
 
     func begin() {
         declare()
         if plan.hasHostileClients { hostile = HostileWorkload(queues: self, random: random.fork()) }
         hostile?.begin()
+        sessions.begin(with: self)
     }
 
     private func declare() {
@@ -72,9 +75,11 @@ final class SimulatedQueues {
         receiver.connect(onlyTo: machine)
     }
 
-    /// Starts a new client that polls this machine with `basic.get`.
-    func connectConsumer(to machine: Int) {
-        if !publishers.isEmpty { addReceiver(.getter, of: plan[.work].name, onlyAt: machine) }
+    /// Starts a new client that waits at this machine; nil if the queues are not declared yet.
+    func connectSleeper(to machine: Int) -> QueueConsumer? {
+        guard !publishers.isEmpty else { return nil }
+        addReceiver(.sleeper, of: plan[.work].name, onlyAt: machine)
+        return receivers.last
     }
 
     /// Whether every publisher has got a confirm or committed a transaction since `time`.
@@ -105,6 +110,7 @@ final class SimulatedQueues {
     /// Stops all clients except the `holder`, which keeps its unacked message for the check of the log's size.
     func close() {
         isClosing = true
+        sessions.stop()
         hostile?.stop()
         for publisher in publishers { publisher.stop() }
         for receiver in receivers where receiver.style != .holder { receiver.stop() }
@@ -121,6 +127,7 @@ final class SimulatedQueues {
         else { return }
         hostile?.stop()
         for receiver in receivers where receiver.style == .collector { receiver.stop() }
+        _ = simulation.wait(for: sessions.audit)
     }
 
     /// Publishes six log segments' worth of messages after the message that the `holder` keeps unacked.
@@ -143,12 +150,18 @@ final class SimulatedQueues {
             return "I17: the queues are not served"
         }
         var wrong: String?
-        for report in manager.reports(host: nil, from: "", limit: 100) {
+        for report in manager.reports(host: nil, from: "", limit: 500) {
             let name = report.declaration.name.name
             guard report.ready > 0 || report.unacked > (name == ByteString(plan[.work].name) ? unacked : 0) else {
                 continue
             }
             wrong = "Q4: \(report.ready) ready and \(report.unacked) unacked messages stay in queue \(name)"
+            if name.hasPrefix(ByteString(SessionWorkload.prefix)) {
+                // The operator deletes the queues that clients have left. An exclusive one must go by itself.
+                guard sessions.haveClientsGone, manager.owner(of: report.declaration.name) == nil else { continue }
+                manager.delete(queue: report.declaration.name, ifUnused: false, ifEmpty: false, by: 0) { _ in }
+                continue
+            }
             if name.description.split(separator: ".").contains("hostile") {
                 hostile?.collect(name.description)
                 continue
@@ -172,11 +185,14 @@ final class SimulatedQueues {
             let partitions = 0..<(broker.partitionCount(ofTopic: topic) ?? 0)
             _ = broker.addLiveBytes(ofTopic: topic, partitions, by: [.max], to: &topicBytes)
         }
+        // A held message keeps its whole batch, and a burst of `fillLog` can be one batch.
+        let holdsFilling = receivers.contains { $0.style == .holder && $0.heldMessage ?? -1 >= firstFilling }
+        let kept = holdsFilling ? held * QueuePublisher.fillingBurst : held
         let first = broker.lowestLiveIndex ?? .max
         let needed = leader.log.sealedSegments(through: leader.appliedIndex).filter { $0.last >= first }
         return QueueHistory.checkSpace(
             needed: needed.reduce(0) { $0 + Int($1.bytes) - Self.segmentHeaderBytes },
-            left: Int(topicBytes[0]) + held * (max(plan.maximumBodyBytes, Self.fillingBytes) + 200),
+            left: Int(topicBytes[0]) + kept * (max(plan.maximumBodyBytes, Self.fillingBytes) + 200),
             livePercent: min(settings.rewriteLivePercent, Self.densestPercent),
             segmentBytes: Int(settings.log.segmentBytes))
     }
