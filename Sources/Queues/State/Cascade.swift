@@ -12,6 +12,9 @@ package final class Cascade {
         if isDone { body() } else { waiters.append(body) }
     }
 
+    /// Forgets the waiters without calling them. They may refer to the owner of this cascade.
+    package func dropWaiters() { waiters = [] }
+
     fileprivate func endOne() {
         pending -= 1
         while isDone, !waiters.isEmpty { waiters.removeFirst()() }

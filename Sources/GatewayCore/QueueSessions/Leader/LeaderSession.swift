@@ -90,6 +90,7 @@ final class LeaderSession {
     func detach() {
         (isAttached, inbox, blockedConsumers) = (false, [], BlockedConsumers())
         for channel in channels.values { channel.rollBack() }
+        cascade.dropWaiters()
     }
 
     /// Detaches the session, and passes each channel to `end`.

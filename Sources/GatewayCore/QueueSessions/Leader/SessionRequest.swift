@@ -146,7 +146,7 @@ struct SessionRequest {
     // MARK: Responding
 
     private func finishAfterCascade(_ isStored: Bool) {
-        if isStored { session.cascade.whenDone { finish(.success(())) } }
+        if isStored, session.isAttached { session.cascade.whenDone { finish(.success(())) } }
     }
 
     private func finish(_ result: Result<Void, QueueError>) { respond(result.map { QueueResponse() }) }
