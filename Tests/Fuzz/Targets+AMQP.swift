@@ -28,6 +28,8 @@ extension FuzzTarget {
             if let table = accepted({ try FieldTable(input) }) {
                 require(try FieldTable(table.encoded) == table, "\(table) survives encoding")
             }
+            let attributes = accepted { try MessageProperties(input) }?.attributes
+            require(accepted { try MessageAttributes(input) } == attributes, "both decoders find the same attributes")
             if let properties = accepted({ try MessageProperties(input) }) {
                 require(try MessageProperties(properties.encode()) == properties, "\(properties) survive encoding")
             }

@@ -107,7 +107,7 @@ package struct QueueMessage: Equatable, Sendable {
 }
 
 /// The facts in a message's properties that queues act on, whatever the protocol is.
-package struct MessageAttributes: Sendable {
+package struct MessageAttributes: Equatable, Sendable {
     /// Time to live, in milliseconds; nil if the message has none of its own.
     package var lifetime: Int64?
     package var priority: UInt8?
