@@ -71,6 +71,11 @@ extension BrokerState {
             forgetOffsets(ofTopic: topic)
             locks.remove(topic: topic)
         }
+        switch (command, result) {
+        case (.delete(let topic), .done), (.configure(let topic, _, _), .done), (_, .topicCreated(let topic)):
+            configureWindow(ofTopic: topic)
+        default: break
+        }
         return result
     }
 

@@ -51,6 +51,7 @@ extension BrokerState {
             transactions.encodePreviousIDs(into: &snapshot)
             groups.encodeAssignmentEpochs(into: &snapshot)
         }
+        if level >= .sessions { encodeDeduplication(into: &snapshot) }
         if level >= .delayedMessages {
             locks.groups.encode(into: &snapshot)
             access.keys.encode(into: &snapshot)
@@ -96,6 +97,7 @@ extension BrokerState {
             try transactions.restorePreviousIDs(from: &reader)
             try groups.restoreAssignmentEpochs(from: &reader)
         }
+        if level >= .sessions { try restoreDeduplication(from: &reader) }
         if level >= .delayedMessages {
             locks = try LockTable(from: &reader)
             access.keys = try NameTable(from: &reader)

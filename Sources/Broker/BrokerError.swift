@@ -20,6 +20,8 @@ package enum BrokerError: Error, Equatable, Sendable {
     case messageTooLarge(size: Int, limit: Int)
     /// The key and the headers of a record for a queue would not fit into the properties of an AMQP message.
     case headersTooLarge(size: Int, limit: Int)
+    /// The batches for one partition have more message ids than the leader checks at once.
+    case tooManyIDs(limit: Int)
     /// A timestamp is too far from the current time. `at` lists the positions of such records in the batch, if known.
     case timestampOutOfRange(timestamp: Int64, now: Int64, at: [Int32] = [])
     /// A produce request has several batches for one partition, and at least one of their producers is idempotent.
@@ -53,10 +55,12 @@ package enum BrokerError: Error, Equatable, Sendable {
     case offsetsExhausted
     /// The cluster has reached a limit. The text names what is limited, such as "queues" or "bindings".
     case tooMany(String, limit: Int)
-    /// The topic stores the messages of a queue, so its settings and its number of partitions are fixed.
+    /// The topic stores the messages of a queue, so it has one partition, and most of its settings are fixed.
     case topicIsQueue
     /// The queue has reached its length limit, and refuses new messages. The client should try again.
     case queueFull
+    /// A record has the id of a message in another producer's open transaction. The client should try again.
+    case originalInTransaction
     case unknownExchange
     case exchangeInUse
     case levelTooLow(needed: ClusterLevel, current: ClusterLevel)

@@ -15,6 +15,7 @@ struct BrokerState: Sendable {
     var groups = NameTable<ConsumerGroup>()
     var locks = LockTable()
     var configs = ConfigTable()
+    var dedup = DedupWindows()
     var quotas = QuotaTable()
     var access = AccessTable()
     var transactions = TransactionDirectory()

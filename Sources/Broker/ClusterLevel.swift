@@ -40,6 +40,9 @@ extension Command {
             switch self {
             case .queues(.declareExclusive): .sessions
             case .queues(.update(let update)) where !update.sessions.isEmpty: .sessions
+            case .records(.expireIDs): .sessions
+            case .records(.produce(let table)) where table.ids != nil: .sessions
+            case .queues(.update(let update)) where update.table.ids != nil: .sessions
             case .groups(.lock), .access(.setAccessKey), .queues(.declareInternal): .delayedMessages
             case .queues(.update(let update)) where update.steps.contains(where: { !$0.attempts.isEmpty }):
                 .delayedMessages

@@ -29,7 +29,7 @@ extension KafkaErrorCode {
         case .tooManyTopics, .tooManyPartitions: self = .policyViolation
         case .unknownConfig, .invalidConfig, .duplicateConfig: self = .invalidConfig
         case .invalidBatch(let reason): self = KafkaErrorCode(reason)
-        case .messageTooLarge, .headersTooLarge: self = .messageTooLarge
+        case .messageTooLarge, .headersTooLarge, .tooManyIDs: self = .messageTooLarge
         case .timestampOutOfRange: self = .invalidTimestamp
         case .severalIdempotentBatches: self = .invalidRecord
         case .transactionMismatch, .keyMissing, .unreadableRecords: self = .invalidRecord
@@ -48,6 +48,8 @@ extension KafkaErrorCode {
         case .groupNotEmpty: self = .nonEmptyGroup
         case .tooMany, .topicIsQueue, .unknownExchange, .exchangeInUse: self = .policyViolation
         case .levelTooLow: self = .unsupportedVersion
+        // Kafka, too, uses this code to make producers of all versions wait for a transaction's end (KIP-890).
+        case .originalInTransaction: self = .notEnoughReplicas
         case .entryFull, .queueFull: self = .requestTimedOut
         case .offsetsExhausted, .offsetMismatch, .staleReplacement: self = .kafkaStorageError
         }

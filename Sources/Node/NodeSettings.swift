@@ -89,6 +89,8 @@ package struct NodeSettings: Sendable {
     package var routingStateBytes = 256 << 20
     /// Memory for consumer groups and their committed offsets (`Broker.memoryLimitError`).
     package var groupStateBytes = 256 << 20
+    /// Memory for the deduplication windows of all topics and queues. The leader's value holds on all nodes.
+    package var dedupBytes = 256 << 20
     /// Memory for messages that were read from the log for the consumers of all queues.
     package var queueReadAheadBytes = 256 << 20
     package var snapshotChunkBytes = 1 << 20

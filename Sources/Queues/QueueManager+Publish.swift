@@ -35,10 +35,15 @@ extension QueueManager {
         log.ensureCapacity(for: publication.byteCount)
         var full: [LeaderQueue] = []
         var headers: [RecordHeader] = []
+        var filter = RepeatFilter()
         for id in publication.queues {
             guard let queue = registry.queue(id) else { continue }
+            guard case .new(let messageID) = filter.check(publication.message.properties, in: id, context) else {
+                log.addRepeat(in: UInt32(id))
+                continue
+            }
             if writer.hasCapacity(in: queue, for: publication.message) {
-                writer.store(publication, &headers, in: queue)
+                writer.store(publication, &headers, in: queue, id: messageID)
             } else {
                 full.append(queue)
             }
@@ -86,11 +91,13 @@ extension QueueManager {
     /// in a later entry, because they must be read first.
     package func commit(_ publications: [Publication], _ dispositions: [(Receipt, Disposition)]) throws(QueueError) {
         guard isOpen else { throw .notLeading }
+        var publications = publications
         let bytes = publications.reduce(dispositions.count * PendingQueueUpdate.settleBytes) { $0 + $1.byteCount }
         let (maximumBytes, maximumQueues) =
             (context.settings.maximumQueueEntryBytes, context.settings.maximumQueuesPerMessage / 2)
         if bytes > maximumBytes { throw .transactionTooLarge(bytes: bytes, limit: maximumBytes) }
         try requireFitting(copies: publications.reduce(0) { $0 + $1.queues.count })
+        let (repeats, ids) = RepeatFilter.apply(to: &publications, context)
         var added: [QueueID: MessageCount] = [:]
         for publication in publications {
             let size = publication.message.body.count
@@ -104,7 +111,8 @@ extension QueueManager {
             }
         }
         log.ensureCapacity(for: bytes)
-        for publication in publications { writer.store(publication) }
+        for queue in repeats { log.addRepeat(in: UInt32(queue)) }
+        for (publication, ids) in zip(publications, ids) { writer.store(publication, ids: ids) }
         for (receipt, disposition) in dispositions { dispatcher.apply(disposition, to: receipt) }
     }
 }

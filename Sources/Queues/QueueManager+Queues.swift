@@ -20,7 +20,11 @@ extension QueueManager {
             // RabbitMQ checks the types of arguments only for a new queue, so a redeclaration may give bytes for a
             // text.
             if registry.queue(named: name) != nil { arguments = arguments.withTexts }
-            if let error = QueueSettings(arguments).invalidArgument { throw .invalidArgument(.queue(name), error) }
+            let settings = QueueSettings(arguments)
+            if let error = settings.invalidArgument { throw .invalidArgument(.queue(name), error) }
+            if let error = context.broker.dedupRefusal(of: settings.topicSettings, forTopic: name.topicName) {
+                throw .broker(error)
+            }
             declaration.arguments = arguments
             if registry.queue(named: name) != nil {
                 let queue = try registry.existing(queue: name, for: client)

@@ -114,6 +114,8 @@ struct CommandCodingTests {
         .routing(.delete(Self.name, ifUnused: true)),
         .routing(.bind(source: Self.name, Binding(key: "k.#", destination: .queue(7), arguments: ["a": .void]))),
         .routing(.unbind(source: Self.name, Binding(key: "", destination: .exchange("e"), arguments: [:]))),
+        .records(.expireIDs(ids.stamp)),
+        .records(.produce(ProduceTable(items: [], ids: ids))),
         .queues(.declareInternal("é")),
         .queues(.update(withAttempts)),
         .groups(.lock(group: "é", client: "c", taken: [PartitionKey(queue: 1)], released: [PartitionKey(queue: 2)])),
@@ -121,12 +123,20 @@ struct CommandCodingTests {
         .access(.setAccessKey(user: "", secret: nil)),
     ]
 
-    @Test(arguments: [2, 3, 4, 5]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
+    @Test(arguments: [2, 3, 4, 5, 6]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
         for released in try FormatFiles.samples("level-\(level)/commands", present: commands.map { $0.encode() }) {
             let command = try Command.decode(released)
             #expect(commands.contains(command) && command.encode() == released)
         }
     }
+
+    private static let ids = LoggedIDs(
+        stamp: DedupStamp(key: SipHash(low: 1, high: .max), clock: 2, limit: 3),
+        groups: [
+            LoggedIDs.Group(
+                key: PartitionKey(topic: 4, partition: 5), producer: 6, baseOffset: 7,
+                originals: [RecordID(IDDigest(low: 8, high: .max), position: 9)], repeatCount: 1, gaps: [10])
+        ])
 
     private static let withAssignmentEpochs: ConsumerMembership = {
         var membership = ofBothProtocols

@@ -60,6 +60,12 @@ import Testing
         #expect(complaint(Self.minimum + ["--group-max-session-ms", "100"]).contains("group-min-session-ms 6000"))
     }
 
+    @Test func theMemoryForMessageIDsIsASetting() throws {
+        #expect(try configuration(Self.minimum).nodeSettings.dedupBytes == NodeSettings().dedupBytes)
+        #expect(try configuration(Self.minimum + ["--dedup-bytes", "70000"]).nodeSettings.dedupBytes == 70_000)
+        #expect(complaint(Self.minimum + ["--dedup-bytes", "1"]).contains("dedup-bytes"))
+    }
+
     @Test func defaultsAreWhatHelpSays() throws {
         let made = try configuration(Self.minimum)
         #expect(made.node == NodeID(1))

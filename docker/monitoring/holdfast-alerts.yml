@@ -193,6 +193,14 @@ groups:
           summary: "A topic refuses a delayed or committed message"
           description: "The message is kept. 'holdfast status' names the topic and the reason."
 
+      - alert: HoldfastDedupWindowShortened
+        expr: max by (job) (holdfast_dedup_shortened_windows) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The memory limit has shortened {{ $value }} deduplication windows"
+          description: "A late repeat is stored again. Raise dedup-bytes, or lower holdfast.dedup.window.ms."
+
       - alert: HoldfastGroupMakesDeadLetters
         expr: max by (job, group) (delta(holdfast_group_dead_letters[15m])) > 0
         labels: {severity: info}

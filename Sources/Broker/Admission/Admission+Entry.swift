@@ -11,9 +11,10 @@ extension Admission {
     }
 
     /// Adds checked batches to the log entry that is being filled. `producer` has sent the first batch.
+    /// `filtered` has the same batches without their repeats, if the topic has deduplication.
     mutating func append(
         _ field: ByteSlice, _ first: RecordBatchHeader, _ following: [RecordBatchHeader], _ producer: Sender,
-        to pendingIndex: Int, brokerEnd: Int64, logStart: Int64, _ settings: TopicSettings
+        _ filtered: ProducedIDs?, to pendingIndex: Int, brokerEnd: Int64, logStart: Int64, _ settings: TopicSettings
     ) -> AdmissionOutcome {
         let base = pending[pendingIndex].isCurrent ? pending[pendingIndex].endOffset : brokerEnd
         // Offsets must not overflow. A batch has at least 61 bytes and at most 2^31 records: fewer than 2^26 per byte.
@@ -24,11 +25,16 @@ extension Admission {
         if openPartitions.isEmpty { openBytes = ProduceTable.headerSize }
         if pending[pendingIndex].open.isEmpty { openPartitions.append(pendingIndex) }
         if !settings.usesAsyncFlush { isOpenRelaxed = false }
-        append(field.slice(0, first.totalLength), first, producer, to: pendingIndex, settings)
+        let bytes = filtered?.batches[0].bytesWithoutRepeats ?? field.slice(0, first.totalLength)
+        append(bytes, first, producer, to: pendingIndex, settings)
         var position = first.totalLength
-        for header in following {
-            append(field.slice(position, header.totalLength), header, Sender(), to: pendingIndex, settings)
+        for (number, header) in following.enumerated() {
+            let bytes = filtered?.batches[number + 1].bytesWithoutRepeats ?? field.slice(position, header.totalLength)
+            append(bytes, header, Sender(), to: pendingIndex, settings)
             position += header.totalLength
+        }
+        if let filtered {
+            openBytes += ids.add(filtered, to: pending[pendingIndex].key, at: base, isQueue: settings.isQueue)
         }
         return .accepted(
             baseOffset: base, logAppendTime: settings.usesLogAppendTime ? clock : -1, logStartOffset: logStart)
@@ -89,12 +95,13 @@ extension Admission {
         var rows: [ProduceItem] = []
         rows.reserveCapacity(rowCount)
         var payload: [ByteSlice] = [.empty]
-        var position = ProduceTable.headerSize + rowCount * ProduceItem.encodedSize
+        let logged = ids.seal(index: index)
+        var position = ProduceTable.headerSize + rowCount * ProduceItem.encodedSize + (logged?.encodedSize ?? 0)
         for pendingIndex in openPartitions {
             pending[pendingIndex].open.drain(into: &rows, position: &position, &payload)
             pending[pendingIndex].onSealed(index)
         }
-        payload[0] = ProduceTable(items: rows).encode()
+        payload[0] = ProduceTable(items: rows, ids: logged).encode()
         sealed.append(Sealed(index: index, pendingIndexes: openPartitions))
         transactions.onSealed(index)
         lastSealed = index
@@ -114,5 +121,6 @@ extension Admission {
         }
         sealed.removeFirst(done)
         transactions.onApplied(through: index)
+        ids.onApplied(through: index)
     }
 }

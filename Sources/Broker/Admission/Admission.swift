@@ -32,6 +32,7 @@ package struct Admission: Sendable {
     var sealed: [Sealed] = []
     var lastSealed: UInt64
     var transactions = PendingTransactions()
+    package var ids = PendingIDs()
     /// Size in bytes of the log entry that is being filled; 0 if it is empty.
     package internal(set) var openBytes = 0
     package internal(set) var openBatches = 0
@@ -54,9 +55,10 @@ package struct Admission: Sendable {
     /// - `now`: the leader's clock, in milliseconds since 1970.
     /// - `time`: range that certainly contains the current time, for checks of timestamps. If nil, `now` is used.
     /// - `mayJoin`: whether a transactional batch adds its partition to the transaction (KIP-890).
+    /// - `produced`: the message ids in `batches`. If nil, no record counts as a repeat or as an original.
     package mutating func admit(
         _ batches: ByteSlice, to key: PartitionKey, broker: Broker, now: Int64, time: ClosedRange<Int64>? = nil,
-        earlier: EarlierBatches = .unknown, mayJoin: Bool = false
+        earlier: EarlierBatches = .unknown, mayJoin: Bool = false, ids produced: ProducedIDs? = nil
     ) -> AdmissionOutcome {
         advanceClock(now, broker)
         guard let slot = broker.directory.slot(key.topic) else { return .rejected(.unknownPartition) }
@@ -85,11 +87,15 @@ package struct Admission: Sendable {
             case .decided(let outcome): return outcome
             }
         }
+        var filtered: ProducedIDs?
+        if let produced {
+            do { filtered = try removingRepeats(from: produced, broker) } catch { return .rejected(error) }
+        }
         let partition = Int(key.partition)
         let end = broker.directory.topics[slot].partitions[partition].endOffset
         let logStart = broker.directory.topics[slot].partitions[partition].logStartOffset
         return append(
-            batches, first, following, Sender(state: producer, joinsTransaction: joins),
+            batches, first, following, Sender(state: producer, joinsTransaction: joins), filtered,
             to: pendingIndex ?? makePending(key), brokerEnd: end, logStart: logStart, settings)
     }
 

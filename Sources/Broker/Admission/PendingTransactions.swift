@@ -11,7 +11,7 @@ struct PendingTransactions: Sendable {
     }
 
     /// Producers whose transaction is ended by an unapplied log entry, each with the index of that entry.
-    private var ending: [(producer: Int64, index: UInt64)] = []
+    private var ending: [(producer: Int64, commits: Bool, index: UInt64)] = []
     /// Transactional ids whose producer may be fenced by an unapplied log entry, each with the index of that entry. A
     /// nil name stands for any id.
     private var renewing: [(name: String?, index: UInt64)] = []
@@ -21,6 +21,8 @@ struct PendingTransactions: Sendable {
     private var joined: [Int64: [PartitionKey]] = [:]
 
     func isEnding(_ producer: Int64) -> Bool { ending.contains { $0.producer == producer } }
+    /// Whether the unapplied end of the producer's transaction is a commit; nil if there is no such end.
+    func endCommits(_ producer: Int64) -> Bool? { ending.first { $0.producer == producer }?.commits }
     func isRenewing(_ name: String) -> Bool { renewing.contains { $0.name ?? name == name } }
     func partitions(joinedBy producer: Int64) -> [PartitionKey] { joined[producer] ?? [] }
 
@@ -30,7 +32,7 @@ struct PendingTransactions: Sendable {
         return position < keys.count && keys[position] == key
     }
 
-    mutating func end(_ producer: Int64, index: UInt64) { ending.append((producer, index)) }
+    mutating func end(_ producer: Int64, commits: Bool, index: UInt64) { ending.append((producer, commits, index)) }
     mutating func renew(_ name: String?, index: UInt64) { renewing.append((name, index)) }
 
     mutating func join(_ key: PartitionKey, of producer: Int64) {

@@ -23,6 +23,12 @@ struct SnapshotWriter {
         }
     }
 
+    /// Adds bytes that never change, without a copy.
+    mutating func share(_ bytes: ByteSlice) {
+        if writer.count > 0 { endChunk() }
+        pieces.append(bytes)
+    }
+
     mutating func finish() -> [ByteSlice] {
         endChunk()
         return pieces

@@ -1,3 +1,5 @@
+import HoldfastRecords
+
 /// Definitions of all topic settings. Some of them get their default from a setting of the brokers (`brokerNames`).
 package enum ConfigCatalog {
     /// All settings of topics, sorted by name.
@@ -13,6 +15,15 @@ package enum ConfigCatalog {
             name: "holdfast.acks.leader", type: .string, defaultValue: "deny", rule: .oneOf(["deny", "allow"]),
             documentation: "Whether acks=1 is answered once the leader alone has a record on disk, which a change of "
                 + "leader may lose; without it, acks=1 waits for the majority."),
+        ConfigDefinition(
+            name: DedupSettings.idName, type: .string, defaultValue: "", rule: .shortText,
+            documentation: "Header or property that has a message's id for deduplication. If empty: message-id, or "
+                + "else UNIQ_KEY."),
+        ConfigDefinition(
+            name: DedupSettings.windowName, type: .long, defaultValue: "0",
+            rule: .integer(0...MessageProperties.maximumLifetime),
+            documentation: "Time in milliseconds in which a message with a known id is acknowledged, but not stored "
+                + "again; 0 turns deduplication off."),
         ConfigDefinition(
             name: "holdfast.flush", type: .string, defaultValue: "sync", rule: .oneOf(["sync", "async"]),
             documentation: "Whether a record is acknowledged once a majority has it on disk, or in memory and up to "

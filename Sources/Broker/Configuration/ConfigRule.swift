@@ -10,6 +10,8 @@ package enum ConfigRule: Hashable, Sendable {
     case version
     /// A comma-separated list of PARTITION:BROKER, or "*" for all replicas, or an empty text.
     case replicas
+    /// A text of at most 255 bytes without control characters.
+    case shortText
 
     /// Description of the accepted values for users. It completes a sentence that ends with "expected".
     package var expected: String {
@@ -20,6 +22,7 @@ package enum ConfigRule: Hashable, Sendable {
         case .listOf(let values): "a comma-separated list of " + values.joined(separator: ", ")
         case .ratio: "a number from 0 to 1"
         case .version: "a version such as 3.0 or 3.0-IV1"
+        case .shortText: "a text of at most 255 bytes without control characters"
         case .replicas: "* or a comma-separated list of PARTITION:BROKER"
         }
     }
@@ -38,6 +41,7 @@ package enum ConfigRule: Hashable, Sendable {
                 }
         case .ratio: Self.isRatio(Array(value.utf8))
         case .version: Self.isVersion(value)
+        case .shortText: value.utf8.count <= 255 && value.utf8.allSatisfy { $0 >= UInt8(ascii: " ") }
         case .replicas: value.isEmpty || value == "*" || Self.isListOfReplicas(value)
         }
     }

@@ -7,6 +7,9 @@ extension BrokerState {
             defer { directory.dropSettled(of: key.topic) }
             return directory.deleteRecords(key, before: offset)
         case .replace(let replacement): return .replaced(refused: directory.replace(replacement, index: appliedIndex))
+        case .expireIDs(let stamp):
+            dedup.expire(stamp)
+            return .done
         }
     }
 
@@ -30,6 +33,7 @@ extension BrokerState {
                         key: item.key, baseOffset: item.baseOffset, recordCount: item.recordCount, error: refusal))
             }
         }
+        if let ids = table.ids { apply(ids, rejected: rejected) }
         return rejected
     }
 }

@@ -17,12 +17,18 @@ package struct ProduceTable: Equatable, Sendable {
     /// Size of kind, version, length and row count, in bytes.
     package static let headerSize = 10
 
+    /// Bit in the encoded row count which says that `LoggedIDs` follow the rows.
+    private static let idsBit: UInt32 = 1 << 31
+
     package var items: [ProduceItem]
+    /// Message ids for the deduplication windows; nil if the entry has none.
+    var ids: LoggedIDs?
 
     package init(items: [ProduceItem]) { self.items = items }
+    init(items: [ProduceItem], ids: LoggedIDs?) { (self.items, self.ids) = (items, ids) }
 
-    /// Size of the header and the rows, in bytes.
-    package var prefixLength: Int { Self.headerSize + items.count * ProduceItem.encodedSize }
+    /// Size of the header, the rows and the ids, in bytes.
+    package var prefixLength: Int { Self.headerSize + items.count * ProduceItem.encodedSize + (ids?.encodedSize ?? 0) }
 
     /// Number of leading bytes of `payload` that `apply` needs; nil if it needs all of them. Reads only the header.
     package static func prefixLength(of payload: ByteSlice) throws(DecodeError) -> Int? {
@@ -48,8 +54,9 @@ package struct ProduceTable: Equatable, Sendable {
         var writer = ByteWriter(capacity: prefixLength + tail.count)
         writer.command(kind)
         writer.uint32(UInt32(prefixLength + tail.count))
-        writer.uint32(UInt32(items.count))
+        writer.uint32(UInt32(items.count) | (ids == nil ? 0 : Self.idsBit))
         for item in items { item.encode(into: &writer) }
+        ids?.encode(into: &writer)
         writer.bytes(tail)
         return writer.finish()
     }
@@ -70,12 +77,14 @@ package struct ProduceTable: Equatable, Sendable {
         var reader = ByteReader(payload)
         try reader.skip(2)
         let prefixLength = Int(try reader.uint32())
-        let count = Int(try reader.uint32())
+        let flaggedCount = try reader.uint32()
+        let count = Int(flaggedCount & ~idsBit)
         try reader.requireElements(count, minimumSize: ProduceItem.encodedSize)
         let tailLength = prefixLength - headerSize - count * ProduceItem.encodedSize
         if tailLength < 0 { throw .badLength(position: 2, length: Int64(prefixLength)) }
         try reader.skip(count * ProduceItem.encodedSize)
-        let tail = try reader.bytes(tailLength)
+        var tail = ByteReader(try reader.bytes(tailLength))
+        let ids = flaggedCount & idsBit == 0 ? nil : try LoggedIDs(from: &tail)
         var items: [ProduceItem] = []
         items.reserveCapacity(count)
         var position = prefixLength
@@ -86,6 +95,6 @@ package struct ProduceTable: Equatable, Sendable {
             if item.length == 0 || position > Int(UInt32.max) { throw .badValue("length", Int64(item.length)) }
             items.append(item)
         }
-        return (ProduceTable(items: items), tail)
+        return (ProduceTable(items: items, ids: ids), try tail.bytes(tail.remaining))
     }
 }

@@ -7,11 +7,14 @@ package enum RecordCommand: Equatable, Sendable {
     case delete(PartitionKey, before: Int64)
     /// Replaces stored batches by new batches, which follow the command in the log entry.
     case replace(Replacement)
+    /// Removes message ids whose time is over from the deduplication windows.
+    case expireIDs(DedupStamp)
 }
 
 extension RecordCommand {
     enum Kind: UInt8 {
         case delete = 7
+        case expireIDs = 70
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -19,10 +22,14 @@ extension RecordCommand {
         case .produce(let table): writer.bytes(table.encode())
         case .replace(let replacement): writer.bytes(replacement.encode())
         case .delete(let key, let offset): writer.command(Kind.delete, key, offset)
+        case .expireIDs(let stamp): writer.command(Kind.expireIDs, stamp)
         }
     }
 
     init(_ kind: Kind, from reader: inout ByteReader) throws(DecodeError) {
-        self = .delete(try reader.read(), before: try reader.read())
+        switch kind {
+        case .delete: self = .delete(try reader.read(), before: try reader.read())
+        case .expireIDs: self = .expireIDs(try reader.read())
+        }
     }
 }

@@ -6,10 +6,13 @@ import HoldfastRecords
 package struct QueueBatch: Sendable {
     package let key: PartitionKey
     let bytes: ByteSlice
+    /// Ids that the records have reserved (`PendingIDs.reserve`).
+    let ids: [RecordID]
 
-    package init(_ key: PartitionKey, bytes: ByteSlice) {
+    package init(_ key: PartitionKey, bytes: ByteSlice, ids: [RecordID] = []) {
         self.key = key
         self.bytes = bytes
+        self.ids = ids
     }
 }
 
@@ -29,7 +32,9 @@ extension Admission {
         var touched: [Int] = []
         for batch in batches {
             let key = batch.key
-            guard let base = endOffset(of: key, broker) else { continue }
+            let base = endOffset(of: key, broker)
+            ids.add(batch, at: base)
+            guard let base else { continue }
             let pendingIndex = makePending(key)
             let count = UInt32(bitPattern: RecordBatchFields(batch.bytes).recordCount)
             RecordBatch.assign(baseOffset: base, leaderEpoch: leaderEpoch, in: batch.bytes)
@@ -42,6 +47,7 @@ extension Admission {
             pending[pendingIndex].endOffset = base + Int64(count)
             if touched.last != pendingIndex { touched.append(pendingIndex) }
         }
+        update.table.ids = ids.seal(index: index)
         let fields = update.tail
         update.table.assignPositions(after: fields.count)
         payload[0] = update.table.encode(.queueUpdate, tail: fields)

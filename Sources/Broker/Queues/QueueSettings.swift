@@ -21,7 +21,7 @@ package struct QueueSettings: Equatable, Sendable {
     package static let compared: [ByteString] = [
         "x-expires", "x-message-ttl", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-max-length",
         "x-max-length-bytes", "x-overflow", "x-max-priority", "x-single-active-consumer", "x-delivery-limit",
-        "x-dead-letter-strategy",
+        "x-dead-letter-strategy", "x-dedup-window-ms", "x-dedup-id",
     ]
     /// Arguments that only RabbitMQ streams have. They are refused: a client that sets them expects retention by age or
     /// size, which queues do not have.
@@ -51,6 +51,8 @@ package struct QueueSettings: Equatable, Sendable {
     /// Maximum number of redeliveries of a message after failed deliveries; nil for no limit.
     package private(set) var deliveryLimit: Int64?
     package private(set) var hasSingleActiveConsumer = false
+    /// Settings with which the queue's topic begins: those of deduplication.
+    package private(set) var topicSettings: [ConfigChange] = []
     /// The first invalid argument; nil if all are valid. Invalid arguments are ignored.
     package private(set) var invalidArgument: InvalidArgumentError?
 
@@ -90,6 +92,9 @@ package struct QueueSettings: Equatable, Sendable {
             isAtLeastOnce = try field.choice(of: ["at-most-once", "at-least-once"]) == "at-least-once"
         case "x-dead-letter-exchange": deadLetterExchange = try field.shortText()
         case "x-dead-letter-routing-key": deadLetterKey = try field.shortText()
+        case "x-dedup-window-ms":
+            topicSettings.append(.init(name: DedupSettings.windowName, value: "\(try field.integer(in: 0...longest))"))
+        case "x-dedup-id": topicSettings.append(.init(name: DedupSettings.idName, value: "\(try field.shortText())"))
         case "x-queue-type":
             isQuorum = try field.choice(of: ["quorum", "classic", "undefined"]) == "quorum"
             // Quorum queues have the priorities of RabbitMQ 4.3. RabbitMQ 4.2 has only two: up to 4, and above 4.

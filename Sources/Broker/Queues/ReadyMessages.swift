@@ -84,7 +84,10 @@ package struct ReadyMessages: Sendable {
         redeliveredBelow = min(queue.deliveredLimit, inherited ?? partition.endOffset)
         proposed = queue.deliveredLimit
         end = partition.logStartOffset
-        if let last = queue.settled.last { (ready, end) = (queue.settled.complement(in: end..<last), last + 1) }
+        if let last = queue.settled.last {
+            let stable = end..<min(last + 1, partition.lastStableOffset)
+            (ready, end) = (queue.settled.complement(in: stable), stable.upperBound)
+        }
         logged = queue.attempts
         update(queue, partition)
     }
@@ -95,7 +98,13 @@ package struct ReadyMessages: Sendable {
         if !logged.isEmpty { logged.remove(0..<partition.logStartOffset) }
         deliveredLimit = queue.deliveredLimit
         start = partition.logStartOffset
+        var next = end
         extend(to: partition.lastStableOffset)
+        // The gaps that repeats leave are settled from the start.
+        while next < end, let gap = queue.settled.first(from: next) {
+            next = queue.settled.firstAbsent(from: gap)
+            ready.remove(gap..<next)
+        }
         // Only Kafka's DeleteRecords moves the log start past ready messages.
         guard let first = ready.first, first < start else { return 0 }
         let before = ready.count

@@ -10,7 +10,8 @@ extension TopicDirectory {
         case .delete(let topic): delete(topic, index: index)
         case .addPartitions(let topic, let total): addPartitions(topic, total: total)
         case .configure(let topic, let changes, let replacesAll):
-            configure(topic, changes, replacesAll: replacesAll, defaults: defaults)
+            validateConfigure(topic, changes, replacesAll, level).map { .refused($0) }
+                ?? configure(topic, changes, replacesAll: replacesAll, defaults: defaults)
         }
     }
 
@@ -22,7 +23,8 @@ extension TopicDirectory {
                 ?? .topicCreated(number: nextNumber)
         case .addPartitions(let topic, let total):
             validateAddPartitions(topic, total: total).map { .refused($0) } ?? .done
-        case .configure(let topic, let changes, _): validateConfigure(topic, changes).map { .refused($0) } ?? .done
+        case .configure(let topic, let changes, let replacesAll):
+            validateConfigure(topic, changes, replacesAll, level).map { .refused($0) } ?? .done
         case .delete(let topic): deletableSlot(topic) == nil ? .refused(.unknownTopic) : .done
         }
     }
@@ -100,16 +102,20 @@ extension TopicDirectory {
     private mutating func configure(
         _ topic: UInt32, _ changes: [ConfigChange], replacesAll: Bool, defaults: [ConfigEntry]
     ) -> ApplyResult {
-        if let refusal = validateConfigure(topic, changes) { return .refused(refusal) }
         guard let slot = slot(topic) else { return .refused(.unknownTopic) }
         topics[slot].overrides = topics[slot].overrides.applying(changes, replacesAll: replacesAll)
+        if topics[slot].queue != nil { return .done }
         topics[slot].settings = TopicSettings(topics[slot].overrides, defaults: defaults)
         return .done
     }
 
-    private func validateConfigure(_ topic: UInt32, _ changes: [ConfigChange]) -> BrokerError? {
+    private func validateConfigure(
+        _ topic: UInt32, _ changes: [ConfigChange], _ replacesAll: Bool, _ level: ClusterLevel
+    ) -> BrokerError? {
         guard let slot = slot(topic) else { return .unknownTopic }
-        return topics[slot].queue != nil ? .topicIsQueue : changes.map(\.name).duplicateNameError
+        let suitsQueue = level >= .sessions && !replacesAll && !topics[slot].settings.isInternal && !changes.isEmpty
+            && changes.allSatisfy { DedupSettings.names.contains($0.name) }
+        return topics[slot].queue != nil && !suitsQueue ? .topicIsQueue : changes.map(\.name).duplicateNameError
     }
 
     /// Calculates the settings of all topics again, because their defaults have changed.

@@ -84,7 +84,7 @@ extension Admission {
         end.table.assignPositions(after: end.encode().count - end.table.prefixLength)
         payload[0] = end.encode()
         sealed.append(Sealed(index: index, pendingIndexes: marked))
-        transactions.end(end.producer.id, index: index)
+        transactions.end(end.producer.id, commits: end.commits, index: index)
         lastSealed = index
         return payload
     }

@@ -78,6 +78,7 @@ extension BrokerState {
             directory.appendMarker(
                 marker, index: appliedIndex, epoch: LeaderEpochs.epoch(of: appliedTerm), commits: end.commits)
         }
+        dedup.apply(end)
         if end.commits {
             for group in transactions[slot].groups { _ = commit(group.offsets, of: group.group) }
         }

@@ -2,18 +2,20 @@ import HoldfastBytes
 
 extension Command {
     static let outcome = Command(
-        "outcome", "check whether a record of an idempotent producer is stored",
+        "outcome", "check whether a message is stored, by its id or its sequence number",
         flags: [
-            Flag("producer-id", "P", "id of the producer", need: .required),
-            Flag("epoch", "E", "epoch of the producer", need: .required),
-            Flag("sequence", "S", "sequence number of the record in its partition", need: .required),
-            Flag("topic", "T", "topic of the record", need: .required),
-            Flag("partition", "N", "partition of the record", need: .required),
+            Flag("topic", "T", "topic or queue of the record", need: .required),
+            Flag("message-id", "ID", "id of the message, if the topic has deduplication; \\xNN is one byte"),
+            Flag("producer-id", "P", "id of the idempotent producer"),
+            Flag("epoch", "E", "epoch of the producer"),
+            Flag("sequence", "S", "sequence number of the record in its partition"),
+            Flag("partition", "N", "partition of the record"),
             Flag("search-bytes", "BYTES", "how much of the partition to search at most", default: "67108864"),
             .json,
         ] + Flag.adminCluster,
         details: """
-            Use this if a producer has not received the acknowledgement of a record. The answer is one of:
+            Use this if a producer has not received the acknowledgement of a record. Name the record by
+            --message-id, or by --producer-id, --epoch, --sequence and --partition. The answer is one of:
 
             committed  The record is stored by a majority of the nodes. The answer names its offset and log entry.
             pending    The record is not committed yet, but still can be: it waits for a majority in the leader's log,
@@ -23,6 +25,9 @@ extension Command {
                        the producer, one day after its last record in the partition.
             unknown    The records that would give the answer are deleted, cannot be read now, or are further back than
                        --search-bytes.
+
+            With --message-id, "absent" means that the topic's window has no such message, so sending it would store
+            it. "unknown" means that deduplication is off, or that the memory limit has shortened the window.
 
             A committed record may have been deleted since. The exit code is 0 for each of these answers.
             """
@@ -41,6 +46,13 @@ private struct OutcomeQuery {
     init(_ arguments: Arguments) throws(CommandError) {
         nodes = try AdminNodes(arguments)
         let topic = try arguments.topic()
+        if arguments.has("message-id") {
+            let others = ["producer-id", "epoch", "sequence", "partition", "search-bytes"]
+            if let other = others.first(where: arguments.has) { throw .usage("give --message-id or --\(other)") }
+            let id = AdminNodes.percentEncoded(try arguments.text("message-id"))
+            path = "/outcome?topic=\(AdminNodes.percentEncoded(topic))&message-id=\(id)"
+            return
+        }
         path = "/outcome?producer-id=\(try arguments.integer("producer-id", in: 0...Int.max))"
             + "&epoch=\(try arguments.integer("epoch", in: 0...Int(Int16.max)))"
             + "&sequence=\(try arguments.integer("sequence", in: 0...Int(Int32.max)))"
@@ -54,7 +66,7 @@ private struct OutcomeQuery {
     static func describe(_ document: JSONValue) -> String {
         let outcome = document["outcome"]?.text ?? "?"
         var parts: [String] = []
-        for (name, title) in [("offset", "offset"), ("index", "entry"), ("term", "term")] {
+        for (name, title) in [("partition", "partition"), ("offset", "offset"), ("index", "entry"), ("term", "term")] {
             if let number = document[name]?.int { parts.append("\(title) \(number)") }
         }
         let from = document["from"]?.int ?? 0
@@ -62,6 +74,9 @@ private struct OutcomeQuery {
         case "deleted": parts.append("records below offset \(from) are deleted")
         case "search-bytes": parts.append("records below offset \(from) were not looked at")
         case "unreadable": parts.append("offset \(from) cannot be read now")
+        case "open-transaction": parts.append("its transaction is open")
+        case "dedup-off": parts.append("the topic remembers no ids; set holdfast.dedup.window.ms")
+        case "window-shortened": parts.append("the memory limit has shortened the window")
         default: break
         }
         return parts.isEmpty ? outcome : outcome + ": " + parts.joined(separator: ", ")

@@ -2,7 +2,7 @@
 
 import { history, sparkline } from "./chart.js";
 import { h } from "./dom.js";
-import { count, rate, sentence } from "./format.js";
+import { count, duration, rate, sentence } from "./format.js";
 import { icon } from "./icons.js";
 import { changed, go, link, route } from "./route.js";
 
@@ -47,6 +47,14 @@ export const parent = (view, label) => [h("a", { href: link(view) }, label), " /
 /** A strip of [label, value] pairs. */
 export const figures = (...pairs) =>
   h("dl.card.figures", pairs.map(([label, value]) => h("div", h("dt", label), h("dd", value))));
+
+/** The deduplication window of a topic or queue; nothing if it has none. */
+export const dedupFigures = ({ dedup }) => dedup && [
+  dedup.shortened && notice("warning", "The memory limit has shortened the deduplication window.",
+    "A late repeat is stored again. Raise dedup-bytes on all nodes, or choose a shorter window."),
+  figures(["Deduplication window", duration(dedup.windowMilliseconds)], ["Message ids", count(dedup.ids)],
+    ["Repeats, not stored", count(dedup.repeats)]),
+];
 
 /** A list of [label, value] pairs. Pairs that are false or null are left out. */
 export const facts = (pairs) =>

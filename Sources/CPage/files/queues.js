@@ -7,8 +7,8 @@ import { h } from "./dom.js";
 import { age, brief, bytes, count, plural, printable, rate } from "./format.js";
 import { messagesPanel } from "./messages.js";
 import {
-  amount, badge, button, card, counter, empty, facts, figures, flow, heading, listing, loaded, menu, muted,
-  notice, pageOfRows, parent, state, table, tabs,
+  amount, badge, button, card, counter, dedupFigures, empty, facts, figures, flow, heading, listing, loaded, menu,
+  muted, notice, pageOfRows, parent, state, table, tabs,
 } from "./parts.js";
 import { queueLink, route } from "./route.js";
 
@@ -119,6 +119,7 @@ export function queueView() {
           ["Oldest", age(queue.oldestMilliseconds)], ["Size", bytes(queue.bytes)],
           ...(queue.dropped > 0 ? [["Dropped", count(queue.dropped)]] : []),
           ...lines.slice(0, 2).map(({ label, series, tone }) => [label, flow(series, tone)])),
+        dedupFigures(queue),
         tabs(
           { id: "messages", label: "Messages", content: messages },
           { id: "traffic", label: "Traffic", content: () => traffic(queue, waiting, lines) },

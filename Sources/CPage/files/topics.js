@@ -8,8 +8,8 @@ import { byteRate, bytes, count, duration, plural, rate } from "./format.js";
 import { groupColumns } from "./groups.js";
 import { messagesPanel } from "./messages.js";
 import {
-  amount, badge, button, card, counter, empty, figures, flow, heading, listing, loaded, menu, muted, PAGE_ROWS,
-  pageOfRows, pager, parent, table, tabs,
+  amount, badge, button, card, counter, dedupFigures, empty, figures, flow, heading, listing, loaded, menu, muted,
+  PAGE_ROWS, pageOfRows, pager, parent, table, tabs,
 } from "./parts.js";
 import { link, route } from "./route.js";
 
@@ -63,6 +63,7 @@ export function topicView() {
       figures(["Messages", count(topic.records)], ["Size", bytes(topic.bytes)], ["Retention", retention(topic)],
         ["Confirmed on", plural(topic.copies, "node")], ["In", flowIn(topic, topic)],
         ["Out", flowOut(topic, topic)]),
+      dedupFigures(topic),
       tabs(
         { id: "messages", label: "Messages", content: () => messagesPanel(source) },
         { id: "traffic", label: "Traffic", content: () => charts },

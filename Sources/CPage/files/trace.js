@@ -2,14 +2,14 @@
 
 import { poll } from "./api.js";
 import { h } from "./dom.js";
-import { count, plural, sentence } from "./format.js";
+import { count, duration, plural, sentence } from "./format.js";
 import { icon } from "./icons.js";
 import { messageParts, oneMessage } from "./message.js";
 import { card, empty, field, heading, loaded, muted, notice, submitted } from "./parts.js";
 import { go, link, route } from "./route.js";
 
 export function traceView() {
-  const { topic, partition = 0, offset, producer, epoch, sequence, vhost, id } = route();
+  const { topic, partition = 0, offset, producer, epoch, sequence, vhost, id, message } = route();
   const number = (label, name, value) => field(label, name, { type: "number", min: 0, value, required: true });
   const form = (...fields) => h("form.inline", { onsubmit: submitted((values) => go(link("trace", values))) },
     field("Topic", "topic", { value: topic, required: true }), number("Partition", "partition", partition), fields,
@@ -22,6 +22,11 @@ export function traceView() {
         h("summary", "No offset, because an idempotent producer got no answer? Ask by its sequence number."),
         form(number("Producer id", "producer", producer), number("Epoch", "epoch", epoch ?? 0),
           number("Sequence", "sequence", sequence))),
+      h("details", { open: Boolean(message) },
+        h("summary", "Only the id that its producer gave it? A topic or queue with deduplication knows it."),
+        h("form.inline", { onsubmit: submitted((values) => go(link("trace", values))) },
+          field("Topic or queue", "topic", { value: topic, required: true }),
+          field("Message id", "message", { value: message, required: true }), h("button.button.primary", "Ask"))),
       h("details", { open: Boolean(id) },
         h("summary", "Only an offset message id of RocketMQ? It names the topic, too."),
         h("form.inline", { onsubmit: submitted((values) => go(link("trace", values))) },
@@ -30,6 +35,8 @@ export function traceView() {
     !topic && !id && empty("Name a message here", "Or open one in a topic or queue, and choose Trace."),
     topic && offset && loaded(poll("trace", { topic, partition, offset }), (trace) => result(trace, vhost)),
     topic && producer && loaded(poll("outcome", record), (answer) => outcome(answer, topic, partition)),
+    topic && message
+      && loaded(poll("outcome", { topic, "message-id": message }), (found) => outcome(found, topic, found.partition)),
   ];
 }
 
@@ -38,13 +45,20 @@ function traceFound({ topic, messages: [message] }) {
   return loaded(poll("trace", { topic, partition: message.partition, offset: message.offset }), result);
 }
 
-function outcome({ outcome, offset, reason }, topic, partition) {
+const REASONS = {
+  "dedup-off": "The topic remembers no ids. Set holdfast.dedup.window.ms.",
+  "window-shortened": "The memory limit has shortened the deduplication window.",
+};
+
+function outcome({ outcome, offset, reason, windowMilliseconds }, topic, partition) {
   const trace = h("a", { href: link("trace", { topic, partition, offset }) }, `Trace offset ${offset}`);
   switch (outcome) {
     case "committed": return notice("ok", "Yes, it has committed.", "Do not send it again.", trace);
     case "pending": return notice("warning", "Not yet.", "It has not committed, but it still can.");
     case "never": return notice("critical", "No.", "It has not committed, and late copies will be refused.");
-    default: return notice("warning", "That is not known.", reason && sentence(reason));
+    case "absent":
+      return notice("critical", `Not in the last ${duration(windowMilliseconds)}.`, "If you send it, it is stored.");
+    default: return notice("warning", "That is not known.", reason && (REASONS[reason] ?? sentence(reason)));
   }
 }
 

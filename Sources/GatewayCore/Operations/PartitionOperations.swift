@@ -22,10 +22,14 @@ package struct PartitionOperations {
         }
         let write = SingleWrite(hub, key, deadline: deadline ?? hub.defaultDeadline, completion)
         guard let rules = RecordRules(for: batches, topic: key.topic, hub) else {
-            return write.start(batches, level: level, rejection: nil)
+            return write.start(batches, level: level, check: nil)
         }
-        hub.replica.compute(RecordCheck.job([.init(position: 0, rules: rules)], [batches], hub)) {
-            write.start(batches, level: level, rejection: $0.error(at: 0))
+        hub.replica.compute(RecordCheck.job([.init(position: 0, rules: rules)], [batches], hub)) { [unowned hub] in
+            // The ids are useless if the topic's settings or the leader have changed meanwhile.
+            guard rules.hasher == hub.replica.leader?.idHasher(ofTopic: key.topic) else {
+                return completion(.failure(.notLeader))
+            }
+            write.start(batches, level: level, check: $0)
         }
     }
 
@@ -73,9 +77,12 @@ private final class SingleWrite: WriteTrackerDelegate {
         tracker = WriteTracker(hub)
     }
 
-    func start(_ batches: ByteSlice, level: AcknowledgementLevel, rejection: OperationError?) {
+    func start(_ batches: ByteSlice, level: AcknowledgementLevel, check: RecordCheck?) {
+        if let job = check?.compressionJob(hub) {
+            return hub.replica.compute(job) { [self] in start(batches, level: level, check: $0) }
+        }
         var write = Write(level, hub)
-        let result = write.append(batches, to: key, rejection: rejection)
+        let result = write.append(batches, to: key, rejection: check?.error(at: 0), ids: check?.ids(at: 0))
         guard case .success(let records) = result, let condition = write.condition(deadline: deadline) else {
             return completion(result)
         }

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastCompression
 import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
@@ -14,6 +15,8 @@ package struct RecordRules: Equatable, Sendable {
     let needsKeys: Bool
     /// Limits for the timestamps of the records; nil if they need no check.
     let timestamps: TimestampLimits?
+    /// Hasher for the ids of the messages; nil if deduplication is off.
+    let hasher: IDHasher?
 }
 
 extension RecordRules {
@@ -21,14 +24,15 @@ extension RecordRules {
     package init?(for batches: ByteSlice, topic: UInt32, _ hub: GatewayHub) {
         let settings = hub.broker.settings(ofTopic: topic)
         let checksTime = Self.mustCheckTimestamps(of: batches, settings, hub)
-        guard checksTime || settings.isQueue || settings.compacts && RecordBatch.hasCompressed(batches),
-            hub.replica.leader != nil
+        let hasher = hub.replica.leader?.idHasher(ofTopic: topic)
+        let checksKeys = settings.compacts && RecordBatch.hasCompressed(batches)
+        guard checksTime || checksKeys || hasher != nil || settings.isQueue, hub.replica.leader != nil
         else { return nil }
         let maximumBytes = settings.maximumMessageBytes
         self.init(
             maximumBytes: maximumBytes,
             maximumBody: settings.isQueue ? hub.replica.settings.maximumBodyBytes : nil,
-            needsKeys: settings.compacts, timestamps: checksTime ? settings.timestampLimits : nil)
+            needsKeys: settings.compacts, timestamps: checksTime ? settings.timestampLimits : nil, hasher: hasher)
     }
 
     /// Whether the timestamps of single records must be checked. By default only a batch's largest timestamp is
@@ -63,7 +67,13 @@ package struct RecordCheck: Sendable {
     /// Maximum size of the uncompressed records that the event loop checks itself for one request, in bytes.
     private static let maximumInlineBytes = 32 << 10
 
+    /// Maximum number of times that a request is compressed again, because other requests have changed its repeats.
+    private static let maximumCompressions = 3
+
     package let items: [Item]
+    /// Message ids for each of `items`; nil for an item with an error or without deduplication.
+    private var produced: [ProducedIDs?] = []
+    private var compressions = 0
     /// Errors by `Item.position`.
     private var errors: [Int: BrokerError] = [:]
     /// Whether the timestamps were checked against the clocks of a majority, and not only the leader's clock.
@@ -76,7 +86,12 @@ package struct RecordCheck: Sendable {
         isTimeConfirmed = plausible != nil
         let time = plausible ?? now...now
         var inspector = RecordInspector(now: min(now, time.lowerBound)...max(now, time.upperBound))
-        for (item, batches) in zip(items, batches) { errors[item.position] = inspector.error(in: batches, item.rules) }
+        for (item, batches) in zip(items, batches) {
+            var ids = item.rules.hasher.map(ProducedIDs.init)
+            let error = inspector.error(in: batches, item.rules, ids: &ids)
+            if let error { errors[item.position] = error }
+            produced.append(error == nil ? ids : nil)
+        }
     }
 
     /// Makes the job that reads all records; any thread can run it. `batches` has one element for each of `items`.
@@ -88,6 +103,40 @@ package struct RecordCheck: Sendable {
     /// Whether the job for `batches` is short enough for the event loop.
     package static func canRunInline(_ batches: [ByteSlice]) -> Bool {
         batches.reduce(0) { $0 + $1.count } <= maximumInlineBytes && !batches.contains(where: RecordBatch.hasCompressed)
+    }
+
+    /// Makes the job that removes the repeats from compressed batches; nil if the request can be appended now.
+    package func compressionJob(_ hub: GatewayHub) -> (@Sendable () -> RecordCheck)? {
+        guard produced.contains(where: { $0?.batches.contains { $0.header.codec != CompressionCodec.none } ?? false }),
+            compressions < Self.maximumCompressions, let leader = hub.replica.leader
+        else { return nil }
+        var earlier: Set<IDDigest>? = []
+        var removals: [(item: Int, batch: Int, positions: [UInt32])] = []
+        for case (let item, let ids?) in produced.enumerated() {
+            for (number, batch) in ids.batches.enumerated() {
+                guard let positions = leader.repeats(in: batch, of: ids.hasher.topic, earlier: &earlier) else { break }
+                if batch.needsCompression(toRemove: positions) { removals.append((item, number, positions)) }
+            }
+        }
+        if removals.isEmpty { return nil }
+        return { [removals] in
+            var check = self
+            check.compressions += 1
+            for (item, batch, positions) in removals {
+                do {
+                    try check.produced[item]?.batches[batch].remove(positions, compress: Compression.compress)
+                } catch {
+                    (check.errors[items[item].position], check.produced[item]) = (.unreadableRecords, nil)
+                }
+            }
+            return check
+        }
+    }
+
+    /// Message ids of the partition at `position`; nil if deduplication is off.
+    package func ids(at position: Int) -> ProducedIDs? {
+        let item = items.lowerBound { $0.position < position }
+        return item < items.count && items[item].position == position ? produced[item] : nil
     }
 
     /// Error for the partition at `position`; nil if its records have passed the check.

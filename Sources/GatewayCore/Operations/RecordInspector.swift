@@ -15,6 +15,10 @@ struct RecordInspector {
     /// Decompressed bytes that are still allowed for this request.
     private var remainingBytes = Self.maximumRequestBytes
 
+    /// Maximum number of message ids in one request. The event loop looks all of them up in one turn.
+    private static let maximumIDs = 1 << 17
+    private var remainingIDs = Self.maximumIDs
+
     /// Maximum number of records that an error names.
     private static let maximumReported = 1_000
     /// Range that contains the present time, in milliseconds since 1970.
@@ -22,17 +26,24 @@ struct RecordInspector {
 
     init(now: ClosedRange<Int64>) { self.now = now }
 
-    /// Returns the first error in `batches`; nil if there is none. Stops at a batch above `rules.maximumBytes`, which
-    /// `Leader.admit` refuses later.
-    mutating func error(in batches: ByteSlice, _ rules: RecordRules) -> BrokerError? {
+    /// Returns the first error in `batches`; nil if there is none. Adds the batches to `ids`.
+    mutating func error(in batches: ByteSlice, _ rules: RecordRules, ids: inout ProducedIDs?) -> BrokerError? {
         var rest = batches
         do {
             while !rest.isEmpty {
                 let header = try RecordBatch.validateFirst(rest)
-                if header.totalLength > rules.maximumBytes { return nil }
-                if let found = try firstError(inBatch: rest, header, rules) { return found }
+                if header.totalLength > rules.maximumBytes {
+                    return .messageTooLarge(size: header.totalLength, limit: rules.maximumBytes)
+                }
+                let body = try body(of: rest, header)
+                if let found = try firstError(in: body, header, rules) { return found }
+                try ids?.add(rest.slice(0, header.totalLength), header, body: body)
+                if let count = ids?.count, count > remainingIDs {
+                    return count > Self.maximumIDs ? .tooManyIDs(limit: Self.maximumIDs) : .entryFull
+                }
                 rest = rest.dropFirst(header.totalLength)
             }
+            remainingIDs -= ids?.count ?? 0
             return nil
         } catch let error as RecordError {
             return .invalidBatch(error)
@@ -44,11 +55,12 @@ struct RecordInspector {
         }
     }
 
-    private mutating func firstError(
-        inBatch batch: ByteSlice, _ header: RecordBatchHeader, _ rules: RecordRules
+    private func firstError(
+        in body: ByteSlice, _ header: RecordBatchHeader, _ rules: RecordRules
     ) throws -> BrokerError? {
         let isQueue = rules.maximumBody != nil
-        var records = RecordIterator(header: header, body: try body(of: batch, header), skipsHeaders: !isQueue)
+        guard isQueue || rules.needsKeys || rules.timestamps != nil else { return nil }
+        var records = RecordIterator(header: header, body: body, skipsHeaders: !isQueue)
         if isQueue { records.maximumHeaderBytes = QueueMessage.maximumHeaderBytes }
         var (withoutKey, badTimestamps): ([Int32], [Int32]) = ([], [])
         var firstBadTimestamp: Int64?

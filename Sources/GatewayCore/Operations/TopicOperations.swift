@@ -53,7 +53,7 @@ package struct TopicOperations {
         try checkNotReserved(name)
         // Refuse without a command, so that repeated requests do not fill the log.
         if hub.broker.topicNumber(named: name) != nil { throw .refused(.topicExists(name: name)) }
-        let entries = try Self.validated(configs).compactMap { config in
+        let entries = try validated(configs, of: name).compactMap { config in
             config.value.map { ConfigEntry(name: config.name, value: $0) }
         }
         return TopicPlan(name: name, id: makeID(), partitionCount: UInt32(clamping: partitions), configs: entries)
@@ -74,7 +74,8 @@ package struct TopicOperations {
         let topic = try findConfigurable(name)
         // As in Kafka, an unknown setting can be deleted. Tools delete all settings that they may have set.
         let known = changes.filter { $0.value != nil || ConfigCatalog.all.definition(of: $0.name) != nil }
-        return .topics(.configure(topic: topic.number, changes: try Self.validated(known), replacesAll: replacesAll))
+        let valid = try validated(known, of: name)
+        return .topics(.configure(topic: topic.number, changes: valid, replacesAll: replacesAll))
     }
 
     /// Finds a topic for a request about its settings. The spelling of the name is checked only if there is no such
@@ -108,7 +109,7 @@ package struct TopicOperations {
     }
 
     /// Checks names and values, and returns the values in the form that the log stores.
-    private static func validated(_ configs: [ConfigChange]) throws(OperationError) -> [ConfigChange] {
+    private func validated(_ configs: [ConfigChange], of topic: String) throws(OperationError) -> [ConfigChange] {
         var seen: Set<String> = []
         return try configs.map { config throws(OperationError) in
             let name = config.name
@@ -118,7 +119,9 @@ package struct TopicOperations {
             }
             guard let value = config.value.map(definition.type.normalized) else { return config }
             if let error = ConfigCatalog.all.refusal(of: name, value: value) { throw .refused(error) }
-            return ConfigChange(name: name, value: value)
+            let change = ConfigChange(name: name, value: value)
+            if let error = hub.broker.dedupRefusal(of: [change], forTopic: topic) { throw .refused(error) }
+            return change
         }
     }
 }

@@ -47,9 +47,10 @@ package struct Write {
     }
 
     /// Appends the batches of one partition, and extends the condition for the acknowledgement. `rejection` is the
-    /// error from a `RecordCheck`, if any. For `earlier` and `mayJoin`, see `Admission.admit`.
+    /// error from a `RecordCheck`, if any, and `ids` are from the same check. For `earlier` and `mayJoin`, see
+    /// `Admission.admit`.
     package mutating func append(
-        _ batches: ByteSlice, to key: PartitionKey, rejection: OperationError? = nil,
+        _ batches: ByteSlice, to key: PartitionKey, rejection: OperationError? = nil, ids: ProducedIDs? = nil,
         earlier: EarlierBatches = .unknown, mayJoin: Bool = false
     ) -> Result<AppendedRecords, OperationError> {
         let settings = replica.broker.settings(ofTopic: key.topic)
@@ -64,9 +65,12 @@ package struct Write {
         let duplicatesWait = copies > 0 || hub.holdsAcknowledgements
         defer { if !isTransactional, required.lastIndex > 0 { hub.hold?.awaited[key] = required.lastIndex } }
         guard let leader = replica.leader else { return .failure(.notLeader) }
-        switch leader.admit(batches, to: key, earlier: earlier, mayJoin: mayJoin) {
+        let repeats = leader.repeatCount
+        switch leader.admit(batches, to: key, earlier: earlier, mayJoin: mayJoin, ids: ids) {
         case nil: return .failure(.notLeader)
         case .accepted(let offset, let time, let start):
+            // A repeat waits until its original is committed.
+            if leader.repeatCount != repeats { required.isLeaderEnough = false }
             required.lastIndex = leader.openEntryIndex
             required.firstIndex = min(required.firstIndex, required.lastIndex)
             return .success(.init(baseOffset: offset, logAppendTime: time, logStartOffset: start, isDuplicate: false))

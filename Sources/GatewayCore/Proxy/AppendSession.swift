@@ -46,8 +46,13 @@ final class AppendSession: WriteTrackerDelegate {
         let owners = halfMessages?.owners(in: batch, for: id.key) ?? []
         if let owner = halfMessages?.firstWithoutRoom(of: owners) { return report(.exceedsShare(owner: owner), id) }
         var write = Write(.quorum, hub)
+        // The batch is not compressed, so the check is short.
+        let check = RecordRules(for: batch, topic: id.key.topic, hub).map {
+            RecordCheck.job([.init(position: 0, rules: $0)], [batch], hub)()
+        }
+        let rejection = rejection(for: id.key) ?? check?.error(at: 0)
         // With `missing`, a batch is never stored without the batch before it.
-        switch write.append(batch, to: id.key, rejection: rejection(of: batch, for: id.key), earlier: .missing) {
+        switch write.append(batch, to: id.key, rejection: rejection, ids: check?.ids(at: 0), earlier: .missing) {
         // A node sends a batch only once. So a duplicate means that another client has used this producer id.
         case .success(let records) where records.isDuplicate: report(.notStored(.refused(.duplicateSequence)), id)
         case .success(let records):
@@ -57,16 +62,15 @@ final class AppendSession: WriteTrackerDelegate {
         }
     }
 
-    /// Checks the rules that `Write` leaves to its caller. The batch is not compressed, so the check is short.
-    private func rejection(of batch: ByteSlice, for key: PartitionKey) -> OperationError? {
+    /// Checks the rules that `Write` leaves to its caller, except those for single records.
+    private func rejection(for key: PartitionKey) -> OperationError? {
         if let error = Write.error(on: hub.replica) { return error }
         do throws(OperationError) {
             if let name = hub.broker.name(ofTopic: key.topic) { try hub.topics.checkNotReserved(name) }
         } catch {
             return error
         }
-        guard let rules = RecordRules(for: batch, topic: key.topic, hub) else { return nil }
-        return RecordCheck.job([.init(position: 0, rules: rules)], [batch], hub)().error(at: 0)
+        return nil
     }
 
     /// Reports whether a batch from an earlier connection is in the log. If it is not, it never will be: this leader

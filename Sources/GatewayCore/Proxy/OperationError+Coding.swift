@@ -16,7 +16,7 @@ extension OperationError: BinaryCodable {
             .transactionMismatch, .unreadableRecords, .invalidTransactionState, .unknownTransaction, .producerFenced,
             .concurrentTransactions, .transactionTooLarge, .tooManyTransactions, .duplicateSequence, .unknownGroup,
             .groupNotEmpty, .offsetsExhausted, .topicIsQueue, .queueFull, .unknownExchange, .exchangeInUse, .entryFull,
-            .staleReplacement,
+            .staleReplacement, .originalInTransaction,
         ].map(OperationError.refused)
 
     private var parts: Parts {
@@ -44,6 +44,7 @@ extension OperationError: BinaryCodable {
         case .tooMany(let things, let limit): (18, [things], [Int64(limit)])
         case .levelTooLow(let needed, let current): (19, [], [Int64(needed.rawValue), Int64(current.rawValue)])
         case .offsetMismatch(let expected, let found): (20, [], [expected, found])
+        case .tooManyIDs(let limit): (70, [], [Int64(limit)])
         // Only `invalidBatch` is left. The nodes build the batches themselves, so its details help no client.
         default: Self.refused(.unreadableRecords).parts
         }
@@ -94,6 +95,7 @@ extension OperationError: BinaryCodable {
                 needed: ClusterLevel(rawValue: .init(clamping: first)),
                 current: ClusterLevel(rawValue: .init(clamping: second)))
         case 20: .offsetMismatch(expected: numbers[0], found: numbers[1])
+        case 70: .tooManyIDs(limit: first)
         default: nil
         }
     }

@@ -87,7 +87,8 @@ extension KafkaSession {
     ) -> ProduceResponse.Partition {
         gateway.metrics.produceErrors += 1
         if code == .kafkaStorageError { gateway.metrics.refusedForSpace += 1 }
-        if code == .notEnoughReplicas { gateway.metrics.notEnoughReplicas += 1 }
+        // With a message, the code stands for `originalInTransaction`.
+        if code == .notEnoughReplicas, message == nil { gateway.metrics.notEnoughReplicas += 1 }
         if code == .notEnoughReplicasAfterAppend { gateway.metrics.notEnoughReplicasAfterAppend += 1 }
         return .init(
             index: partition, errorCode: code, baseOffset: -1, errorMessage: message,

@@ -9,7 +9,11 @@ extension KafkaSession {
     func holdForRecordCheck(_ request: ProduceRequest, frame: ByteSlice) -> Bool {
         let items = itemsToCheck(request)
         if items.isEmpty { recordCheck = nil }
-        if items.isEmpty || items == recordCheck?.items { return false }
+        if items.isEmpty || items == recordCheck?.items {
+            guard let job = recordCheck?.compressionJob(gateway.hub) else { return false }
+            link.hold(frame, during: job) { [weak self] in self?.recordCheck = $0 }
+            return true
+        }
         let batches = items.map { request.partitions[$0.position].records ?? .empty }
         let check = RecordCheck.job(items, batches, gateway.hub)
         if RecordCheck.canRunInline(batches) {

@@ -116,8 +116,8 @@ struct ProduceTask {
         gateway.metrics.producedBytes += UInt64(records.count)
         // In transaction version 2, each transaction has its own epoch. Its sequence numbers begin at 0.
         let earlier = mayJoin ? .missing : session.earlierBatches(origin, topic, partition)
-        let rejection = session.recordCheck?.error(at: position)
-        switch write.append(records, to: key, rejection: rejection, earlier: earlier, mayJoin: mayJoin) {
+        let (rejection, ids) = (session.recordCheck?.error(at: position), session.recordCheck?.ids(at: position))
+        switch write.append(records, to: key, rejection: rejection, ids: ids, earlier: earlier, mayJoin: mayJoin) {
         case .success(let appended):
             if !appended.isDuplicate {
                 gateway.metrics.producedBatches += 1

@@ -166,7 +166,7 @@ struct RepairedLog {
     }
 
     /// Describes the lost records that were still needed: not deleted, not acknowledged, and not stored in another
-    /// entry.
+    /// entry. Forgets their message ids.
     private mutating func describeLosses() {
         var needed: [PartitionKey: OffsetRanges] = [:]
         let indexes = lostRecords.keys.sorted()
@@ -181,6 +181,7 @@ struct RepairedLog {
         for (key, var offsets) in needed.sorted(by: { $0.key < $1.key }) where key.topic < ExclusiveQueues.firstNumber {
             for settled in (state.queue(ofTopic: key.topic)?.settled ?? .init()).ranges { offsets.remove(settled) }
             guard !offsets.isEmpty, let topic = state.storedTopic(number: key.topic) else { continue }
+            state.forgetIDs(of: offsets, in: key)
             let queue = topic.settings.isHidden ? "internal queue" : "queue"
             let location =
                 topic.queue == nil ? "topic \(topic.name), partition \(key.partition)" : "\(queue) \(topic.name)"

@@ -28,6 +28,7 @@ package final class Leader {
     /// majority of the voters has reported its clocks.
     package private(set) var queueService: (any QueueService)?
 
+    let dedupClock: DedupClock
     private var waiters = WaiterQueue()
     private var proposals = PendingProposals()
     private var readBarriers = ReadBarriers()
@@ -48,6 +49,7 @@ package final class Leader {
         (self.appender, self.diskSpace, self.clock) = (appender, diskSpace, clock)
         term = consensus.raft.term
         admission = Admission(leading: machine.broker, term: term)
+        dedupClock = DedupClock(context, machine.broker)
     }
 
     /// Whether entries can be appended: the term is not over, and leadership is not being transferred.
@@ -93,6 +95,7 @@ package final class Leader {
         guard isActive, admission.openBytes > 0 else { return }
         let isRelaxed = admission.isOpenRelaxed && !context.settings.isSpool
         let expected = openEntryIndex
+        stampIDs()
         guard let payload = admission.seal(index: expected) else { return }
         let index = append(isRelaxed ? .relaxedCommand : .command, waiter: nil) { _ in payload }
         guard index == expected else { fatalError("records of term \(term) sealed for \(expected), not appended") }
@@ -119,6 +122,12 @@ package final class Leader {
 
     /// Proposes to commit or abort a transaction. The caller has checked that the producer may end it now.
     package func endTransaction(_ end: TransactionEnd, waiter: any CommitWaiter, ticket: UInt64) -> AppendResult {
+        let isReplaced = admission.ids.aborting.contains(end.producer.id)
+        abortReplacedTransactions()
+        return isReplaced ? .notLeading : appendEnd(end, waiter, ticket)
+    }
+
+    private func appendEnd(_ end: TransactionEnd, _ waiter: (any CommitWaiter)?, _ ticket: UInt64) -> AppendResult {
         appendInOrder(waiter, ticket) {
             admission.endTransaction(end, index: $0, broker: machine.broker, now: appender.nextTimestamp)
         }
@@ -128,7 +137,9 @@ package final class Leader {
     package func updateQueues(
         _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], sessions: [SessionChange], waiter: any CommitWaiter
     ) -> AppendResult {
-        appendInOrder(waiter, 0) {
+        abortReplacedTransactions()
+        stampIDs()
+        return appendInOrder(waiter, 0) {
             admission.updateQueues(batches, steps, sessions: sessions, index: $0, broker: machine.broker)
         }
     }
@@ -145,7 +156,7 @@ package final class Leader {
 
     /// Appends a command after the records that were accepted earlier in this turn of the event loop.
     private func appendInOrder(
-        _ waiter: any CommitWaiter, _ ticket: UInt64, payload: (_ index: UInt64) -> [ByteSlice]
+        _ waiter: (any CommitWaiter)?, _ ticket: UInt64, payload: (_ index: UInt64) -> [ByteSlice]
     ) -> AppendResult {
         flushOpenEntry()
         return append(waiter: waiter, ticket: ticket, payload: payload).map { .appended(index: $0) } ?? .notLeading
@@ -160,11 +171,16 @@ package final class Leader {
     /// Adds the records for one partition to the entry that is being filled. After `.accepted`, call `wait` with
     /// `openEntryIndex`. Returns nil if the leader cannot take the records now: the client must retry.
     package func admit(
-        _ batches: ByteSlice, to key: PartitionKey, earlier: EarlierBatches = .unknown, mayJoin: Bool = false
+        _ batches: ByteSlice, to key: PartitionKey, earlier: EarlierBatches = .unknown, mayJoin: Bool = false,
+        ids: ProducedIDs? = nil
     ) -> AdmissionOutcome? {
         guard acceptsProposals else { return nil }
         let limit = context.settings.maximumProposalBytes
         if batches.count > limit { return .rejected(.messageTooLarge(size: batches.count, limit: limit)) }
+        if let ids {
+            abortReplacedTransactions()
+            if admission.ids.hasReserved(anyOf: ids) { queueService?.flush() }
+        }
         if admission.openBytes + batches.count > context.settings.maximumEntryBytes { flushOpenEntry() }
         guard isActive else { return nil }
         var now = appender.nextTimestamp
@@ -174,17 +190,55 @@ package final class Leader {
             now = max(now, queues.arrivalTime)
         }
         let outcome = admission.admit(
-            batches, to: key, broker: machine.broker, now: now, earlier: earlier, mayJoin: mayJoin)
+            batches, to: key, broker: machine.broker, now: now, earlier: earlier, mayJoin: mayJoin, ids: ids)
         guard case .rejected(.timestampOutOfRange) = outcome else { return outcome }
         // A wrong clock on the leader must not reject a record, so check again with the voters' clocks. If too few
         // clocks are known, the client has to retry.
         guard let time = clock.plausibleMilliseconds else { return nil }
         return admission.admit(
-            batches, to: key, broker: machine.broker, now: now, time: time, earlier: earlier, mayJoin: mayJoin)
+            batches, to: key, broker: machine.broker, now: now, time: time, earlier: earlier, mayJoin: mayJoin,
+            ids: ids)
     }
 
     /// Commit status of a record, counting the entries that are not applied yet; nil if its partition does not exist.
     package func trace(_ record: RecordIdentity) -> RecordStatus? { machine.broker.trace(record, admission: admission) }
+
+    // MARK: Deduplication
+
+    /// Number of repeats that `admit` has turned into gaps.
+    package var repeatCount: Int { admission.ids.repeatCount }
+
+    /// Hasher for the message ids of a topic; nil if deduplication is off.
+    package func idHasher(ofTopic topic: UInt32) -> IDHasher? {
+        machine.broker.idSource(ofTopic: topic).flatMap { dedupClock.hasher($0, topic: topic) }
+    }
+
+    /// The message that has this id, counting the entries that are not applied yet; nil if there is none.
+    package func original(of id: IDDigest, in topic: UInt32) -> Original? {
+        admission.original(of: id, in: topic, machine.broker)
+    }
+
+    /// Positions of the records that `admit` would turn into gaps now. See `Admission.repeats`.
+    package func repeats(in batch: ProducedIDs.Batch, of topic: UInt32, earlier: inout Set<IDDigest>?) -> [UInt32]? {
+        admission.repeats(in: batch, of: topic, earlier: &earlier, machine.broker)
+    }
+
+    /// Makes a message the original for its id. The caller must pass the message to `updateQueues` in this term.
+    package func reserve(_ id: NewID) { admission.ids.reserve(id) }
+
+    /// Counts a repeat that the queues have dropped.
+    package func countRepeat(in topic: UInt32) { admission.ids.countRepeat(in: topic) }
+
+    private func stampIDs() { if admission.ids.needsStamp { admission.ids.stamp = dedupClock.stamp } }
+
+    /// Aborts the open transactions from which `reserve` has taken an id.
+    private func abortReplacedTransactions() {
+        while acceptsProposals, let producer = admission.ids.aborting.popLast() {
+            guard let open = machine.broker.transaction(ofProducer: producer) else { continue }
+            context.metrics.replacedTransactions += 1
+            _ = appendEnd(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: .bump), nil, 0)
+        }
+    }
 
     // MARK: Waiting
 

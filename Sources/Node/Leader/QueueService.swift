@@ -15,7 +15,7 @@ package protocol QueueService: AnyObject {
     func endTurn()
     /// Resets the work budget for the next turn of the event loop. Returns the work done in the last turn.
     func renewBudget() -> TurnWork
-    /// Proposes all pending changes, because leadership is about to be transferred.
+    /// Proposes all pending changes, for example because leadership is about to be transferred.
     func flush()
     /// Called before the leader appends a command, whoever has proposed it.
     func willPropose(_ command: Command)

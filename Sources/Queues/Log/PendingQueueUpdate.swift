@@ -14,8 +14,10 @@ struct PendingQueueUpdate {
         var added = MessageCount()
         /// Priority of the new messages; nil if their priorities differ.
         var priority: UInt8?
-        fileprivate var batches: [ByteSlice] = []
+        fileprivate var batches: [QueueBatch] = []
         fileprivate var builder: RecordBatchBuilder?
+        /// Message ids of the records in `builder`.
+        fileprivate var ids: [RecordID] = []
     }
 
     /// Maximum size of a settled range or a move in the entry, in bytes.
@@ -26,6 +28,8 @@ struct PendingQueueUpdate {
     private var topicBatches: [QueueBatch] = []
     /// Batches that are being filled with the records that leave internal queues.
     private var openBatches: [PartitionKey: RecordBatchBuilder] = [:]
+    /// Message ids of the records in `openBatches`.
+    private var openIDs: [PartitionKey: [RecordID]] = [:]
     /// Changes of internal queues.
     private var internalSteps: [QueueUpdate.Step] = []
     private(set) var sessions: [SessionChange] = []
@@ -52,7 +56,9 @@ struct PendingQueueUpdate {
 
     /// Adds a copy of a message for `queue`. Batches are limited to 128 KiB, or one larger message: a whole batch stays
     /// on disk while any of its messages is unsettled.
-    mutating func append(_ publication: Publication, headers: [RecordHeader], timestamp: Int64, to queue: LeaderQueue) {
+    mutating func append(
+        _ publication: Publication, headers: [RecordHeader], id: IDDigest?, timestamp: Int64, to queue: LeaderQueue
+    ) {
         let (index, size) = (index(of: queue), publication.size)
         self.timestamp = timestamp
         if let filled = parts[index].builder?.byteCount, filled + size > PartitionIndex.mergedBytes {
@@ -62,12 +68,20 @@ struct PendingQueueUpdate {
             let capacity = parts[index].batches.isEmpty ? size : max(size, PartitionIndex.mergedBytes)
             parts[index].builder = RecordBatchBuilder(capacity: capacity, attributes: RecordBatch.logAppendTimeBit)
         }
+        if let id, let position = parts[index].builder?.recordCount {
+            parts[index].ids.append(RecordID(id, position: UInt32(position)))
+        }
         let body = publication.message.body
         parts[index].builder?.append(key: publication.key, value: body, headers: headers, timestamp: timestamp)
         let priority = queue.settings.priority(of: publication.priority)
         parts[index].priority = parts[index].added.count == 0 || parts[index].priority == priority ? priority : nil
         parts[index].added.add(bytes: body.count)
         byteCount += size
+        isUrgent = true
+    }
+
+    mutating func addRepeat() {
+        byteCount += Self.settleBytes
         isUrgent = true
     }
 
@@ -79,12 +93,15 @@ struct PendingQueueUpdate {
 
     /// Adds a record to the partition's open batch. A batch has at most `batchLimit` bytes, or one larger record. Its
     /// records share the latest of their timestamps.
-    mutating func append(_ record: Record, to key: PartitionKey, batchLimit: Int) {
+    mutating func append(_ record: Record, id: IDDigest?, to key: PartitionKey, batchLimit: Int) {
         let size = record.sizeInBatch
         if openBatches[key]?.byteCount ?? 0 > batchLimit - size { finishOpenBatch(of: key) }
         if openBatches[key] == nil {
             openBatches[key] = RecordBatchBuilder(capacity: size, attributes: RecordBatch.logAppendTimeBit)
             byteCount += RecordBatchHeader.size + 2 * Self.settleBytes
+        }
+        if let id, let position = openBatches[key]?.recordCount {
+            openIDs[key, default: []].append(RecordID(id, position: UInt32(position)))
         }
         openBatches[key]?.append(
             key: record.key, value: record.value, headers: record.headers, timestamp: record.timestamp)
@@ -94,7 +111,7 @@ struct PendingQueueUpdate {
 
     private mutating func finishOpenBatch(of key: PartitionKey) {
         guard var open = openBatches.removeValue(forKey: key) else { return }
-        topicBatches.append(QueueBatch(key, bytes: open.finish()))
+        topicBatches.append(QueueBatch(key, bytes: open.finish(), ids: openIDs.removeValue(forKey: key) ?? []))
     }
 
     mutating func update(internal queue: UInt32, _ change: (inout QueueUpdate.Step) -> Void) {
@@ -176,8 +193,10 @@ struct PendingQueueUpdate {
     }
 
     private mutating func finishBatch(_ index: Int) {
-        if let batch = parts[index].builder?.finish() { parts[index].batches.append(batch) }
-        parts[index].builder = nil
+        guard let bytes = parts[index].builder?.finish() else { return }
+        let batch = QueueBatch(PartitionKey(queue: parts[index].step.queue), bytes: bytes, ids: parts[index].ids)
+        parts[index].batches.append(batch)
+        (parts[index].builder, parts[index].ids) = (nil, [])
     }
 
     /// Ends the entry. Returns its batches, grouped by partition, and the steps that change something.
@@ -188,7 +207,7 @@ struct PendingQueueUpdate {
         for index in parts.indices {
             finishBatch(index)
             let step = parts[index].step
-            batches += parts[index].batches.map { QueueBatch(PartitionKey(queue: step.queue), bytes: $0) }
+            batches += parts[index].batches
             if step != QueueUpdate.Step(queue: step.queue) { steps.append(step) }
             parts[index].queue.pendingPart = nil
         }

@@ -87,9 +87,12 @@ final class QueueLog: CommitWaiter {
 
     /// Adds a copy of a message. `time` is called only for an entry's first message; later messages share its
     /// timestamp.
-    func append(_ publication: Publication, headers: [RecordHeader], to queue: LeaderQueue, time: () -> Int64) {
+    func append(
+        _ publication: Publication, headers: [RecordHeader], id: NewID?, to queue: LeaderQueue, time: () -> Int64
+    ) {
         let timestamp = pending.timestamp ?? time()
-        pending.append(publication, headers: headers, timestamp: timestamp, to: queue)
+        if let id { context.leader.reserve(id) }
+        pending.append(publication, headers: headers, id: id?.digest, timestamp: timestamp, to: queue)
         queue.uncommitted.add(bytes: publication.message.body.count)
     }
 
@@ -97,9 +100,16 @@ final class QueueLog: CommitWaiter {
     func append(_ batch: ByteSlice, to key: PartitionKey) { pending.append(batch, to: key) }
 
     /// Adds a record for an internal queue, or for a partition of an ordinary topic.
-    func append(_ record: Record, to key: PartitionKey) {
+    func append(_ record: Record, id: NewID?, to key: PartitionKey) {
+        if let id { context.leader.reserve(id) }
         let limit = min(PartitionIndex.mergedBytes, context.broker.settings(ofTopic: key.topic).maximumMessageBytes)
-        pending.append(record, to: key, batchLimit: limit)
+        pending.append(record, id: id?.digest, to: key, batchLimit: limit)
+    }
+
+    /// Counts a repeat. It forces an entry, so that `whenStored` also waits for its original.
+    func addRepeat(in topic: UInt32) {
+        context.leader.countRepeat(in: topic)
+        pending.addRepeat()
     }
 
     func add(_ change: SessionChange) { pending.add(change) }

@@ -66,15 +66,17 @@ final class MessageWriter {
 
     // MARK: Storing
 
-    /// Adds a message to all its queues, without checking their limits.
-    func store(_ publication: Publication) {
+    /// Adds a message to all its queues, without checking their limits. `ids` is empty, or has the id for each queue.
+    func store(_ publication: Publication, ids: [NewID?] = []) {
         var headers: [RecordHeader] = []
-        for case let queue? in publication.queues.map(registry.queue) { store(publication, &headers, in: queue) }
+        for case (let number, let queue?) in publication.queues.map(registry.queue).enumerated() {
+            store(publication, &headers, in: queue, id: ids.isEmpty ? nil : ids[number])
+        }
     }
 
     /// Adds one copy of a message. `headers` caches the record headers: the first copy fills it, and later copies reuse
     /// it.
-    func store(_ publication: Publication, _ headers: inout [RecordHeader], in queue: LeaderQueue) {
+    func store(_ publication: Publication, _ headers: inout [RecordHeader], in queue: LeaderQueue, id: NewID?) {
         queue.traffic.onPublished(now: context.now)
         let newPart = queue.pendingPart == nil ? 2 * Steps.queue : 0
         context.charge(Steps.message + Steps.copying(publication.size) + newPart)
@@ -90,7 +92,7 @@ final class MessageWriter {
                 headers.append(RecordHeader(name: QueueMessage.historyHeader, value: history))
             }
         }
-        log.append(publication, headers: headers, to: queue) { arrivalTime }
+        log.append(publication, headers: headers, id: id, to: queue) { arrivalTime }
     }
 
     // MARK: Moving

@@ -124,14 +124,19 @@ final class LeaderQueue {
     /// Assigns the messages that have just become ready, from `start` on, to consumers with credit. So the time that
     /// their commit took cannot make them expire or exceed a length limit.
     func assignArrivals(from start: Int64, _ context: QueueContext) {
-        let arrived = messages.end - start
-        guard arrived > 0, mayExpire || settings.hasLengthLimit else { return }
+        guard messages.end > start, mayExpire || settings.hasLengthLimit else { return }
+        let arrived = messages.ready.count(in: start..<messages.end)
         let (ready, before) = (messages.ready.count, assigned.offsets.count)
         if settings.hasLengthLimit { assigned.deliveriesBeforeLimit = credit(upTo: ready, ignoring: ready, context) }
         let count = credit(upTo: before + arrived, ignoring: arrived, context) - before
         guard count > 0 else { return }
         if before == 0 { assigned.deadline = context.now + AssignedMessages.timeout }
-        assigned.offsets.insert(start..<start + count)
+        var (next, left) = (start, count)
+        while left > 0, let first = messages.ready.first(from: next) {
+            next = min(messages.ready.firstAbsent(from: first), first + left)
+            assigned.offsets.insert(first..<next)
+            left -= next - first
+        }
     }
 
     /// Whether a waiting request or operation has reached its timeout, and must now be served before the consumers.

@@ -122,7 +122,9 @@ final class QueueRegistry {
             let partition = context.broker.partition(queue.key)
         else { return }
         let end = queue.messages.end
-        let deleted = queue.messages.update(state, partition)
+        var deleted = queue.messages.update(state, partition)
+        // The log start also moves past the gaps that repeats leave.
+        if deleted > 0, context.broker.dedup[key.topic] != nil { deleted -= max(partition.logStartOffset - end, 0) }
         queue.unstable = max(partition.endOffset - queue.messages.end, 0)
         monitor.countDrop(.purged, in: queue, count: deleted)
         if deleted > 0 { queue.assigned.offsets = OffsetRanges() }

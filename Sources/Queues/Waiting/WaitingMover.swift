@@ -6,6 +6,7 @@ import HoldfastRecords
 /// Moves the messages of internal queues. One log entry both stores the copy and settles the original.
 final class WaitingMover {
     enum Release {
+        /// The message is in its target, or is a repeat of one that is.
         case stored
         /// The target refuses the message for now. The message is in a delay queue, and will be tried again.
         case postponed
@@ -62,19 +63,36 @@ final class WaitingMover {
     /// Moves a message to its target. The caller has checked that disks are not low on space.
     func release(_ message: WaitingMessage, of queue: InternalQueue) -> Release {
         if dropIfOrphaned(message.record.offset, of: queue, target: message.envelope.target) { return .dropped }
-        guard let reason = context.broker.refusal(of: message.record, at: message.envelope.target) else {
-            // If the topic is deleted before this entry, the message ends with the topic's other messages.
-            move(message.record, of: queue, to: message.envelope.target, timestamp: plausibleTime)
-            return .stored
-        }
+        guard let reason = store(message.record, of: queue, in: message.envelope.target) else { return .stored }
         var refusals: UInt8 = 0
         if case .age(_, let count) = message.envelope.event { refusals = min(count, 32) }
+        // Most transactions end soon, so the wait for one stays below 10 seconds.
+        if reason == .originalInTransaction { refusals = min(refusals, 3) }
         let backoff = min(1_000 << Int64(refusals), Self.maximumBackoff)
         let event = WaitingEnvelope.Event.age(milliseconds: backoff, refusals: refusals + 1)
         guard requeue(message, of: queue, to: InternalQueueName.delay(within: backoff), event) else { return .waiting }
         context.environment.waitingEvents.refusals += 1
+        // A transaction ends without an operator.
+        if reason == .originalInTransaction { return .postponed }
         noteRefusal(by: message.envelope.target.topic, reason, backoff: .milliseconds(backoff))
         return .postponed
+    }
+
+    /// Moves a record to its target, or only settles it if it is a repeat. Returns the reason if the target refuses it.
+    private func store(_ record: Record, of queue: InternalQueue, in target: PartitionKey) -> BrokerError? {
+        if let reason = context.broker.refusal(of: record, at: target) { return reason }
+        let id = context.leader.idHasher(ofTopic: target.topic).flatMap { $0.source.id(of: record).map($0.digest) }
+        switch id.flatMap({ context.leader.original(of: $0, in: target.topic) }) {
+        case .open: return .originalInTransaction
+        // If the topic is deleted before this entry, the message ends with the topic's other messages.
+        case nil:
+            move(record, id: id.flatMap { NewID($0, after: nil) }, of: queue, to: target, timestamp: plausibleTime)
+        case .committed, .accepted:
+            context.charge(Steps.queue + 2 * record.headers.count + Steps.copying(record.sizeInBatch))
+            log.addRepeat(in: target.topic)
+            settle(record.offset, of: queue)
+        }
+        return nil
     }
 
     /// Lists the topic as refusing until the message's next try. That try may be a little late.
@@ -94,22 +112,22 @@ final class WaitingMover {
         guard let key = key(of: name) else { return false }
         var record = message.record
         record.headers.append(WaitingEnvelope(target: message.envelope.target, event).header)
-        move(record, of: queue, to: key, timestamp: arrivalTime)
+        move(record, id: nil, of: queue, to: key, timestamp: arrivalTime)
         return true
     }
 
-    private func move(_ record: Record, of queue: InternalQueue, to key: PartitionKey, timestamp: Int64) {
+    private func move(_ record: Record, id: NewID?, of queue: InternalQueue, to key: PartitionKey, timestamp: Int64) {
         log.ensureCapacity(for: record.sizeInBatch)
-        append(record, to: key, timestamp: timestamp)
+        append(record, id: id, to: key, timestamp: timestamp)
         settle(record.offset, of: queue)
     }
 
     /// Adds a record to the entry that is being filled, whatever its size.
-    func append(_ record: Record, to key: PartitionKey, timestamp: Int64) {
+    func append(_ record: Record, id: NewID? = nil, to key: PartitionKey, timestamp: Int64) {
         var record = record
         record.timestamp = timestamp
         context.charge(Steps.queue + 2 * record.headers.count + Steps.copying(record.sizeInBatch))
-        log.append(record, to: key)
+        log.append(record, id: id, to: key)
     }
 
     /// Drops a message if its topic is deleted. Returns whether it has done so.

@@ -79,7 +79,8 @@ struct AdminError: Error {
         case .refused(let error):
             switch error {
             case .topicExists: self.init(409, "conflict", error.description)
-            case .offsetsExhausted, .offsetMismatch, .staleReplacement: self.init(503, "refused", error.description)
+            case .offsetsExhausted, .offsetMismatch, .staleReplacement, .originalInTransaction:
+                self.init(503, "refused", error.description)
             case .entryFull, .queueFull: self.init(503, "outcome-unknown", error.description)
             default: self = .badRequest(error.description)
             }

@@ -20,6 +20,7 @@ extension Configuration {
         settings.levels = levels
         settings.rewriteCheckMilliseconds = rewriteCheckMilliseconds
         settings.tasks = tasks
+        settings.dedupBytes = dedupBytes
         let listeners = access.listeners.compactMap { port in
             port.advertised.map { ListenerAddress(port.listener.name, $0.endpoint) }
         }

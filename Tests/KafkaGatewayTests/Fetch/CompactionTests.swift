@@ -228,15 +228,16 @@ struct CompactionTests {
             return RecordBatch.changing(plain, body: body, .zstd, recordCount: 1, maxTimestamp: 1)
         }
         let rules = { (size: Int) in
-            RecordRules(maximumBytes: size, maximumBody: nil, needsKeys: true, timestamps: nil)
+            RecordRules(maximumBytes: size, maximumBody: nil, needsKeys: true, timestamps: nil, hasher: nil)
         }
+        var ids: ProducedIDs?
         let (small, large) = (try zeros(15), try zeros(17))
         var keys = RecordInspector(now: 1...1)
-        for _ in 0..<4 { #expect(keys.error(in: small, rules(1 << 20)) == nil) }
-        #expect(try code(keys.error(in: small, rules(1 << 20))) == .requestTimedOut)
+        for _ in 0..<4 { #expect(keys.error(in: small, rules(1 << 20), ids: &ids) == nil) }
+        #expect(try code(keys.error(in: small, rules(1 << 20), ids: &ids)) == .requestTimedOut)
         keys = RecordInspector(now: 1...1)
-        #expect(try code(keys.error(in: large, rules(1 << 20))) == .messageTooLarge)
-        #expect(keys.error(in: large, rules(50)) == nil, "admission refuses it")
+        #expect(try code(keys.error(in: large, rules(1 << 20), ids: &ids)) == .messageTooLarge)
+        #expect(keys.error(in: large, rules(50), ids: &ids) == .messageTooLarge(size: large.count, limit: 50))
     }
 
     private func code(_ error: BrokerError?) throws -> KafkaErrorCode { KafkaErrorCode(try #require(error)) }

@@ -87,6 +87,24 @@ import Testing
         #expect(writer.endOffset(at: cluster.member(1)) == 41)
     }
 
+    @Test(arguments: [Place.value, .table], [true, false])
+    func aLostRecordIsNoOriginal(_ place: Place, isInSnapshot: Bool) throws {
+        let change = ConfigChange(name: DedupSettings.windowName, value: "60000")
+        let index = propose(.topics(.configure(topic: 0, changes: [change], replacesAll: false)))
+        func send() throws {
+            for id in ["lost", "kept"] {
+                _ = try cluster.leader?.node?.replica.leader?.admit(ids: [id], to: 0)
+                cluster.settle()
+            }
+        }
+        try send()
+        if isInSnapshot { replica.snapshots.take() }
+        try flip(place, of: index + 1)
+        _ = try recover()
+        try send()
+        #expect(try read() == values + ["kept", "lost"])
+    }
+
     @Test(arguments: [(Place.value, 3), (.table, 3), (.table, 24), (.value, 27)])
     func damageInDeletedRecordsIsHarmless(_ place: Place, _ lost: Int) throws {
         _ = propose(.records(.delete(key, before: 30)))

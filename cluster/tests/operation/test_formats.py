@@ -16,7 +16,7 @@ from remoting import Connection
 from test_backup import begin, ports, read, transactional, write
 from wire import create_topic
 
-LEVELS = (1, 2, 3, 4, 5)
+LEVELS = (1, 2, 3, 4, 5, 6)
 # Nothing may expire, however old the files become.
 SERVE = (*SMALL["serve_options"], "--offset-retention-minutes", "52560000", "--authorization", "true",
          "--super-users", "User:ANONYMOUS", "--amqp-login", "false", "--rocketmq-login", "false")
@@ -43,6 +43,17 @@ def add_state(cluster, name, level):
     if level >= 5:
         add_failed_delivery(cluster, f"{name} failed")
         add_rocketmq_state(cluster, name)
+    if level >= 6:
+        publish_with_ids(cluster, name)
+
+
+def publish_with_ids(cluster, *ids):
+    """Publishes to a queue with deduplication. Returns the number of its messages."""
+    with Client(cluster.leader().amqp_port) as client:
+        client.channel.queue_declare("once", durable=True, arguments={"x-dedup-window-ms": 3_600_000})
+        for one in ids:
+            client.publish("once", b"", message_id=one)
+        return client.ready("once")
 
 
 def add_rocketmq_state(cluster, name):
@@ -158,6 +169,8 @@ def test_released_files_are_read(new_cluster, scratch, level, source):
         with Client(cluster.leader().amqp_port) as client:
             assert [client.take(f"{name} failed").headers["x-delivery-count"] for name in ("early", "late")] == [1, 1]
         check_rocketmq_state(cluster)
+    if level >= 6:
+        assert publish_with_ids(cluster, "early", "late", "new") == 3
     if level == 1:
         quota = ("quota", "set", "--user", "ann", "producer_byte_rate=1000", "--bootstrap", cluster.bootstrap)
         assert "needs cluster level 2" in holdfast(cluster, *quota, code=1)

@@ -277,6 +277,20 @@ def test_a_message_is_sent_found_and_traced(cluster, tab):
     tab.sees(".notice.ok", "it has committed", "Trace offset 0")
 
 
+def test_a_repeat_is_counted_and_its_id_is_traced(cluster, tab):
+    with Client(cluster.leader().amqp_port) as client:
+        queue = client.queue(dedup_window_ms=600_000)
+        client.publish(queue, b"first", b"repeat", message_id="order 17")
+        tab.open(follower(cluster), f"queue?name={queue}")
+        tab.sees(".figures", "Message ids1", "Repeats, not stored1")
+        tab.open(tab.node, f"trace?topic={queue}&message=other")
+        tab.sees(".notice.critical", "Not in the last 10")
+        tab.page.get_by_label("Message id", exact=True).fill("order 17")
+        tab.press("Ask")
+        tab.sees(".notice.ok", "it has committed", "Trace offset 0")
+        client.channel.queue_delete(queue)
+
+
 def test_the_trace_follows_a_transaction_that_is_aborted(cluster, tab):
     create_topic(kafka_ports(cluster), "undone", 1)
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "undoer"})

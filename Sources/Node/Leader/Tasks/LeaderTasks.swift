@@ -44,10 +44,12 @@ final class LeaderTasks: CommitWaiter {
     private var clockCheck = ClockCheck()
     private var retention = RetentionScanner()
     private var timeouts = TransactionTimeouts()
+    /// Whether a command that expires message ids has no outcome yet.
+    private var isExpiringIDs = false
 
     /// Kinds of proposals, passed as the ticket to `onCommitOutcome`. The outcome of `.other` is ignored.
     private enum Ticket: UInt64 {
-        case clockCheck, transactionEnd, other
+        case clockCheck, transactionEnd, idExpiry, other
     }
 
     init(_ leader: Leader, _ replica: Replica, _ schedule: TaskSchedule) {
@@ -71,6 +73,12 @@ final class LeaderTasks: CommitWaiter {
             _ = leader.endTransaction(end, waiter: self, ticket: Ticket.transactionEnd.rawValue)
         }
         propose(Expiry.commands(replica, schedule, now: now))
+        // The records of this turn must get their time first, so that the times in the log ascend.
+        if !isExpiringIDs, leader.dedupClock.isExpiryDue(replica.broker) {
+            isExpiringIDs = true
+            leader.flushOpenEntry()
+            propose([.records(.expireIDs(leader.dedupClock.stamp))], .idExpiry)
+        }
     }
 
     private func propose(_ commands: [Command], _ ticket: Ticket = .other) {
@@ -84,6 +92,7 @@ final class LeaderTasks: CommitWaiter {
     func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
         switch Ticket(rawValue: ticket) {
         case .clockCheck: clockCheck.isProposing = false
+        case .idExpiry: isExpiringIDs = false
         case .transactionEnd:
             if case .applied(.producer) = outcome { replica.context.metrics.timedOutTransactions += 1 }
         case .other, nil: break

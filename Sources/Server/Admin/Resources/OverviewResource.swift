@@ -103,6 +103,7 @@ final class OverviewResource: AdminHandler {
             "source": source, "status": status.nodeDocument, "since": roleSince, "followers": status.followersDocument,
             "counts": counts, "traffic": totalTraffic, "commits": commits(),
             "queueAlarms": replica.leader?.queues?.alarmsDocument, "waiting": waitingDocument,
+            "dedupAlarms": dedupAlarms,
             "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(context.configuration.adminListen)",
             "expiryHeld": broker.hold != nil,
             "blockedTopics": lacksVoters

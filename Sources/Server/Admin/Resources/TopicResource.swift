@@ -64,7 +64,7 @@ final class TopicResource: AdminHandler {
             ["name": setting.name, "value": setting.value, "default": setting.fallback, "help": setting.help]
         }
         let rest: Document = [
-            "total": topic.partitions.count, "partitions": partitions,
+            "total": topic.partitions.count, "partitions": partitions, "dedup": dedupDocument(ofTopic: topic.number),
             "settings": Document(topic.overrides.map { ($0.name, .string($0.value)) }), "allSettings": all,
         ]
         addTraffic(of: [topic.number], to: [summary(of: topic) + rest]) { [self] in send($0[0], respond) }

@@ -1,0 +1,93 @@
+import HoldfastBytes
+import HoldfastRecords
+
+extension Broker {
+    package var dedup: DedupWindows { _read { yield state.dedup } }
+    package var hasDedupWindows: Bool { !state.dedup.isEmpty }
+
+    /// Source of a topic's message ids; nil if deduplication is off. Unlike `dedup`, this copies nothing.
+    package func idSource(ofTopic topic: UInt32) -> MessageIDSource? {
+        state.dedup.shared(topic)?.value.settings.source
+    }
+
+    /// Forgets the ids of records that a damaged log has lost, so that their producers can send them again. This change
+    /// is not in the log: make it before any node runs.
+    package mutating func forgetIDs(of offsets: OffsetRanges, in key: PartitionKey) {
+        state.dedup.update(key.topic) { $0.forget(offsets, partition: key.partition) }
+    }
+
+    /// Reason why the topic `name` cannot get these settings of deduplication; nil if it can.
+    package func dedupRefusal(of changes: [ConfigChange], forTopic name: String) -> BrokerError? {
+        guard let value = changes.first(where: { $0.name == DedupSettings.windowName })?.value, Int64(value) != 0 else {
+            return nil
+        }
+        if level < .sessions { return .levelTooLow(needed: .sessions, current: level) }
+        guard TopicName.groupPrefixes.contains(where: name.hasPrefix) else { return nil }
+        return .invalidConfig(
+            name: DedupSettings.windowName, value: value, expected: "0, because retries and dead letters keep their id")
+    }
+}
+
+extension BrokerState {
+    /// Number of a queue's settled offsets from which gaps are not settled at once. It bounds their memory.
+    private static let maximumSettled: Int64 = 1 << 18
+
+    /// Makes a topic's window agree with its settings, after the topic was created, changed or deleted.
+    mutating func configureWindow(ofTopic number: UInt32) {
+        if level >= .sessions { dedup.configure(number, as: directory.slot(number).map { directory.topics[$0] }) }
+    }
+
+    /// Remembers the ids of an entry whose batches were just appended.
+    mutating func apply(_ ids: LoggedIDs, rejected: [RejectedItem]) {
+        let refusing = Set(rejected.map(\.key))
+        let stored = refusing.isEmpty ? ids.groups : ids.groups.filter { !refusing.contains($0.key) }
+        dedup.add(stored, ids.stamp)
+        // A gap that counted as a ready message could push a real one out of a queue with a length limit.
+        for group in stored where !group.gaps.isEmpty {
+            guard let slot = directory.slot(group.key.topic),
+                directory.topics[slot].queue?.settled.count ?? .max < Self.maximumSettled
+            else { continue }
+            var step = QueueUpdate.Step(queue: group.key.topic)
+            let end = directory.topics[slot].partitions[0].endOffset
+            for offset in group.gaps.lazy.map({ group.baseOffset &+ Int64($0) }) where (0..<end).contains(offset) {
+                step.settled.insert(offset..<offset + 1)
+            }
+            directory.apply(step, moved: [])
+        }
+    }
+
+    /// Encodes the windows, after the settings of the queues. The section of the queues has no settings.
+    func encodeDeduplication(into snapshot: inout SnapshotWriter) {
+        directory.slots.forEach { slot in
+            let overrides = directory.topics[slot].overrides
+            guard directory.topics[slot].settings.isQueue, overrides.count > Topic.queueOverrides.count else { return }
+            let own = overrides.filter { DedupSettings.names.contains($0.name) }
+            snapshot.writer.write(true, directory.topics[slot].number, own)
+            snapshot.endChunkIfFull()
+        }
+        snapshot.writer.write(false)
+        dedup.encode(into: &snapshot)
+    }
+
+    mutating func restoreDeduplication(from reader: inout ByteReader) throws(DecodeError) {
+        while try reader.read() as Bool {
+            let (number, own): (UInt32, [ConfigEntry]) = (try reader.read(), try reader.read())
+            let result = configure(queue: number, own.map { ConfigChange(name: $0.name, value: $0.value) })
+            guard result == .done else { throw .badValue("settings of a queue", Int64(number)) }
+        }
+        dedup = try DedupWindows(from: &reader, directory)
+    }
+
+    /// Turns the arguments of a new queue into settings of its topic.
+    mutating func onDeclared(_ declaration: QueueDeclaration, as number: UInt32) {
+        guard declaration.argumentBytes > 0 else { return }
+        let changes = QueueSettings(declaration.arguments).topicSettings
+        if configure(queue: number, changes) == .done { configureWindow(ofTopic: number) }
+    }
+
+    private mutating func configure(queue: UInt32, _ changes: [ConfigChange]) -> ApplyResult {
+        directory.apply(
+            .configure(topic: queue, changes: changes, replacesAll: false), index: appliedIndex, defaults: [],
+            level: level)
+    }
+}

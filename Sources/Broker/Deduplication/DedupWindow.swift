@@ -1,0 +1,163 @@
+import HoldfastBytes
+import HoldfastRecords
+
+/// The settings of deduplication, which topics and queues have.
+package struct DedupSettings: Sendable {
+    package static let windowName = "holdfast.dedup.window.ms"
+    static let idName = "holdfast.dedup.id"
+    package static let names = [idName, windowName]
+
+    /// Length of the window, in milliseconds; at least 1.
+    package let milliseconds: Int64
+    package let source: MessageIDSource
+
+    /// Reads a topic's own settings; nil if deduplication is off.
+    init?(_ overrides: [ConfigEntry]) {
+        guard let length = overrides.first(where: { $0.name == Self.windowName }).flatMap({ Int64($0.value) }),
+            (1...MessageProperties.maximumLifetime).contains(length)
+        else { return nil }
+        milliseconds = length
+        source = MessageIDSource(setting: overrides.first { $0.name == Self.idName }?.value ?? "")
+    }
+}
+
+/// The ids of one topic's recent messages. All times are by `DedupWindows.clock`.
+package struct DedupWindow: Sendable {
+    /// Ids that expire together.
+    private struct Period {
+        let startTime: Int64
+        var lastTime: Int64
+        /// Serial after the period's last id.
+        var end: Int64
+    }
+
+    /// Ids of an open transaction.
+    private struct OpenRange {
+        let producer: Int64
+        var serials: Range<Int64>
+    }
+
+    /// Memory charged for an id, in bytes.
+    package static let bytesPerID = 48
+
+    package internal(set) var settings: DedupSettings
+    /// User who has declared the queue; empty for the operator, and for a topic.
+    let owner: ByteString
+    private var list = IDList()
+    private(set) var index = IDIndex()
+    private var periods = Deque<Period>()
+    /// Ids of open transactions, ascending.
+    private var openRanges = Deque<OpenRange>()
+    /// Serials of ids whose message is aborted or lost.
+    private var cancelled = OffsetRanges()
+    /// Arrival time of the newest id that the memory limit has removed; nil once that id would have expired.
+    private var evictedTime: Int64?
+    /// Number of repeats since deduplication was turned on.
+    package private(set) var repeatCount: UInt64 = 0
+
+    init(_ settings: DedupSettings, owner: ByteString) { (self.settings, self.owner) = (settings, owner) }
+
+    package var count: Int { list.count }
+    /// Memory charged for the window, in bytes.
+    package var bytes: Int { count == 0 ? 0 : 512 + Self.bytesPerID * (count + periods.count + openRanges.count) }
+    /// Whether the memory limit has removed ids whose time is not over yet.
+    package var isShortened: Bool { evictedTime != nil }
+    /// Time from which `expire` changes something; nil if it never does.
+    var dueTime: Int64? { (evictedTime ?? periods.first?.lastTime).map { $0 + settings.milliseconds + 1 } }
+
+    /// Finds the message with this id. `producer` is -1 unless the message is in an open transaction.
+    func find(_ digest: IDDigest) -> (partition: UInt32, offset: Int64, producer: Int64)? {
+        guard let serial = index.serial(of: digest, in: list), !cancelled.contains(serial) else { return nil }
+        let (id, place) = (list[serial], openRanges.lowerBound { $0.serials.upperBound <= serial })
+        let isOpen = place < openRanges.count && openRanges[place].serials.contains(serial)
+        return (id.partition, id.offset, isOpen ? openRanges[place].producer : -1)
+    }
+
+    mutating func add(_ group: LoggedIDs.Group, now: Int64) {
+        repeatCount &+= UInt64(group.repeatCount)
+        if group.originals.isEmpty { return }
+        let (start, end) = (list.serials.upperBound, list.serials.upperBound + Int64(group.originals.count))
+        for id in group.originals {
+            list.append(id.digest, partition: group.key.partition, offset: group.baseOffset &+ Int64(id.position))
+        }
+        index.grow(to: list)
+        for (number, id) in group.originals.enumerated() {
+            index.prefetch(group.originals, at: number)
+            index.insert(id.digest, serial: start + Int64(number), of: list)
+        }
+        if let last = periods.last, now - last.startTime <= settings.milliseconds / 128 {
+            periods[periods.count - 1] = Period(startTime: last.startTime, lastTime: now, end: end)
+        } else {
+            periods.append(Period(startTime: now, lastTime: now, end: end))
+        }
+        guard group.producer >= 0 else { return }
+        if let last = openRanges.last, last.producer == group.producer, last.serials.upperBound == start {
+            openRanges[openRanges.count - 1].serials = last.serials.lowerBound..<end
+        } else {
+            openRanges.append(OpenRange(producer: group.producer, serials: start..<end))
+        }
+    }
+
+    mutating func endTransaction(of producer: Int64, commits: Bool) {
+        for range in openRanges where !commits && range.producer == producer { cancelled.insert(range.serials) }
+        openRanges.removeAll { $0.producer == producer }
+    }
+
+    /// Forgets the ids of lost records. It reads the whole list.
+    mutating func forget(_ offsets: OffsetRanges, partition: UInt32) {
+        for serial in list.serials where list[serial].partition == partition && offsets.contains(list[serial].offset) {
+            cancelled.insert(serial..<serial + 1)
+        }
+    }
+
+    /// Removes up to `limit` ids of the oldest period, if its time is over. Call it only from `dueTime` on.
+    mutating func expire(limit: Int) {
+        guard evictedTime.take() == nil, let oldest = periods.first else { return }
+        remove(before: min(oldest.end, list.serials.lowerBound + Int64(limit)))
+    }
+
+    /// Removes the oldest `number` ids before their time: at least one, and at most `count`.
+    mutating func evict(_ number: Int) {
+        let end = list.serials.lowerBound + Int64(number)
+        evictedTime = periods[periods.lowerBound { $0.end < end }].lastTime
+        remove(before: end)
+    }
+
+    private mutating func remove(before serial: Int64) {
+        list.remove(before: serial)
+        index.shrink(to: list)
+        periods.removeFirst(periods.lowerBound { $0.end <= serial })
+        openRanges.removeFirst(openRanges.lowerBound { $0.serials.upperBound <= serial })
+        cancelled.remove(0..<serial)
+    }
+
+    // MARK: Snapshots
+
+    func encode(into snapshot: inout SnapshotWriter) {
+        list.encode(into: &snapshot)
+        snapshot.writer.write(repeatCount, cancelled, evictedTime, UInt32(periods.count))
+        for period in periods { snapshot.writer.write(period.startTime, period.lastTime, period.end) }
+        snapshot.writer.write(UInt32(openRanges.count))
+        for range in openRanges {
+            snapshot.writer.write(range.producer, range.serials.lowerBound, Int64(range.serials.count))
+        }
+        snapshot.endChunkIfFull()
+    }
+
+    /// Fills an empty window from a snapshot.
+    mutating func restore(from reader: inout ByteReader) throws(DecodeError) {
+        (list, repeatCount, cancelled) = (try IDList(from: &reader), try reader.read(), try reader.read())
+        evictedTime = try reader.read() as Bool ? try reader.count() : nil
+        for _ in 0..<(try reader.uint32()) {
+            periods.append(Period(startTime: try reader.count(), lastTime: try reader.count(), end: try reader.count()))
+        }
+        let ends = [list.serials.lowerBound] + periods.map(\.end)
+        guard ends.isAscending(<), ends.last == list.serials.upperBound else { throw .badValue("periods of ids", 0) }
+        for _ in 0..<(try reader.uint32()) {
+            let (producer, start) = (try reader.int64(), try reader.count())
+            openRanges.append(OpenRange(producer: producer, serials: start..<start + (try reader.count())))
+        }
+        index.grow(to: list)
+        for serial in list.serials { index.insert(list[serial].digest, serial: serial, of: list) }
+    }
+}

@@ -1,0 +1,157 @@
+import HoldfastBytes
+
+/// The windows of all topics with deduplication. `Handbook/Change/Deduplication.md` explains the design.
+package struct DedupWindows: Sendable {
+    /// Keys in the order of a changing number.
+    private struct Ranking<Key: Comparable & Sendable> {
+        private(set) var ranks = ChunkedArray<(value: Int64, key: Key)>()
+
+        /// Changes the number of `key`. A key without a number is not listed.
+        mutating func move(_ key: Key, from old: Int64?, to new: Int64?) {
+            if old == new { return }
+            if let old { ranks.remove(at: ranks.lowerBound { $0 < (old, key) }) }
+            if let new { ranks.insert((new, key), at: ranks.lowerBound { $0 < (new, key) }) }
+        }
+    }
+
+    /// The windows of one owner that have ids.
+    private struct Share {
+        var bytes = 0
+        var topicsBySize = Ranking<UInt32>()
+    }
+
+    /// Maximum number of ids that one command expires.
+    private static let maximumExpired = 1 << 18
+    /// Cost of a step of expiry, as a number of ids.
+    private static let stepCost = 128
+    /// Maximum memory that one entry frees after the limit was lowered, in bytes.
+    private static let maximumFreedBytes = 1 << 20
+
+    /// Values from the last entry about ids; nil before the first.
+    package private(set) var stamp: DedupStamp?
+    /// Number of repeats since the cluster was created.
+    package private(set) var repeatCount: UInt64 = 0
+    /// Number of ids that the memory limit has removed since the cluster was created.
+    package private(set) var evictedCount: UInt64 = 0
+    package private(set) var idCount = 0
+    /// Memory charged for all windows, in bytes.
+    package private(set) var bytes = 0
+    private var windowOfTopic: [UInt32: CopyOnWrite<DedupWindow>] = [:]
+    private var shareOfOwner: [ByteString: Share] = [:]
+    private var ownersBySize = Ranking<ByteString>()
+    private var topicsByDueTime = Ranking<UInt32>()
+    private var shortened = Ranking<UInt32>()
+
+    var isEmpty: Bool { windowOfTopic.isEmpty }
+    /// Time for which leaders have run, in milliseconds, as far as the log says. It is no time of day.
+    package var clock: Int64 { stamp?.clock ?? 0 }
+    /// Value of `clock` from which `RecordCommand.expireIDs` has work; nil if there are no ids.
+    package var dueTime: Int64? { topicsByDueTime.ranks.first?.value }
+    /// Number of the windows that the memory limit has shortened.
+    package var shortenedCount: Int { shortened.ranks.count }
+    /// The oldest topic whose window the memory limit has shortened.
+    package var firstShortenedTopic: UInt32? { shortened.ranks.first?.key }
+
+    /// Window of a topic; nil if deduplication is off. Release it before `apply`, to avoid a copy-on-write.
+    package subscript(topic: UInt32) -> DedupWindow? { shared(topic)?.value }
+
+    /// Like the subscript, but a copy costs only one reference.
+    func shared(_ topic: UInt32) -> CopyOnWrite<DedupWindow>? { windowOfTopic[topic] }
+
+    // MARK: Changes
+
+    /// Creates, changes or removes the window of a topic. `topic` is nil if it was deleted.
+    mutating func configure(_ number: UInt32, as topic: Topic?) {
+        guard let topic, let settings = DedupSettings(topic.overrides) else {
+            update(number) { $0 = DedupWindow($0.settings, owner: $0.owner) }
+            return windowOfTopic[number] = nil
+        }
+        if windowOfTopic[number] != nil { return update(number) { $0.settings = settings } }
+        windowOfTopic[number] = CopyOnWrite(DedupWindow(settings, owner: topic.queue?.declaration.owner ?? ""))
+    }
+
+    mutating func add(_ groups: [LoggedIDs.Group], _ stamp: DedupStamp) {
+        let before = bytes
+        self.stamp = stamp
+        for group in groups {
+            repeatCount &+= UInt64(group.repeatCount)
+            update(group.key.topic) { $0.add(group, now: stamp.clock) }
+        }
+        evict(above: max(Int(stamp.limit), before - Self.maximumFreedBytes))
+    }
+
+    mutating func expire(_ stamp: DedupStamp) {
+        self.stamp = stamp
+        var budget = Self.maximumExpired
+        while budget > 0, let due = topicsByDueTime.ranks.first, due.value <= stamp.clock {
+            let before = idCount
+            update(due.key) { $0.expire(limit: budget) }
+            budget -= before - idCount + Self.stepCost
+        }
+        evict(above: max(Int(stamp.limit), bytes - Self.maximumFreedBytes))
+    }
+
+    /// Shortens the largest window of the largest owner, in steps. So a busy topic takes no ids from a quiet one.
+    private mutating func evict(above limit: Int) {
+        while bytes > limit, let owner = ownersBySize.ranks.last?.key,
+            let topic = shareOfOwner[owner]?.topicsBySize.ranks.last?.key
+        {
+            let (before, excess) = (idCount, (bytes - limit - 1) / DedupWindow.bytesPerID)
+            update(topic) { $0.evict(1 + min(excess, $0.count / 16)) }
+            evictedCount &+= UInt64(before - idCount)
+        }
+    }
+
+    mutating func apply(_ end: TransactionEnd) {
+        var previous: UInt32?
+        for marker in end.table.items where marker.key.topic != previous {
+            previous = marker.key.topic
+            update(marker.key.topic) { $0.endTransaction(of: end.producer.id, commits: end.commits) }
+        }
+    }
+
+    /// Changes a topic's window, if it has one, and all sums and rankings with it.
+    mutating func update(_ topic: UInt32, _ change: (inout DedupWindow) -> Void) {
+        guard var window = windowOfTopic.removeValue(forKey: topic) else { return }
+        func measure(_ window: DedupWindow) -> (count: Int, bytes: Int, due: Int64?, shortened: Int64?) {
+            (window.count, window.bytes, window.dueTime, window.isShortened ? 0 : nil)
+        }
+        func rank(_ bytes: Int) -> Int64? { bytes == 0 ? nil : Int64(bytes) }
+        let old = measure(window.value)
+        change(&window.value)
+        let (new, owner) = (measure(window.value), window.value.owner)
+        windowOfTopic[topic] = window
+        (idCount, bytes) = (idCount + new.count - old.count, bytes + new.bytes - old.bytes)
+        topicsByDueTime.move(topic, from: old.due, to: new.due)
+        shortened.move(topic, from: old.shortened, to: new.shortened)
+        var share = shareOfOwner.removeValue(forKey: owner) ?? Share()
+        share.topicsBySize.move(topic, from: rank(old.bytes), to: rank(new.bytes))
+        ownersBySize.move(owner, from: rank(share.bytes), to: rank(share.bytes + new.bytes - old.bytes))
+        share.bytes += new.bytes - old.bytes
+        if share.bytes > 0 { shareOfOwner[owner] = share }
+    }
+
+    // MARK: Snapshots
+
+    func encode(into snapshot: inout SnapshotWriter) {
+        snapshot.writer.write(stamp, repeatCount, evictedCount, UInt32(windowOfTopic.count))
+        for topic in windowOfTopic.keys.sorted() {
+            snapshot.writer.write(topic)
+            self[topic]?.encode(into: &snapshot)
+        }
+    }
+
+    init() {}
+
+    init(from reader: inout ByteReader, _ directory: TopicDirectory) throws(DecodeError) {
+        (stamp, repeatCount, evictedCount) = (try reader.read(), try reader.read(), try reader.read())
+        for _ in 0..<(try reader.uint32()) {
+            let topic = try reader.uint32()
+            let isNew = windowOfTopic[topic] == nil
+            configure(topic, as: directory.slot(topic).map { directory.topics[$0] })
+            guard isNew, var window = self[topic] else { throw .badValue("topic of a window", Int64(topic)) }
+            try window.restore(from: &reader)
+            update(topic) { $0 = window }
+        }
+    }
+}

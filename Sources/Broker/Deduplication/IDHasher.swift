@@ -1,0 +1,49 @@
+import HoldfastBytes
+import HoldfastRecords
+
+/// Keyed hash of a message id and its topic. Never show it to a client.
+package struct IDDigest: Hashable, Sendable {
+    let low: UInt64
+    let high: UInt64
+
+    /// Position in a `Set` or `Dictionary`. A digest is unpredictable already, so hashing it again only costs time.
+    package func _rawHashValue(seed: Int) -> Int { Int(truncatingIfNeeded: high) ^ seed }
+}
+
+/// Id of one record, and the distance of the record from the first offset of its batch or group.
+package struct RecordID: Equatable, Sendable {
+    let digest: IDDigest
+    let position: UInt32
+
+    package init(_ digest: IDDigest, position: UInt32) { (self.digest, self.position) = (digest, position) }
+}
+
+/// Makes the digests of one topic's ids. Any thread can use it.
+package final class IDHasher: Equatable, Sendable {
+    package let topic: UInt32
+    package let source: MessageIDSource
+    private let key: SipHash
+
+    /// Derives the topic's key from the cluster's. Ids from different headers must not match: order 7 is not invoice 7.
+    package init(_ source: MessageIDSource, topic: UInt32, key: SipHash) {
+        let named = source.name.bytes.withUnsafeBytes { key.hash($0) }
+        (self.topic, self.source) = (topic, source)
+        self.key = withUnsafeBytes(of: topic.bigEndian) { named.hash($0) }
+    }
+
+    package static func == (left: IDHasher, right: IDHasher) -> Bool {
+        left.key == right.key && left.source === right.source
+    }
+
+    package func digest(_ id: ByteString) -> IDDigest { id.bytes.withUnsafeBytes { digest($0) } }
+
+    /// Digest of `MessageIDSource.messageID(in:)`.
+    package func digest(ofMessageIDIn properties: ByteSlice) throws(DecodeError) -> IDDigest? {
+        try source.messageID(in: properties)?.withUnsafeBytes { digest($0) }
+    }
+
+    func digest(_ id: UnsafeRawBufferPointer) -> IDDigest {
+        let hash = key.hash(id)
+        return IDDigest(low: hash.low, high: hash.high)
+    }
+}

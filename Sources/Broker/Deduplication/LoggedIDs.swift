@@ -1,0 +1,86 @@
+import HoldfastBytes
+
+/// The leader's values that all nodes need to keep the same windows.
+package struct DedupStamp: Equatable, Sendable {
+    /// Secret key of the cluster's digests.
+    package let key: SipHash
+    /// Value for `DedupWindows.clock`.
+    package let clock: Int64
+    /// Memory for all windows, in bytes.
+    let limit: Int64
+
+    package init(key: SipHash, clock: Int64, limit: Int) {
+        (self.key, self.clock, self.limit) = (key, clock, Int64(limit))
+    }
+}
+
+extension DedupStamp: BinaryCodable {
+    static let encodedSize = 32
+
+    package func encode(into writer: inout ByteWriter) { writer.write(key.low, key.high, clock, limit) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        key = SipHash(low: try reader.uint64(), high: try reader.uint64())
+        (clock, limit) = (try reader.count(), try reader.count())
+    }
+}
+
+/// The originals and the repeats of one log entry.
+struct LoggedIDs: Equatable, Sendable {
+    /// Messages of one partition and one transaction.
+    struct Group: Equatable, Sendable {
+        let key: PartitionKey
+        /// Producer whose transaction has the messages; -1 if they are in no transaction.
+        var producer: Int64 = -1
+        /// Offset from which the positions count.
+        var baseOffset: Int64 = 0
+        var originals: [RecordID] = []
+        var repeatCount: UInt32 = 0
+        /// Positions of the repeats that have left a gap in a queue.
+        var gaps: [UInt32] = []
+
+        var encodedSize: Int { 36 + 20 * originals.count + 4 * gaps.count }
+    }
+
+    let stamp: DedupStamp
+    let groups: [Group]
+
+    var encodedSize: Int { groups.reduce(DedupStamp.encodedSize + 4) { $0 + $1.encodedSize } }
+}
+
+extension LoggedIDs: BinaryCodable {
+    func encode(into writer: inout ByteWriter) { writer.write(stamp, groups) }
+    init(from reader: inout ByteReader) throws(DecodeError) { (stamp, groups) = (try reader.read(), try reader.read()) }
+}
+
+extension LoggedIDs.Group: BinaryCodable {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(key, producer, baseOffset, repeatCount, gaps, UInt32(originals.count))
+        for id in originals {
+            writer.uint64(id.digest.low)
+            writer.uint64(id.digest.high)
+            writer.uint32(id.position)
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        (key, producer, baseOffset) = (try reader.read(), try reader.int64(), try reader.int64())
+        (repeatCount, gaps) = (try reader.uint32(), try reader.read())
+        let count = Int(try reader.uint32())
+        try reader.requireElements(count, minimumSize: 20)
+        originals.reserveCapacity(count)
+        for _ in 0..<count {
+            let digest = IDDigest(low: try reader.uint64(), high: try reader.uint64())
+            originals.append(RecordID(digest, position: try reader.uint32()))
+        }
+    }
+}
+
+extension ByteReader {
+    /// Reads a number (i64) that is not negative, and so small that sums of a few cannot overflow.
+    mutating func count() throws(DecodeError) -> Int64 {
+        let value = try int64()
+        guard (0..<1 << 60).contains(value) else { throw .badValue("count", value) }
+        return value
+    }
+}

@@ -1,0 +1,112 @@
+import HoldfastBytes
+import HoldfastRecords
+
+/// Ids that the leader has accepted (`Admission`), but not applied yet.
+package struct PendingIDs: Sendable {
+    /// Values for the next entry. The leader sets them before each entry if `needsStamp` is true.
+    package var stamp: DedupStamp?
+    /// Number of repeats in the batches that this leader has admitted.
+    package private(set) var repeatCount = 0
+    /// Producers whose transaction the leader must abort before its next entry with ids.
+    package var aborting: [Int64] = []
+    /// Ids of messages that the queues have accepted, but not proposed yet.
+    private(set) var reservedIDs: Set<IDDigest> = []
+    /// Ids in the open entry and in the sealed ones, except those of transactions.
+    private(set) var acceptedIDs: Set<IDDigest> = []
+    /// Ids of transactions in these entries, with their producers.
+    private(set) var producerOfID: [IDDigest: Int64] = [:]
+    private var openGroups: [LoggedIDs.Group] = []
+    private var sealed = Deque<(index: UInt64, groups: [LoggedIDs.Group])>()
+    /// Number of repeats that the queues have dropped since their last entry, by topic.
+    private var repeatsOfTopic: [UInt32: UInt32] = [:]
+
+    package var needsStamp: Bool { !openGroups.isEmpty || !reservedIDs.isEmpty || !repeatsOfTopic.isEmpty }
+
+    /// Whether one of `ids` is reserved. Its entry must be proposed before these batches are admitted.
+    package func hasReserved(anyOf ids: ProducedIDs) -> Bool {
+        !reservedIDs.isEmpty && ids.batches.contains { $0.ids.contains { reservedIDs.contains($0.digest) } }
+    }
+
+    /// Makes a message that the queues have accepted the original for its id.
+    package mutating func reserve(_ id: NewID) {
+        if let producer = id.replacedProducer, !aborting.contains(producer) { aborting.append(producer) }
+        reservedIDs.insert(id.digest)
+    }
+
+    /// Counts a repeat that the queues have dropped.
+    package mutating func countRepeat(in topic: UInt32) { repeatsOfTopic[topic, default: 0] &+= 1 }
+
+    /// Adds the ids of admitted batches that begin at `offset`. Returns the growth of the entry, in bytes.
+    mutating func add(_ ids: ProducedIDs, to key: PartitionKey, at offset: Int64, isQueue: Bool) -> Int {
+        var (offset, growth) = (offset, 0)
+        for batch in ids.batches {
+            defer { offset += Int64(batch.header.recordCount) }
+            if batch.ids.isEmpty { continue }
+            var group = takeGroup(key, producer: batch.transaction, at: offset)
+            if group.baseOffset < offset { growth -= group.encodedSize }
+            let (shift, producer) = (UInt32(offset - group.baseOffset), group.producer)
+            if shift == 0 { group.originals.reserveCapacity(batch.ids.count) }
+            var next = 0
+            for id in batch.ids {
+                if next < batch.repeats.count, batch.repeats[next] == id.position {
+                    next += 1
+                    if isQueue { group.gaps.append(shift + id.position) }
+                } else {
+                    group.originals.append(RecordID(id.digest, position: shift + id.position))
+                    if producer < 0 { acceptedIDs.insert(id.digest) } else { producerOfID[id.digest] = producer }
+                }
+            }
+            group.repeatCount += UInt32(next)
+            repeatCount += next
+            growth += group.encodedSize
+            openGroups.append(group)
+        }
+        return growth
+    }
+
+    /// Removes the last group if it can take a batch at `offset`. Otherwise makes a new group.
+    private mutating func takeGroup(_ key: PartitionKey, producer: Int64, at offset: Int64) -> LoggedIDs.Group {
+        let last = openGroups.count - 1
+        guard last >= 0, openGroups[last].key == key, openGroups[last].producer == producer,
+            offset - openGroups[last].baseOffset < Int32.max
+        else { return LoggedIDs.Group(key: key, producer: producer, baseOffset: offset) }
+        return openGroups.removeLast()
+    }
+
+    /// Ends the reservations of a batch that the queues propose. `offset` is nil if its topic was deleted.
+    mutating func add(_ batch: QueueBatch, at offset: Int64?) {
+        for id in batch.ids { reservedIDs.remove(id.digest) }
+        guard let offset, !batch.ids.isEmpty else { return }
+        for id in batch.ids { acceptedIDs.insert(id.digest) }
+        openGroups.append(LoggedIDs.Group(key: batch.key, baseOffset: offset, originals: batch.ids))
+    }
+
+    /// Returns the ids for the entry at `index`; nil if it has none.
+    mutating func seal(index: UInt64) -> LoggedIDs? {
+        guard let stamp, !openGroups.isEmpty || !repeatsOfTopic.isEmpty else { return nil }
+        for (topic, count) in repeatsOfTopic.sorted(by: { $0.key < $1.key }) {
+            openGroups.append(LoggedIDs.Group(key: PartitionKey(queue: topic), repeatCount: count))
+        }
+        defer { (openGroups, repeatsOfTopic) = ([], [:]) }
+        sealed.append((index, openGroups))
+        return LoggedIDs(stamp: stamp, groups: openGroups)
+    }
+
+    mutating func onApplied(through index: UInt64) {
+        while let entry = sealed.first, entry.index <= index {
+            sealed.removeFirst()
+            for group in entry.groups {
+                for id in group.originals where group.producer < 0 { acceptedIDs.remove(id.digest) }
+                // A later message may have taken over the id of an aborted one.
+                for id in group.originals where group.producer >= 0 && producerOfID[id.digest] == group.producer {
+                    producerOfID.removeValue(forKey: id.digest)
+                }
+            }
+        }
+    }
+}
+
+extension ProducedIDs.Batch {
+    /// Producer whose transaction has the batch; -1 if it is in no transaction.
+    var transaction: Int64 { header.isTransactional ? header.producerId : -1 }
+}

@@ -1,0 +1,43 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastRecords
+
+/// Continues `DedupWindows.clock` for one term, and has the key of the digests.
+final class DedupClock {
+    /// Interval at which the time is logged while ids exist, in milliseconds. The next leader loses the rest.
+    private static let logInterval: Int64 = 10_000
+
+    private let context: ReplicaContext
+    private let inherited: DedupStamp?
+    private let start: Instant
+    private lazy var key = inherited?.key ?? SipHash(low: context.entropy.next(), high: context.entropy.next())
+    /// The last hasher. The next message is often for the same topic.
+    private var recent: IDHasher?
+
+    /// Starts the clock. `broker` must have applied all entries of earlier terms.
+    init(_ context: ReplicaContext, _ broker: Broker) {
+        (self.context, inherited, start) = (context, broker.dedup.stamp, context.clock.now)
+    }
+
+    /// Hasher for the ids of a topic; nil in a spool, which leaves deduplication to its cluster.
+    func hasher(_ source: MessageIDSource, topic: UInt32) -> IDHasher? {
+        if let recent, recent.topic == topic, recent.source === source { return recent }
+        if context.settings.isSpool { return nil }
+        let hasher = IDHasher(source, topic: topic, key: key)
+        recent = hasher
+        return hasher
+    }
+
+    var stamp: DedupStamp {
+        let clock = (inherited?.clock ?? 0) + (context.clock.now - start).wholeMilliseconds
+        return DedupStamp(key: key, clock: clock, limit: context.settings.dedupBytes)
+    }
+
+    /// Whether `RecordCommand.expireIDs` is needed: to remove ids, or to log the time.
+    func isExpiryDue(_ broker: Broker) -> Bool {
+        guard let due = broker.dedup.dueTime else { return false }
+        let isDue = stamp.clock >= min(due, broker.dedup.clock + Self.logInterval)
+        return isDue || broker.dedup.bytes > context.settings.dedupBytes
+    }
+}

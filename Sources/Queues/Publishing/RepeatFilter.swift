@@ -1,0 +1,66 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Finds the repeats among the messages of one publish or one transaction. It changes nothing, so the messages can
+/// still be refused.
+struct RepeatFilter {
+    enum Verdict {
+        /// The message is no repeat. The id is nil if the message has none, or the queue has no deduplication.
+        case new(NewID?)
+        case repeated
+    }
+
+    /// Ids of the transaction's earlier messages; nil for a single publish.
+    private var earlier: Set<IDDigest>?
+    /// Decoded properties of the current message, in an array so that an unused filter is small.
+    private var decoded: [MessageProperties] = []
+
+    /// Checks the copy of a message for one queue. All calls must be for the same message.
+    mutating func check(_ properties: ByteSlice, in queue: QueueID, _ context: QueueContext) -> Verdict {
+        guard let topic = UInt32(exactly: queue), let hasher = context.leader.idHasher(ofTopic: topic),
+            let digest = digest(of: properties, hasher, context)
+        else { return .new(nil) }
+        let id = NewID(digest, after: context.leader.original(of: digest, in: topic))
+        return id == nil || earlier?.insert(digest).inserted == false ? .repeated : .new(id)
+    }
+
+    private mutating func digest(of properties: ByteSlice, _ hasher: IDHasher, _ context: QueueContext) -> IDDigest? {
+        context.charge(Steps.message + 4 * Steps.copying(properties.count))
+        do {
+            if let digest = try hasher.digest(ofMessageIDIn: properties) { return digest }
+            if decoded.isEmpty {
+                decoded = [try MessageProperties(properties)]
+                context.charge(Steps.coding(decoded[0].attributes, bytes: properties.count))
+            }
+            return hasher.source.id(in: decoded[0]).map(hasher.digest)
+        } catch {
+            // Properties in another format have no id.
+            return nil
+        }
+    }
+
+    /// Removes the copies that are repeats from a transaction. Returns their queues, and for each publication the ids
+    /// in its remaining queues.
+    static func apply(
+        to publications: inout [Publication], _ context: QueueContext
+    ) -> (repeats: [QueueID], ids: [[NewID?]]) {
+        var (repeats, ids) = ([QueueID](), [[NewID?]](repeating: [], count: publications.count))
+        guard context.broker.hasDedupWindows else { return (repeats, ids) }
+        var filter = RepeatFilter()
+        filter.earlier = []
+        for (number, publication) in publications.enumerated() {
+            (filter.decoded, publications[number].queues) = ([], [])
+            for queue in publication.queues {
+                switch filter.check(publication.message.properties, in: queue, context) {
+                case .repeated: repeats.append(queue)
+                case .new(let id):
+                    publications[number].queues.append(queue)
+                    ids[number].append(id)
+                }
+            }
+        }
+        return (repeats, ids)
+    }
+}

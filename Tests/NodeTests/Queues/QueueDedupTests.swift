@@ -1,0 +1,135 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastSimulator
+import Testing
+
+@testable import HoldfastNode
+
+extension Leader {
+    /// Admits a batch whose records have their value as their id.
+    func admit(ids values: [String], to topic: UInt32, in producer: ProducerIdentity? = nil) throws -> AdmissionOutcome?
+    {
+        var builder = RecordBatchBuilder(
+            producerId: producer?.id ?? -1, producerEpoch: producer?.epoch ?? -1, baseSequence: 0,
+            attributes: producer == nil ? 0 : RecordBatch.transactionalBit)
+        for value in values.map(ByteSlice.init(utf8:)) {
+            builder.append(key: nil, value: value, headers: [.init(name: "message-id", value: value)], timestamp: 0)
+        }
+        let batch = builder.finish()
+        var ids = ProducedIDs(try #require(idHasher(ofTopic: topic)))
+        try ids.add(batch, try RecordBatchHeader(batch), body: batch.dropFirst(RecordBatchHeader.size))
+        return admit(batch, to: PartitionKey(topic: topic, partition: 0), mayJoin: true, ids: ids)
+    }
+}
+
+/// Deduplication in the queue `q`. The body of each message is its id.
+final class QueueDedupTests: CommitWaiter {
+    private let rig: QueueRig
+
+    init() throws { rig = try QueueRig() }
+
+    func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {}
+
+    private var leader: Leader { get throws { try #require(try rig.replica.leader) } }
+
+    private func declare(_ more: FieldTable = [:]) throws {
+        var arguments = more
+        arguments["x-dedup-window-ms"] = .int32(3_000)
+        try rig.declare("q", arguments)
+    }
+
+    private func message(_ id: String, by exchange: ByteString = "") throws -> Publication {
+        var properties = MessageProperties()
+        properties.messageID = ByteString(id)
+        return try rig.route(id, to: "q", by: exchange, properties)
+    }
+
+    @discardableResult private func publish(_ ids: String..., by exchange: ByteString = "") throws -> [Bool] {
+        defer { rig.cluster.settle() }
+        return try ids.map { try rig.manager.publish(try message($0, by: exchange)) }
+    }
+
+    private func produce(_ ids: String..., in producer: ProducerIdentity? = nil) throws {
+        _ = try leader.admit(ids: ids, to: 0, in: producer)
+        rig.cluster.settle()
+    }
+
+    private func transactionalProducer() throws -> ProducerIdentity {
+        let command = TransactionCommand.initialize(name: "t", timeoutMilliseconds: 60_000, expected: nil)
+        _ = try leader.propose(.transactions(command), waiter: self, ticket: 0)
+        rig.cluster.settle()
+        return try #require(try rig.replica.broker.transaction(named: "t")).producer
+    }
+
+    private func end(_ producer: ProducerIdentity, commits: Bool) throws -> Bool {
+        let end = TransactionEnd(name: "t", producer: producer, commits: commits, next: .keep)
+        return if case .appended = try leader.endTransaction(end, waiter: self, ticket: 0) { true } else { false }
+    }
+
+    @Test func aWindowOutlivesTheLeaderAndThenEnds() throws {
+        try declare()
+        try rig.declare("plain")
+        for queue in ["q", "plain"] as [ByteString] { try rig.bind(queue, to: "amq.fanout") }
+        try publish("a", "a", "", "", by: "amq.fanout")
+        #expect(try rig.drain("q") == ["a", "", ""] && rig.drain("plain") == ["a", "a", "", ""])
+        try rig.changeLeader()
+        try publish("a", "b")
+        rig.cluster.run(milliseconds: 3_200)
+        try publish("a")
+        #expect(try rig.drain("q") == ["b", "a"] && rig.replica.broker.dedup.repeatCount == 2)
+    }
+
+    @Test func aFullQueueTakesRepeatsAndForgetsWhatItRefuses() throws {
+        try declare(["x-max-length": .int32(2), "x-overflow": .text("reject-publish")])
+        #expect(try publish("a", "b", "c", "a") == [true, true, false, true])
+        #expect(throws: QueueError.full(rig.name("q"))) { try self.rig.manager.commit([try self.message("d")], []) }
+        #expect(try rig.drain("q") == ["a", "b"])
+        try rig.manager.commit(try ["a", "c", "d", "c"].map { try message($0) }, [])
+        #expect(try rig.drain("q") == ["c", "d"])
+    }
+
+    @Test func gapsAreNoMessages() throws {
+        try declare(["x-max-length": .int32(2)])
+        try produce("a", "a", "b", "a")
+        try produce("b")
+        #expect(try rig.report("q").ready == 2 && rig.drain("q") == ["a", "b"])
+        try produce("a", "b")
+        #expect(try rig.report("q").ready == 0 && rig.report("q").counters.dropped == 0)
+    }
+
+    @Test func gapsTakeNoCreditOfAWaitingConsumer() throws {
+        try declare(["x-message-ttl": .int32(0)])
+        let taker = try rig.consume("q", room: 2)
+        try produce("a", "a", "a", "b")
+        #expect(taker.bodies == ["a", "b"])
+    }
+
+    @Test func aDeadLetterIsNoRepeat() throws {
+        try declare(.deadLetters(to: "q"))
+        try publish("a")
+        try rig.settle([try rig.get("q")], .reject)
+        #expect(try rig.drain("q") == ["a"])
+    }
+
+    @Test(arguments: [true, false]) func aBatchWaitsForTheEndOfItsOriginalsTransaction(commits: Bool) throws {
+        try declare()
+        let producer = try transactionalProducer()
+        try produce("a", "b", "a", in: producer)
+        try rig.changeLeader()
+        #expect(try rig.get("q") == nil && leader.admit(ids: ["c", "a"], to: 0) == .rejected(.originalInTransaction))
+        #expect(try end(producer, commits: commits))
+        try produce("c", "a")
+        #expect(try rig.drain("q") == (commits ? ["a", "b", "c"] : ["c", "a"]))
+    }
+
+    @Test func aPublishAbortsTheTransactionThatHasItsID() throws {
+        try declare()
+        let producer = try transactionalProducer()
+        try produce("b", "a", in: producer)
+        #expect(try rig.manager.publish(try message("a")) && !end(producer, commits: true))
+        try produce("a", "b")
+        #expect(try rig.drain("q") == ["a", "b"])
+    }
+}

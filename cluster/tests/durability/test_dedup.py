@@ -1,0 +1,164 @@
+"""Deduplication by message id, with real clients."""
+
+import re
+import subprocess
+import sys
+
+import confluent_kafka
+import pytest
+
+import remoting
+from amqp_client import Client, bodies
+from api_client import Api
+from clients import CLIENTS, SECONDS, Confluent
+from clusters import metric
+from commands import holdfast
+from nodes import REPOSITORY, wait_until
+from remoting import Connection
+from spools import Spool
+
+WINDOW = "holdfast.dedup.window.ms=600000"
+# Runs the program in its argument again and again, each time with a new database. Run N is killed before its Nth line,
+# and started again. Prints the number of runs.
+KILLER = """
+import itertools, os, signal, sqlite3, sys, uuid, pika
+
+def is_killed(lines):
+    if child := os.fork():
+        status = os.waitpid(child, 0)[1]
+        assert status in (0, signal.SIGKILL)
+        return status != 0
+    count = itertools.count(1)
+
+    def trace(frame, event, _):
+        if event == "line" and next(count) == lines:
+            os.kill(os.getpid(), signal.SIGKILL)
+        return trace if frame.f_code.co_filename == "example" else None
+
+    sys.settrace(trace)
+    exec(compile(sys.argv[1], "example", "exec"), {})
+    os._exit(0)
+
+for run in itertools.count(1):
+    if not is_killed(run):
+        break
+    is_killed(0)
+    os.remove("shop.db")
+print(run)
+"""
+
+
+def configure(cluster, name, *settings):
+    holdfast(cluster, "topic", "configure", name, WINDOW, *settings, "--bootstrap", cluster.bootstrap)
+    return name
+
+
+def produce(bootstrap, name, *ids):
+    """Writes a record for each id. Its value is the id, too."""
+    producer = confluent_kafka.Producer({"bootstrap.servers": bootstrap})
+    producer.list_topics(name, SECONDS)
+    for one in ids:
+        producer.produce(name, one, partition=0, headers={"message-id": one})
+    assert producer.flush(SECONDS) == 0
+
+
+def outcome(cluster, name, message_id):
+    return holdfast(cluster, "outcome", "--topic", name, "--message-id", message_id, "--admin", cluster.admin).strip()
+
+
+@pytest.mark.slow
+def test_the_outbox_example_sends_each_order_once_wherever_it_is_killed(amqp, cluster, scratch):
+    page = (REPOSITORY / "Sources" / "Handbook" / "Use" / "Deduplication.md").read_text()
+    example = re.search(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)[1].replace("5672", str(amqp.port))
+    amqp.names.append("shipments")
+    runs = int(subprocess.check_output([sys.executable, "-c", KILLER, example], cwd=scratch, timeout=2 * SECONDS))
+    assert bodies(amqp.drain("shipments")) == [b"order 1", b"order 2", b"order 3"] * runs
+    assert Api(cluster.leader())("/queue", name="shipments")["dedup"]["repeats"] >= 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("client", CLIENTS, ids=lambda client: client.name)
+def test_idempotent_kafka_clients_write_and_read_past_gaps(cluster, topic, client):
+    name = configure(cluster, topic(), "holdfast.dedup.id=KEYS")
+    for keys in ("aba", "ab", "bca"):
+        client.write(cluster.bootstrap, name, [(key.encode(), b"v" * 200) for key in keys], "gzip", idempotent=True)
+    assert [row[1:3] for row in client.read(cluster.bootstrap, name, 1, 3)] == [(0, b"a"), (1, b"b"), (6, b"c")]
+
+
+@pytest.mark.slow
+def test_delayed_and_half_messages_are_checked_in_their_topic_and_retries_are_not(cluster, topic):
+    name = configure(cluster, topic(), "holdfast.dedup.id=order")
+    with Connection(cluster.leader().rocketmq_port) as client:
+        for body, end in ((b"undone", remoting.ROLLBACK), (b"1", remoting.COMMIT), (b"repeat", remoting.COMMIT)):
+            client.end(client.send_half(name, body, "shop", 0, {"order": 1}), "shop", end).ok()
+        client.send(name, b"repeat", 0, {"order": 1}).ok()
+        assert client.pull(name, 0, 1).number("nextBeginOffset") == 2
+        for order in (1, 2, 2, 3):
+            client.send(name, b"%d" % order, 0, {"order": order, "TIMER_DELAY_MS": 1}).ok()
+        found = client.read(name, 3)
+        assert [message.body for message in found] == [b"1", b"2", b"3"]
+        for _ in range(2):
+            client.send_back(found[0], name, level=-1).ok()
+        assert client.end_offset(f"%DLQ%{name}") == 2
+    assert outcome(cluster, name, "3") == "committed: partition 0, offset 3"
+    refusal = holdfast(cluster, "topic", "configure", f".DLQ.{name}", WINDOW, "--bootstrap", cluster.bootstrap, code=1)
+    assert "keep their id" in refusal
+
+
+@pytest.mark.slow
+def test_a_producer_retries_until_the_transaction_of_the_original_has_ended(cluster, topic):
+    name = configure(cluster, topic(), "holdfast.dedup.id=KEYS")
+    first, second = (confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, **more})
+                     for more in ({"transactional.id": name}, {"enable.idempotence": True}))
+    first.init_transactions(SECONDS)
+    first.begin_transaction()
+    first.produce(name, "aborted", "a")
+    assert first.flush(SECONDS) == 0
+    assert outcome(cluster, name, "a") == "pending: its transaction is open"
+    errors = metric(cluster.leader(), "holdfast_kafka_produce_errors_total")
+    second.produce(name, "stored", "a")
+    wait_until(lambda: metric(cluster.leader(), "holdfast_kafka_produce_errors_total") > errors, SECONDS, "a refusal")
+    with Connection(cluster.leader().rocketmq_port) as client:
+        assert client.send(name, b"refused", 0, {"KEYS": "a"}).code == remoting.NOT_AVAILABLE
+    first.abort_transaction(SECONDS)
+    assert second.flush(SECONDS) == 0
+    assert Confluent().read(cluster.bootstrap, name, 1, 1) == [(0, 2, b"a", b"stored")]
+
+
+@pytest.mark.slow
+def test_ids_hold_across_protocols_a_spool_and_a_restart_until_the_limit(new_cluster):
+    cluster = new_cluster(nodes=1, serve_options=("--dedup-bytes", "65536"))
+    node = cluster.nodes[0]
+
+    def send_by_each_protocol(to, *ids):
+        with Client(to.amqp_port) as client, Connection(to.rocketmq_port) as raw:
+            for one in ids:
+                client.publish("jobs", one, message_id=one)
+                raw.send("jobs", one.encode(), 0, {"UNIQ_KEY": one}).ok()
+        produce(to.bootstrap, "jobs", *ids)
+
+    with Client(node.amqp_port) as client:
+        client.channel.queue_declare("jobs")
+    assert outcome(cluster, "jobs", "a").startswith("unknown")
+    configure(cluster, "jobs")
+    send_by_each_protocol(node, "a")
+    node.kill()
+    node.start()
+    cluster.wait_ready(SECONDS)
+    spool = Spool(cluster, "--max-bytes", 128 << 20, "--to-amqp", node.amqp)
+    spool.options += ["--rocketmq-listen", spool.rocketmq]
+    try:
+        send_by_each_protocol(spool.start(), "a", "b")
+        spool.wait_empty()
+    finally:
+        spool.delete()
+    with Client(node.amqp_port) as client:
+        assert bodies(client.drain("jobs")) == [b"a", b"b"]
+    api = Api(node)
+    answers = [api("/outcome", topic="jobs", **{"message-id": one})["outcome"] for one in "abc"]
+    assert answers == ["committed", "committed", "absent"]
+
+    produce(cluster.bootstrap, "jobs", *map(str, range(2000)))
+    assert outcome(cluster, "jobs", "a") == "unknown: the memory limit has shortened the window"
+    assert metric(node, "holdfast_dedup_shortened_windows") == 1 and metric(node, "holdfast_dedup_bytes") <= 65536
+    assert [alarm["code"] for alarm in api("/overview")["alarms"]] == ["dedup-window-shortened"]
