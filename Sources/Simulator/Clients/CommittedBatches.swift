@@ -3,6 +3,10 @@ import HoldfastCompression
 import HoldfastKafkaWire
 import HoldfastRecords
 
+extension FetchResponse {
+    var firstErrorCode: KafkaErrorCode { partitions.first(where: \.errorCode.isError)?.errorCode ?? errorCode }
+}
+
 extension FetchResponse.Partition {
     /// Calls `body` for each batch. `isVisible`: false for aborted batches, and for the markers that end transactions.
     func forEachCommittedBatch(

@@ -28,6 +28,7 @@ final class Workload {
     private var compaction: SimulatedCompaction?
     private(set) var queues: SimulatedQueues?
     private(set) var rocketMQ: SimulatedRocketMQ?
+    private(set) var dedup: DedupWorkload?
     private unowned var simulation: Simulation?
     let plan: SimulationPlan
     private var random: SimulationRandom
@@ -72,6 +73,8 @@ final class Workload {
         queues?.begin()
         rocketMQ = plan.rocketMQ.map { SimulatedRocketMQ(simulation: simulation, plan: $0) }
         rocketMQ?.begin()
+        dedup = plan.dedup.map { DedupWorkload(simulation: simulation, plan: $0) }
+        dedup?.begin()
     }
 
     private func addGroups(_ plan: GroupPlan, to simulation: Simulation) {

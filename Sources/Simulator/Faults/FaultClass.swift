@@ -135,6 +135,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case publishAbandoned = "publish-abandoned"
     case publishFailed = "publish-failed"
     case directReply = "direct-reply"
+    // A topic or queue with deduplication has not stored a repeat.
+    case repeatDropped = "repeat-dropped"
     // All further cases are events of RocketMQ clients.
     case sendRetried = "send-retried"
     // A send has got SEND_OK although a new leader was elected while it waited.

@@ -131,6 +131,7 @@ extension Simulation {
             return fail("I17: values are still unacknowledged long after all faults ended")
         }
         workload.rocketMQ?.audit()
+        if violation == nil { workload.dedup?.audit() }
         if violation == nil { workload.queues?.audit() }
         guard violation == nil else { return }
         workload.beginFinalAudit()

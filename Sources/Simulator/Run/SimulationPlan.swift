@@ -30,6 +30,7 @@ package struct SimulationPlan: Sendable {
     package var compaction: CompactionPlan?
     var queues: QueuePlan?
     var rocketMQ: RocketMQPlan?
+    var dedup: DedupPlan?
     package var partitions: Int
     package var produceInterval: UInt64
     package var maximumValueBytes: Int
@@ -56,6 +57,8 @@ package struct SimulationPlan: Sendable {
             settings.levels = .first ... .quotas
         }
         if withRocketMQ || seed >= Self.firstSeedWithRocketMQ && seed % 5 == 0 { addRocketMQ() }
+        if queues != nil || rocketMQ != nil, settings.levels.contains(.sessions) { dedup = DedupPlan(seed: seed) }
+        if let limit = dedup?.memoryLimit { settings.dedupBytes = limit }
     }
 
     /// Adds queues, in place of most other clients.
@@ -231,7 +234,7 @@ extension FaultClass {
         .redelivered, .publishRefused, .publishReturned, .queueTransaction, .queueReadByKafka, .queueWrittenByKafka,
         .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit, .crashAtAnswer, .leaderFrozen, .deadDiverted,
         .budgetSpent, .cutAtRequest, .sessionResumed, .sessionBlocked, .sessionLost, .publishAbandoned, .publishFailed,
-        .directReply,
+        .directReply, .repeatDropped,
     ]
 
     package static let rocketMQEvents = Array(allCases.drop { $0 != .sendRetried })

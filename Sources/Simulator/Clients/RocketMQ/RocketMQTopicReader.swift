@@ -25,10 +25,7 @@ final class RocketMQTopicReader: KafkaClient {
                 topic: ByteSlice(utf8: SimulatedRocketMQ.storedName(of: partition.topic)),
                 partitions: [.init(index: partition.index, fetchOffset: positions[partition] ?? 0, maxBytes: 1 << 18)])
         }
-        let code = { (response: FetchResponse) in
-            response.partitions.first(where: \.errorCode.isError)?.errorCode ?? response.errorCode
-        }
-        callLeader(request, as: FetchResponse.self, code: code) { [unowned self] response, code in
+        callLeader(request, as: FetchResponse.self, code: \.firstErrorCode) { [unowned self] response, code in
             do {
                 guard code == .none else { throw ViolationError(code.name) }
                 for (partition, fetched) in zip(partitions, response.partitions) { try take(fetched, of: partition) }

@@ -1,0 +1,76 @@
+/// Records each attempt to send a message with an id, and checks the rules D1 to D4 of `Check/Simulator.md`.
+struct DedupHistory {
+    enum Target: String, CaseIterable {
+        /// Topic with two partitions.
+        case topic = "dedup-topic"
+        /// Topic whose window ends during the run.
+        case brief = "dedup-brief"
+        /// Queue that is its own target for dead letters. Each message is rejected once.
+        case loop = "dedup-loop"
+        /// Queue that is often full.
+        case small = "dedup-small"
+
+        var isQueue: Bool { self == .loop || self == .small }
+        var windowMilliseconds: Int { self == .brief ? 300 : 900_000 }
+    }
+
+    struct Message: Hashable, CustomStringConvertible {
+        let target: Target
+        let id: Int
+
+        var description: String { "id \(id) of \(target.rawValue)" }
+    }
+
+    private(set) var attempts: [Message] = []
+    /// Attempts in transactions that nobody has tried to commit.
+    private var uncommitted: Set<Int> = []
+    private var acknowledged: Set<Message> = []
+    /// The first attempt of each message that a consumer has got.
+    private var received: [Message: Int] = [:]
+    /// Whether the memory limit is so low that windows may be shortened.
+    private let mayForget: Bool
+
+    init(mayForget: Bool) { self.mayForget = mayForget }
+
+    /// Registers an attempt, and returns its number.
+    mutating func send(_ message: Message, isTransactional: Bool = false) -> Int {
+        if isTransactional { uncommitted.insert(attempts.count) }
+        attempts.append(message)
+        return attempts.count - 1
+    }
+
+    mutating func willCommit(_ numbers: [Int]) { uncommitted.subtract(numbers) }
+
+    /// Records an acknowledgement. `isCommitted` tells whether the newest state has the id; nil if that is not known.
+    mutating func acknowledge(_ attempt: Int, isCommitted: Bool?) -> String? {
+        let message = attempts[attempt]
+        acknowledged.insert(message)
+        guard isCommitted == false, remembers(message) else { return nil }
+        return "D3: \(message) is acknowledged, but the window has no committed original"
+    }
+
+    /// Records that a consumer has got an attempt. A queue may deliver the same attempt again.
+    mutating func receive(_ attempt: Int, from target: Target) -> String? {
+        guard attempts.indices.contains(attempt), attempts[attempt].target == target, !uncommitted.contains(attempt)
+        else { return "D2: nobody has committed attempt \(attempt) to \(target.rawValue)" }
+        let message = attempts[attempt]
+        let first = received[message] ?? attempt
+        received[message] = first
+        return first == attempt || !remembers(message) ? nil : "D2: \(message) arrives as \(first) and as \(attempt)"
+    }
+
+    private func remembers(_ message: Message) -> Bool { !mayForget && message.target != .brief }
+
+    /// Checks D1, when the consumers have got everything.
+    func audit() -> String? {
+        attempts.first { acknowledged.contains($0) && received[$0] == nil }.map {
+            "D1: \($0) was acknowledged, and never arrives"
+        }
+    }
+
+    /// Checks D4, when nobody sends any more.
+    static func checkMemory(bytes: Int, limit: Int, briefIDs: Int) -> String? {
+        if bytes > limit { return "D4: the windows take \(bytes) bytes, more than \(limit)" }
+        return briefIDs == 0 ? nil : "D4: \(briefIDs) ids stay after their window"
+    }
+}
