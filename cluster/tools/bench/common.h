@@ -74,4 +74,19 @@ static inline int connect_to(const char *host, const char *port) {
     return connection;
 }
 
+enum { ID_BYTES = 32 };
+
+/// Whether each message gets an id of its own. The variable BENCH_IDS turns this on.
+static inline int has_ids(void) {
+    static int known = -1;
+    return known < 0 ? known = getenv("BENCH_IDS") != NULL : known;
+}
+
+/// Returns ID_BYTES characters that no earlier call has returned. They are valid until the next call.
+static inline const char *next_id(void) {
+    static char id[ID_BYTES + 1] = "7F00000100002A9F0000000000000000";
+    for (char *digit = id + ID_BYTES - 1; ++*digit > '9'; digit--) *digit = '0';
+    return id;
+}
+
 #endif

@@ -18,6 +18,7 @@ from arguments import positive as at_least_one, whole
 from bench.against import Against
 from bench.comparison import compare
 from bench.costs import Costs, resident_megabytes
+from bench.dedup import Dedup
 from bench.limits import Limits
 from bench.long_log import LongLog
 from bench.neighbours import Neighbours
@@ -63,7 +64,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, Limits, LongLog, Neighbours, OpenPages, Outage, Remedies, RocketMQ):
+class Bench(Costs, Dedup, Limits, LongLog, Neighbours, OpenPages, Outage, Remedies, RocketMQ):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"

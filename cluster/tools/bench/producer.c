@@ -21,11 +21,19 @@ static void set(rd_kafka_conf_t *settings, const char *name, const char *value) 
     if (rd_kafka_conf_set(settings, name, value, words, sizeof words)) fail("setting %s=%s: %s", name, value, words);
 }
 
+static rd_kafka_resp_err_t produce_one(rd_kafka_t *client, rd_kafka_topic_t *topic, uint8_t *value, size_t size) {
+    if (has_ids()) {
+        return rd_kafka_producev(client, RD_KAFKA_V_RKT(topic), RD_KAFKA_V_PARTITION(0), RD_KAFKA_V_VALUE(value, size),
+                                 RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY),
+                                 RD_KAFKA_V_HEADER("message-id", next_id(), ID_BYTES), RD_KAFKA_V_END);
+    }
+    return rd_kafka_produce(topic, 0, RD_KAFKA_MSG_F_COPY, value, size, NULL, 0, NULL) ? rd_kafka_last_error() : 0;
+}
+
 static void produce(rd_kafka_t *client, rd_kafka_topic_t *topic, size_t records, uint8_t *value, size_t size) {
     for (size_t i = 0; i < records; i++) {
         memcpy(value, &i, size < sizeof i ? size : sizeof i);
-        while (rd_kafka_produce(topic, 0, RD_KAFKA_MSG_F_COPY, value, size, NULL, 0, NULL)) {
-            rd_kafka_resp_err_t error = rd_kafka_last_error();
+        for (rd_kafka_resp_err_t error; (error = produce_one(client, topic, value, size));) {
             if (error != RD_KAFKA_RESP_ERR__QUEUE_FULL) fail("produce: %s", rd_kafka_err2str(error));
             rd_kafka_poll(client, 10);
         }

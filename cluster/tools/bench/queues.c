@@ -57,7 +57,8 @@ static void send_message(struct client *client, const char *queue, const uint8_t
     begin_frame(client, HEADER_FRAME, 1);
     put_number(client, METHOD(60, 0), 4);
     put_number(client, size, 8);
-    put_number(client, 0x100002, 3);  // One property: delivery-mode 2
+    put_number(client, has_ids() ? 0x108002 : 0x100002, 3);  // delivery-mode 2, and perhaps message-id
+    if (has_ids()) put_text(client, next_id(), 1);
     end_frame(client);
     begin_frame(client, BODY_FRAME, 1);
     put_bytes(client, body, size);

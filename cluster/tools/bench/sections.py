@@ -70,6 +70,9 @@ SECTIONS = {
     "remedies": Section(
         "rates with and without acknowledgements, commits of offsets and transactions, in all three protocols",
         lambda arguments: stored(all_runs(arguments, 0.4))),
+    "dedup": Section(
+        "rates with and without deduplication by message id, in all three protocols; memory of a million ids",
+        lambda arguments: stored(one_run(arguments, 0.35))),
     "consumer": Section(
         "librdkafka consumer: throughput from the start of a topic", lambda arguments: stored(one_run(arguments, 2.05)),
         beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),)),

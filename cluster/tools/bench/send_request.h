@@ -17,6 +17,9 @@ struct produce_request {
     size_t response_count;
 };
 
+/// Position of the value of UNIQ_KEY in the request.
+static size_t id_position;
+
 /// The variable BENCH_PROPERTIES may have further properties of the message, as the content of a JSON string.
 static inline struct produce_request make_produce_request(const char *topic, size_t size) {
     const char *properties = getenv("BENCH_PROPERTIES");
@@ -30,6 +33,7 @@ static inline struct produce_request make_produce_request(const char *topic, siz
         "\"language\":\"JAVA\",\"serializeTypeCurrentRPC\":\"JSON\",\"version\":409}",
         topic, (long long)time(NULL), properties ? properties : "");
     if (length < 0 || (size_t)length >= sizeof header) fail("the topic or the properties are too long");
+    id_position = 8 + (size_t)(strstr(header, "UNIQ_KEY") - header) + strlen("UNIQ_KEY\\u0001");
     struct produce_request request = {.count = 8 + (size_t)length + size, .response_count = 512};
     if (!(request.bytes = malloc(request.count))) fail("no memory for a request of %zu bytes", size);
     uint8_t *at = put_big_endian(put_big_endian(request.bytes, request.count - 4, 4), (uint64_t)length, 4);
@@ -41,6 +45,7 @@ static inline struct produce_request make_produce_request(const char *topic, siz
 static inline void set_correlation(uint8_t *request, uint32_t correlation) {
     uint8_t *digits = request + 8 + strlen(HEADER_START);
     for (int i = 8; i >= 0; i--, correlation /= 10) digits[i] = (uint8_t)('0' + correlation % 10);
+    if (has_ids()) memcpy(request + id_position, next_id(), ID_BYTES);
 }
 
 /// Ends the program unless `response` is SEND_OK. Responses may come in any order, so their numbers are not compared.
