@@ -78,11 +78,12 @@ extension BrokerState {
         dedup = try DedupWindows(from: &reader, directory)
     }
 
-    /// Turns the arguments of a new queue into settings of its topic.
-    mutating func onDeclared(_ declaration: QueueDeclaration, as number: UInt32) {
-        guard declaration.argumentBytes > 0 else { return }
+    /// Turns the arguments of a new queue into settings of its topic. Returns `result`.
+    mutating func onDeclared(_ declaration: QueueDeclaration, _ result: ApplyResult) -> ApplyResult {
+        guard case .topicCreated(let number) = result, declaration.argumentBytes > 0 else { return result }
         let changes = QueueSettings(declaration.arguments).topicSettings
         if configure(queue: number, changes) == .done { configureWindow(ofTopic: number) }
+        return result
     }
 
     private mutating func configure(queue: UInt32, _ changes: [ConfigChange]) -> ApplyResult {

@@ -2,10 +2,9 @@ extension BrokerState {
     mutating func apply(_ command: QueueCommand, _ changes: inout BrokerChanges) -> ApplyResult {
         switch command {
         case .declare(let declaration, let id):
-            let result = directory.declare(declaration, id: id, index: appliedIndex)
-            if case .topicCreated(let number) = result { onDeclared(declaration, as: number) }
-            return result
-        case .declareExclusive(let declaration, let client): return directory.declare(declaration, exclusiveTo: client)
+            return onDeclared(declaration, directory.declare(declaration, id: id, index: appliedIndex))
+        case .declareExclusive(let declaration, let client):
+            return onDeclared(declaration, directory.declare(declaration, exclusiveTo: client))
         case .declareInternal(let name): return directory.declareInternal(name)
         case .update(let update):
             let rejected = produce(update.table, &changes)

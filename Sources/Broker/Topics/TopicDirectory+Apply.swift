@@ -113,7 +113,8 @@ extension TopicDirectory {
         _ topic: UInt32, _ changes: [ConfigChange], _ replacesAll: Bool, _ level: ClusterLevel
     ) -> BrokerError? {
         guard let slot = slot(topic) else { return .unknownTopic }
-        let suitsQueue = level >= .sessions && !replacesAll && !topics[slot].settings.isInternal && !changes.isEmpty
+        let isInternal = topics[slot].queue?.marks.contains(.isInternal) == true
+        let suitsQueue = level >= .sessions && !replacesAll && !isInternal && !changes.isEmpty
             && changes.allSatisfy { DedupSettings.names.contains($0.name) }
         return topics[slot].queue != nil && !suitsQueue ? .topicIsQueue : changes.map(\.name).duplicateNameError
     }

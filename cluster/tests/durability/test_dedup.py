@@ -162,3 +162,9 @@ def test_ids_hold_across_protocols_a_spool_and_a_restart_until_the_limit(new_clu
     assert outcome(cluster, "jobs", "a") == "unknown: the memory limit has shortened the window"
     assert metric(node, "holdfast_dedup_shortened_windows") == 1 and metric(node, "holdfast_dedup_bytes") <= 65536
     assert [alarm["code"] for alarm in api("/overview")["alarms"]] == ["dedup-window-shortened"]
+
+
+def test_an_exclusive_queue_has_a_window(amqp):
+    name = amqp.channel.queue_declare("", exclusive=True, arguments={"x-dedup-window-ms": 600_000}).method.queue
+    amqp.publish(name, b"first", b"second", message_id="m")
+    assert bodies(amqp.drain(name)) == [b"first"]

@@ -124,10 +124,14 @@ def write_archive(path, level, new_cluster, scratch):
         create_topic(ports(cluster), topic, 1)
         ask(cluster, "topic", "configure", topic, "retention.ms=-1")
     add_state(cluster, "early", level)
-    write(cluster, COUNT, SIZE)
-    wait_until(lambda: {".idx", ".rows", ".snapshot"} <= {file.suffix for file in data.rglob("*")}, 30, "all files")
-    add_state(cluster, "late", level)
-    holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", cluster.admin)
+    # This session and its queue are in the snapshot and in the backup.
+    with Client(cluster.leader().amqp_port) as client:
+        client.channel.queue_declare("own", exclusive=True, arguments={"x-dedup-window-ms": 3_600_000})
+        client.publish("own", b"", message_id="m")
+        write(cluster, COUNT, SIZE)
+        wait_until(lambda: {".idx", ".rows", ".snapshot"} <= {one.suffix for one in data.rglob("*")}, 30, "all files")
+        add_state(cluster, "late", level)
+        holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", cluster.admin)
     cluster.stop_all()
     (data / "cluster.key").unlink()
     with tarfile.open(path, "x:xz") as archive:
@@ -162,6 +166,8 @@ def test_released_files_are_read(new_cluster, scratch, level, source):
     for kind in ["user", "acl", "group"] + ["quota"] * (level >= 2):
         listing = ask(cluster, kind, "list")
         assert "early" in listing and "late" in listing, listing
+    if 3 <= level < 6:
+        cluster.change("upgrade")  # AMQP clients need level 6.
     if level >= 3:
         check_queues(cluster, "early")
         check_queues(cluster, "late")
