@@ -114,6 +114,9 @@ struct CommandCodingTests {
         .routing(.delete(Self.name, ifUnused: true)),
         .routing(.bind(source: Self.name, Binding(key: "k.#", destination: .queue(7), arguments: ["a": .void]))),
         .routing(.unbind(source: Self.name, Binding(key: "", destination: .exchange("e"), arguments: [:]))),
+        .queues(.declareExclusive(
+            QueueDeclaration(name: Self.name, isDurable: false, isAutoDelete: true, arguments: [:]), .max)),
+        .queues(.update(withSessions)),
         .records(.expireIDs(ids.stamp)),
         .records(.produce(ProduceTable(items: [], ids: ids))),
         .queues(.declareInternal("é")),
@@ -129,6 +132,21 @@ struct CommandCodingTests {
             #expect(commands.contains(command) && command.encode() == released)
         }
     }
+
+    private static let withSessions: QueueUpdate = {
+        let kinds: [OperationOutcome.Kind] = [
+            .unrouted, .refused, .failed(QueueRefusal(.locked, "é")), .committed(unrouted: [1]),
+            .removed(QueueRemoval(2, messages: 3)),
+        ]
+        let changes: [SessionChange.Kind] = [
+            .open(node: 1), .claim, .progress(9, zip(4..., kinds).map(OperationOutcome.init)), .forget(through: 5),
+            .end,
+        ]
+        var update = QueueUpdate(steps: [])
+        update.sessions = changes.map { SessionChange(7, $0) }
+        update.table.ids = ids
+        return update
+    }()
 
     private static let ids = LoggedIDs(
         stamp: DedupStamp(key: SipHash(low: 1, high: .max), clock: 2, limit: 3),
