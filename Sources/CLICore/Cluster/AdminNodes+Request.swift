@@ -36,8 +36,9 @@ extension AdminNodes {
                 } catch {
                     if case .badResponse(let message) = error { throw .failed(message) }
                     if body != nil, error.wasConnected { throw .failed("\(error); the change may have been made") }
+                    // The response of a running node says more than the failure to reach another one.
+                    if !isReached { last = error.description }
                     isReached = isReached || error.wasConnected
-                    last = error.description
                 }
             }
             try pause(last, isReached: isReached)

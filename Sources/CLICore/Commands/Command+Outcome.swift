@@ -4,7 +4,7 @@ extension Command {
     static let outcome = Command(
         "outcome", "check whether a message is stored, by its id or its sequence number",
         flags: [
-            Flag("topic", "T", "topic or queue of the record", need: .required),
+            Flag("topic", "T", "topic of the record; 'queue describe' names the topic of a queue", need: .required),
             Flag("message-id", "ID", "id of the message, if the topic has deduplication; \\xNN is one byte"),
             Flag("producer-id", "P", "id of the idempotent producer"),
             Flag("epoch", "E", "epoch of the producer"),
@@ -17,17 +17,15 @@ extension Command {
             Use this if a producer has not received the acknowledgement of a record. Name the record by
             --message-id, or by --producer-id, --epoch, --sequence and --partition. The answer is one of:
 
-            committed  The record is stored by a majority of the nodes. The answer names its offset and log entry.
+            committed  The record is stored by a majority of the nodes. The answer names its offset.
             pending    The record is not committed yet, but still can be: it waits for a majority in the leader's log,
                        or would be accepted if the producer sent it again.
             never      The record is not committed and will not be, even if the producer sends it again: the producer
                        has a newer epoch, or later records in the partition. This is true until the cluster forgets
                        the producer, one day after its last record in the partition.
             unknown    The records that would give the answer are deleted, cannot be read now, or are further back than
-                       --search-bytes.
-
-            With --message-id, "absent" means that the topic's window has no such message, so sending it would store
-            it. "unknown" means that deduplication is off, or that the memory limit has shortened the window.
+                       --search-bytes. With --message-id: deduplication is off, or its memory limit is reached.
+            absent     Only with --message-id: the topic does not remember this id, so it would store the message.
 
             A committed record may have been deleted since. The exit code is 0 for each of these answers.
             """
@@ -48,10 +46,13 @@ private struct OutcomeQuery {
         let topic = try arguments.topic()
         if arguments.has("message-id") {
             let others = ["producer-id", "epoch", "sequence", "partition", "search-bytes"]
-            if let other = others.first(where: arguments.has) { throw .usage("give --message-id or --\(other)") }
+            if let other = others.first(where: arguments.has) { throw .usage("--message-id takes no --\(other)") }
             let id = AdminNodes.percentEncoded(try arguments.text("message-id"))
             path = "/outcome?topic=\(AdminNodes.percentEncoded(topic))&message-id=\(id)"
             return
+        }
+        guard arguments.has("producer-id") else {
+            throw .usage("give --message-id, or --producer-id, --epoch, --sequence and --partition")
         }
         path = "/outcome?producer-id=\(try arguments.integer("producer-id", in: 0...Int.max))"
             + "&epoch=\(try arguments.integer("epoch", in: 0...Int(Int16.max)))"
@@ -69,13 +70,16 @@ private struct OutcomeQuery {
         for (name, title) in [("partition", "partition"), ("offset", "offset"), ("index", "entry"), ("term", "term")] {
             if let number = document[name]?.int { parts.append("\(title) \(number)") }
         }
+        if let window = document["windowMilliseconds"]?.int {
+            parts.append("no message with this id was stored in the last \(window) ms while deduplication was on")
+        }
         let from = document["from"]?.int ?? 0
         switch document["reason"]?.text {
         case "deleted": parts.append("records below offset \(from) are deleted")
         case "search-bytes": parts.append("records below offset \(from) were not looked at")
         case "unreadable": parts.append("offset \(from) cannot be read now")
         case "open-transaction": parts.append("its transaction is open")
-        case "dedup-off": parts.append("the topic remembers no ids; set holdfast.dedup.window.ms")
+        case "dedup-off": parts.append("deduplication is off; set holdfast.dedup.window.ms for later messages")
         case "window-shortened": parts.append("the memory limit has shortened the window")
         default: break
         }

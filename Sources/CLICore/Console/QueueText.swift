@@ -38,6 +38,8 @@ enum QueueText {
     }
 
     static func page(ofQueue queue: JSONValue) -> String {
+        let window = queue["dedup"]?["windowMilliseconds"]?.int
+        let dedup = window.map { "\($0) ms, \(cell(queue["dedup"]?["repeats"])) repeats" } ?? "off"
         let statistics = [
             ["ready", cell(queue["ready"])], ["unacked", cell(queue["unacked"])],
             ["consumers", cell(queue["consumers"])], ["oldest message", age(queue)],
@@ -46,6 +48,7 @@ enum QueueText {
             ["acked", cell(queue["acked"])], ["redelivered", cell(queue["redelivered"])],
             ["dead letters", cell(queue["deadLettered"])], ["dead letters waiting", cell(queue["deadLettersWaiting"])],
             ["dropped", cell(queue["dropped"]) + reasons(queue["drops"])], ["Kafka topic", cell(queue["topic"])],
+            ["deduplication", dedup],
         ]
         let alarm = queue["alarm"]?.text.map { "ALARM: \($0.printable)\n" } ?? ""
         return title("queue", queue) + alarm + "\n" + TextTable(rows: statistics).text + argumentsAndBindings(of: queue)

@@ -124,7 +124,9 @@ final class QueueRegistry {
         let end = queue.messages.end
         var deleted = queue.messages.update(state, partition)
         // The log start also moves past the gaps that repeats leave.
-        if deleted > 0, context.broker.dedup[queue.key.topic] != nil { deleted -= max(partition.logStartOffset - end, 0) }
+        if deleted > 0, context.broker.dedup[queue.key.topic] != nil {
+            deleted -= max(partition.logStartOffset - end, 0)
+        }
         queue.unstable = max(partition.endOffset - queue.messages.end, 0)
         monitor.countDrop(.purged, in: queue, count: deleted)
         if deleted > 0 { queue.assigned.offsets = OffsetRanges() }

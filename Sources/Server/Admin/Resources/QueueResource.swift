@@ -78,7 +78,7 @@ final class QueueResource: AdminHandler {
         }
         let bytes = broker.number(ofQueue: name).map { broker.size(ofTopic: $0).bytes }
         let bindings = replica.leader?.queues?.bindings(to: name, rows: rows) ?? BindingPage()
-        let dedup = broker.topicNumber(named: name.topicName).flatMap(dedupDocument)
+        let dedup = broker.number(ofQueue: name).flatMap(dedupDocument)
         let usage: Document = ["bytes": bytes ?? 0, "dedup": dedup, "subscribers": subscriberRows]
         compute(respond) { [source] in source + Document(report.members) + usage + bindings.document }
     }
