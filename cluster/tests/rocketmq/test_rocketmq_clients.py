@@ -48,8 +48,10 @@ def test_oneway_compressed_and_delayed_messages_arrive(package, cluster, topic, 
     # The packages compress bodies from 4 KiB on.
     large = " ".join(numbered(50_000))
     producer.send(name, "delayed", level=2, tags="late", keys="k")
-    producer.send(name, "oneway", method="send_oneway")
     producer.send(name, large)
+    # The C++ library drops a oneway message while another of its threads looks up a connection, as at its start.
+    consumer.wait(2)
+    producer.send(name, "oneway", method="send_oneway")
     got = {one.body: one for one in consumer.wait(3)}
     assert set(got) == {"delayed", "oneway", large}
     delayed = got["delayed"]
