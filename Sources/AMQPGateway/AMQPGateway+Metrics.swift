@@ -24,7 +24,7 @@ extension AMQPGateway {
             ("published_bytes", "bytes of messages received", metrics.publishedBytes),
             ("unroutable", "messages that reached no queue", metrics.unroutable),
             ("refused", "messages that a full queue refused", metrics.refused),
-            ("abandoned", "messages whose outcome stayed unknown because this node had no leader", metrics.abandoned),
+            ("abandoned", "messages given up without a leader, or after their client had left", metrics.abandoned),
             ("lost_sessions", "connections closed because this node had no leader", metrics.lostSessions),
             ("expired_sessions", "sessions of silent nodes that this leader has ended", hub.metrics.expiredSessions),
             ("delivered", "messages sent", metrics.delivered),

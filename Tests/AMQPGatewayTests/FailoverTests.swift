@@ -161,7 +161,7 @@ struct FailoverTests {
         if isHealed {
             try rig.client.expect([.connectionUnblocked, .ack(tag: 2, multiple: false)])
         } else {
-            #expect(try rig.client.ending() == "connection 320" && rig.node.amqp?.metrics.abandoned == 2)
+            #expect(try rig.client.ending() == "connection 320" && rig.node.amqp?.metrics.abandoned == 3)
         }
         #expect(try rig.other.drain() == (isHealed ? ["kept", "late"] : []))
         #expect(rig.node.gateways?.proxy.queues.pendingBytes == 0)
@@ -202,5 +202,36 @@ struct FailoverTests {
         let message = ByteSlice.publish(String(repeating: "x", count: 1 << 20))
         for _ in 0..<12 { try rig.client.call(message) }
         #expect(!rig.client.socket.isReading && rig.node.gateways?.proxy.queues.pendingBytes ?? .max < 10 << 20)
+    }
+
+    @Test func noAckOvertakesAPublishThatWaitsForALeader() throws {
+        let rig = try Rig()
+        try rig.client.call(.publish("job"), .get)
+        for member in rig.cluster.nodes.members { rig.cluster.setLinks(of: member, up: false) }
+        rig.cluster.nodes.run(milliseconds: 6_000)
+        try rig.client.call(.publish("result"), .ack(1))
+        rig.client.disconnect()
+        for member in rig.cluster.nodes.members { rig.cluster.setLinks(of: member, up: true) }
+        rig.cluster.nodes.run(milliseconds: 3_000)
+        try rig.other.call()
+        #expect(try rig.other.drain() == ["job"] && rig.node.amqp?.metrics.abandoned == 1)
+    }
+
+    /// Otherwise the session would see the end of the input before it has handled the ack.
+    @Test func aSocketIsNotReadWhileFramesWaitForTheLeader() throws {
+        let rig = try Rig()
+        try rig.client.call(.publish("job"), .consume())
+        rig.client.send(.methods(.cancel(consumer: "q", noWait: true)), .ack(1))
+        #expect(!rig.client.socket.isReading)
+        rig.cluster.settle()
+        #expect(rig.client.socket.isReading)
+    }
+
+    @Test func aReplyWithoutTimeToLiveReachesItsWaitingConsumer() throws {
+        let (rig, replies) = (try Rig(), "amq.rabbitmq.reply-to" as ByteString)
+        try rig.client.call(.consume(replies, .noAck), .publish("request") { $0.replyTo = replies })
+        let address = try #require(try rig.other.call(.get).last?.properties.replyTo)
+        try rig.other.call(.publish("reply", to: address) { $0.expiration = "0" })
+        #expect(try rig.client.replies().delivered == ["reply"])
     }
 }

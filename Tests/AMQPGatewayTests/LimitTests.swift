@@ -143,4 +143,41 @@ struct LimitTests {
         try client.expect([.connectionUnblocked, .txSelectOk])
         #expect(try client.drain("r") == ["c"] && flood.socket.isReading)
     }
+
+    @Test func acksPassWhenBlockedPublishesHaveTakenAllMemory() throws {
+        let cluster = try AMQPCluster(
+            node: { $0.minimumFreeBytes = 64 << 10 }, clients: { $0.maximumProxyBytes = 9_000 })
+        let (worker, flood) = (try cluster.connect(declaring: "q", "r"), try cluster.connect())
+        try worker.call(.publish("a", "b"), .methods(.qos(size: 0, count: 1, isGlobal: false)), .consume())
+        cluster.leader.disk.capacity = cluster.leader.disk.usedBytes + 60 << 10
+        cluster.nodes.run(milliseconds: 1000)
+        try flood.call(.publish(Self.text(20_000), to: "r"))
+        worker.send(.publish("result", to: "r"), .ack(1))
+        cluster.nodes.run(milliseconds: 200)
+        let replies = try worker.replies()
+        #expect(replies.first?.method == .connectionBlocked(reason: "low on disk") && replies.delivered == ["b"])
+        cluster.leader.disk.capacity = 1 << 30
+        cluster.nodes.run(milliseconds: 1000)
+        try worker.expect([.connectionUnblocked])
+        #expect(try worker.drain("r").count == 2)
+    }
+
+    @Test func aNewConnectionWaitsForItsUsersQuota() throws {
+        let cluster = try AMQPCluster()
+        let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
+        cluster.apply(.quotas(.set(QuotaEntity(user: .standard, client: nil), changes: [change])))
+        let (first, second) = (try cluster.connect(declaring: "q", user: "a"), try cluster.connect(user: "a"))
+        try first.call(.publish(Self.text(100_000)))
+        try second.call(.publish("throttled"))
+        second.disconnect()
+        cluster.nodes.run(milliseconds: 31_000)
+        #expect(try first.drain().count == 1 && cluster.gateway.metrics.abandoned == 1)
+    }
+
+    @Test func aUserWithoutRightsDoesNotLearnItsReplyKey() throws {
+        let client = try AMQPCluster(clients: { $0.access.isEnforced = true }).connect(user: "a")
+        let replies: ByteString = "amq.rabbitmq.reply-to"
+        try client.call(.consume(replies, .noAck))
+        try client.expect([], for: .publish("", to: replies, isMandatory: true) { $0.replyTo = replies })
+    }
 }

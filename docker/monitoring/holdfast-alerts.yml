@@ -166,8 +166,8 @@ groups:
         expr: increase(holdfast_amqp_abandoned_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} had no leader, and has given up messages of AMQP publishers"
-          description: "Publishers without confirms may have lost messages. The node's log names their hosts."
+          summary: "{{ $labels.instance }} has given up messages of AMQP publishers"
+          description: "Publishers without confirms may have lost messages: no leader, low disks or a quota."
 
       - alert: HoldfastQueueNeedsAttention
         expr: max by (job) (holdfast_queues_with_alarm) > 0

@@ -90,7 +90,8 @@ extension Channel {
         var message = QueueMessage(exchange: head.exchange, routingKey: head.key, properties: bytes, body: body)
         var properties = try Self.decode(bytes)
         try checkPublisher(message, properties)
-        if properties.replyTo == Self.replyQueue {
+        let asksForReply = properties.replyTo == Self.replyQueue
+        if asksForReply {
             guard let replyKey else { throw AMQPError(.preconditionFailed, "fast reply consumer does not exist") }
             properties.replyTo = replyKey
             message.properties = properties.encode()
@@ -105,7 +106,10 @@ extension Channel {
         if gateway.settings.isSpool {
             queues.publish(Outbox.record(of: message, head.isMandatory ? .mandatory : .publish), options)
         } else if Self.isReply(message) {
-            queues.publish(RoutableMessage(message), options.union(.reply))
+            var reply = RoutableMessage(message)
+            reply.attributes = properties.attributes
+            // A reply needs no right. If it came back, a user without rights would learn a key that it can write to.
+            queues.publish(reply, asksForReply && !session.link.rights.areUnlimited ? .reply : options.union(.reply))
         } else {
             queues.publish(try AMQPProperties.prepare(message, properties), options)
         }

@@ -16,7 +16,7 @@ struct InputState {
     var hasWaitEnded = false
     /// Whether the next frame waits because of backpressure. The gateway tries it again at the end of each turn.
     var isStalled = false
-    /// Whether publishes wait for disk space or a leader. Meanwhile acks are handled, and other frames are deferred.
+    /// Whether publishes wait for disk space or a leader. Meanwhile frames are deferred, except some acks.
     var isBlocked = false
     var isRunning = false
     /// Number of frames that may be handled before the session checks again whether it must pause.
@@ -28,6 +28,7 @@ struct InputState {
     private(set) var deferredBytes = 0
 
     var isWaiting: Bool { (awaitedResults > 0 || awaitsCommit) && !isBlocked }
+    var deferredMessages: Int { deferred.count { $0.kind == .header } }
 
     mutating func deferFrame(_ frame: AMQPFrame, asFirst: Bool) {
         if asFirst { deferred.prepend(frame) } else { deferred.append(frame) }
@@ -240,10 +241,12 @@ extension AMQPSession {
         }
     }
 
-    /// Whether `frame` may overtake blocked publishes. Acks, nacks and rejects may, because they can free disk space.
-    /// On a transactional channel, no frame overtakes another. A message that has begun is finished first.
+    /// Whether `frame` may overtake blocked publishes. Acks, nacks and rejects may, but only to free disk space: an
+    /// overtaken publish is lost if the connection ends. On a transactional channel, no frame overtakes another. A
+    /// message that has begun is finished first.
     private func mayPassBlock(_ frame: AMQPFrame) -> Bool {
         if inputState.deferredBytes == 0, channels[frame.channel]?.incoming != nil { return true }
+        guard inputState.deferredBytes == 0 || connection?.blockReason == .lowDisk else { return false }
         guard frame.kind == .method, frame.payload.count >= 4, channels[frame.channel]?.allowsAcksToOvertake == true
         else { return false }
         let id = frame.payload.uint32(at: 0)

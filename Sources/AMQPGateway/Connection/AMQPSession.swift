@@ -74,7 +74,10 @@ final class AMQPSession: ClientSession, QueueConnectionDelegate {
 
     var backlog: SessionBacklog {
         let limit = link.mustLogIn ? Self.bytesBeforeLogin : Self.readAhead
-        let isFull = (inputState.isWaiting || inputState.isStalled) && input.bufferedBytes >= limit
+        // The end of the socket's input drops the frames that wait. So the link must not read that far yet.
+        let hasWaitingFrames = phase == .open && !inputState.isBlocked && input.bufferedBytes > 0
+        let isPaused = inputState.isWaiting || inputState.isStalled
+        let isFull = isPaused && (hasWaitingFrames || input.bufferedBytes >= limit)
         return SessionBacklog(isEmpty: !inputState.isWaiting, isFull: isFull, bytes: output.count)
     }
 
@@ -180,6 +183,10 @@ final class AMQPSession: ClientSession, QueueConnectionDelegate {
         phase = next
         closeReason = reason
         timeLeft = Self.closingMilliseconds
+        if case let count = inputState.deferredMessages, count > 0 {
+            gateway.metrics.abandoned += UInt64(count)
+            gateway.onSessionLost?(link.client.host, "the connection has ended while its publishes were blocked", count)
+        }
         inputState.reset()
         if next == .closed { input = FrameSplitter(maximumFrame: 0) }
         link.markDirty()

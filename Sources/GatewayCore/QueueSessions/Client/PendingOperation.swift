@@ -64,6 +64,10 @@ final class PendingOperation {
 
     private func report(_ kind: OperationOutcome.Kind?, for count: Int, of batch: inout MessageBatch) {
         if case .failed(let refusal) = kind { channel.fail(at: number, refusal, inCommit: false) }
+        // A client that has gone does not learn of the failure, so the operator must.
+        if channel.failedAt != nil, channel.delegate?.reachesClient == false {
+            channel.delegate?.onPublished(count, .unknown)
+        }
         guard channel.failedAt == nil, let delegate = channel.delegate else { return batch.removeFirst(count) }
         if case .unrouted = kind {
             for _ in 0..<count { delegate.onUnrouted(batch.removeFirst()) }

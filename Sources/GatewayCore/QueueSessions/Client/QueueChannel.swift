@@ -7,7 +7,7 @@ package enum PublishResult {
     case accepted
     /// A full queue has refused the message.
     case refused
-    /// The node has no leader, and does not repeat the message. It may be stored.
+    /// The node has given up the message: it has no leader, or the client has gone. The message may be stored.
     case unknown
 }
 

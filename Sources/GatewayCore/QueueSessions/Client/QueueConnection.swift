@@ -55,7 +55,10 @@ package final class QueueConnection {
     private var state = State.detached
     /// Time since the connection was last attached, without the pauses of this process.
     private var detachedTime = Duration.zero
-    package private(set) var blockReason: BlockReason?
+    /// Reason why the connection's own pending publishes wait.
+    private(set) var ownBlockReason: BlockReason?
+    /// Whether the connection waits for memory that other connections keep until disks have space.
+    var isBlockedByOthers = false
     /// Channels whose end is not committed yet.
     private var channels: [UInt64: QueueChannel] = [:]
     private var lastID: UInt64 = 0
@@ -96,6 +99,7 @@ package final class QueueConnection {
         return openMessages.count > 0 || owner.hasMemory(for: self, isIdle: pendingBytes == 0)
     }
 
+    package var blockReason: BlockReason? { ownBlockReason ?? (isBlockedByOthers ? .lowDisk : nil) }
     /// Whether a publish or a transaction has no outcome yet.
     package var awaitsOutcomes: Bool { pendingBytes > 0 || openMessages.count > 0 }
     /// Whether so many operations are uncommitted that the client must not add any but settlements.
@@ -256,7 +260,7 @@ package final class QueueConnection {
             drop { if case .settle = $0.operation { $0.number <= last } else { false } }
             updateCredit()
         case (.attached, .blocked(let isBlocked)):
-            blockReason = isBlocked ? .lowDisk : nil
+            ownBlockReason = isBlocked ? .lowDisk : nil
             wake()
         case (.attached, .response(let number, let response)): complete(number, .success(response))
         case (.attached, .refusal(let number, let refusal)): complete(number, .failure(refusal))
@@ -313,7 +317,7 @@ package final class QueueConnection {
         var rest = outcomes.sorted { $0.numbers.lowerBound < $1.numbers.lowerBound }[...]
         for operation in Array(pending) where operation.number <= last { _ = operation.finish(through: last, &rest) }
         finishOpenOperation()
-        (state, detachedTime, blockReason) = (.attached, .zero, nil)
+        (state, detachedTime, ownBlockReason) = (.attached, .zero, nil)
         let unanswered = requests
         requests = []
         repeatOperations()
@@ -380,7 +384,7 @@ package final class QueueConnection {
             delegate.onPublished(batch.count, .unknown)
             return true
         }
-        blockReason = .noLeader
+        ownBlockReason = .noLeader
         wake()
     }
 

@@ -113,10 +113,19 @@ package final class QueueConnections {
 
     private func wakeAwaitingMemory() {
         for connection in awaitingMemory {
-            connection.awaitsMemory = false
+            (connection.awaitsMemory, connection.isBlockedByOthers) = (false, false)
             connection.wake()
         }
         (awaitingMemory, hasFreedMemory) = ([], false)
+    }
+
+    /// Blocks the connections that wait for memory while disks are low. Their acks can then pass, and free space.
+    private func blockAwaitingMemory() {
+        let isDiskLow = byID.values.contains { $0.ownBlockReason == .lowDisk }
+        for connection in awaitingMemory where connection.isBlockedByOthers != isDiskLow {
+            connection.isBlockedByOthers = isDiskLow
+            connection.wake()
+        }
     }
 
     func onDisconnected() {
@@ -129,6 +138,7 @@ package final class QueueConnections {
         // After a restart, the leader learns in this way that the node's earlier sessions have ended.
         if !isActive, hub.broker.sessions.hasAny(on: hub.replica.node.rawValue) { activate() }
         if hasFreedMemory { wakeAwaitingMemory() }
+        if !awaitingMemory.isEmpty { blockAwaitingMemory() }
         guard !detached.isEmpty else { return }
         for connection in detached { connection.tick(elapsed: elapsed, hub.settings.sessionTimeouts) }
         detached.removeAll { $0.isAttached || $0.hasEnded }

@@ -27,7 +27,8 @@ final class SessionPublisher: Publisher {
         let changedAt = hub.broker.quotas.changedAt
         guard changedAt != quotasChangedAt else { return }
         quota = hub.quotas.bucket(.producerByteRate, user: rights.client.user, client: "")
-        (quotasChangedAt, throttledUntil) = (changedAt, .zero)
+        // The user's earlier connections may have exceeded the quota.
+        (quotasChangedAt, throttledUntil) = (changedAt, hub.now + .milliseconds(quota?.charge(0, now: hub.now) ?? 0))
     }
 
     var isThrottled: Bool { quota != nil && hub.now < throttledUntil }
