@@ -24,6 +24,7 @@ import Testing
         #expect(try verdict("GET /api/v1/openapi.json", hasOpenReads: false) == "served")
         #expect(try verdict("GET /api/v1/topics", hasOpenReads: false) == "no-token")
         #expect(try verdict("GET /api/v1/messages") == "no-token")
+        #expect(try verdict("GET /api/v1/outcome?topic=t&message%2Did=m") == "no-token")
         #expect(try verdict("GET /api/v1/%6dessages") == "no-token")
         #expect(try verdict("GET /api/v1/messages", bearer(.read)) == "figures-only")
         #expect(try verdict("HEAD /api/v1/%6dessages", bearer(.read)) == "figures-only")

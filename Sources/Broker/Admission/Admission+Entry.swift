@@ -53,7 +53,7 @@ extension Admission {
         RecordBatch.assign(baseOffset: base, leaderEpoch: leaderEpoch, in: batch)
         var item = ProduceItem(
             key: pending[pendingIndex].key, baseOffset: base, recordCount: UInt32(header.recordCount), position: 0,
-            length: UInt32(batch.count), maxTimestamp: settings.usesLogAppendTime ? clock : header.maxTimestamp,
+            length: UInt32(batch.count), maxTimestamp: RecordBatchFields(batch).maxTimestamp,
             flags: settings.usesLogAppendTime ? ProduceItem.logAppendTimeFlag : 0)
         if header.hasProducer { recordProducer(header, producer, &item, pendingIndex: pendingIndex) }
         let isRow = pending[pendingIndex].open.append(item, batch)

@@ -89,7 +89,11 @@ package struct Admission: Sendable {
         }
         var filtered: ProducedIDs?
         if let produced {
-            do { filtered = try removingRepeats(from: produced, broker) } catch { return .rejected(error) }
+            do {
+                filtered = try removingRepeats(from: produced, maximumBytes: settings.maximumMessageBytes, broker)
+            } catch {
+                return .rejected(error)
+            }
         }
         let partition = Int(key.partition)
         let end = broker.directory.topics[slot].partitions[partition].endOffset

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// State of the earlier message with some id, at the end of the leader's log.
 package enum Original: Equatable, Sendable {
     case committed(partition: UInt32, offset: Int64)
@@ -59,14 +61,20 @@ extension Admission {
         return positions
     }
 
-    /// Turns the repeats into gaps.
-    func removingRepeats(from produced: ProducedIDs, _ broker: Broker) throws(BrokerError) -> ProducedIDs {
+    /// Turns the repeats into gaps. `maximumBytes` is the topic's limit for a batch.
+    func removingRepeats(
+        from produced: ProducedIDs, maximumBytes: Int, _ broker: Broker
+    ) throws(BrokerError) -> ProducedIDs {
         var result = produced
         let topic = produced.hasher.topic
         var earlier = produced.count > 1 ? Set<IDDigest>(minimumCapacity: 2 * produced.count) : nil
         for number in produced.batches.indices {
             guard let positions = repeats(in: produced.batches[number], of: topic, earlier: &earlier, broker)
             else { throw .originalInTransaction }
+            if !positions.isEmpty, broker.state.refusesGaps(in: topic) { throw .queueFull }
+            // Compression can give a larger batch than the producer's.
+            let size = produced.batches[number].bytesWithoutRepeats.count
+            if size > maximumBytes { throw .messageTooLarge(size: size, limit: maximumBytes) }
             if positions == produced.batches[number].repeats { continue }
             if produced.batches[number].needsCompression(toRemove: positions) { throw .entryFull }
             do { try result.batches[number].remove(positions) } catch { throw .unreadableRecords }

@@ -29,8 +29,15 @@ extension Broker {
 }
 
 extension BrokerState {
-    /// Number of a queue's settled offsets from which gaps are not settled at once. It bounds their memory.
-    private static let maximumSettled: Int64 = 1 << 18
+    /// Number of spans in a queue's settled offsets from which gaps are not settled at once. It bounds their memory.
+    private static let maximumSpans = 1 << 18
+
+    /// Whether the topic is a queue that must settle each gap at once, but has no memory for that. A gap that counted
+    /// as a ready message could push a real one out of a queue with a length limit.
+    func refusesGaps(in topic: UInt32) -> Bool {
+        guard let queue = directory.slot(topic).flatMap({ directory.topics[$0].queue }) else { return false }
+        return queue.settled.spanCount >= Self.maximumSpans && QueueSettings(queue.declaration.arguments).hasLengthLimit
+    }
 
     /// Makes a topic's window agree with its settings, after the topic was created, changed or deleted.
     mutating func configureWindow(ofTopic number: UInt32) {
@@ -42,10 +49,10 @@ extension BrokerState {
         let refusing = Set(rejected.map(\.key))
         let stored = refusing.isEmpty ? ids.groups : ids.groups.filter { !refusing.contains($0.key) }
         dedup.add(stored, ids.stamp)
-        // A gap that counted as a ready message could push a real one out of a queue with a length limit.
         for group in stored where !group.gaps.isEmpty {
             guard let slot = directory.slot(group.key.topic),
-                directory.topics[slot].queue?.settled.count ?? .max < Self.maximumSettled
+                directory.topics[slot].queue?.settled.spanCount ?? .max < Self.maximumSpans
+                    || refusesGaps(in: group.key.topic)
             else { continue }
             var step = QueueUpdate.Step(queue: group.key.topic)
             let end = directory.topics[slot].partitions[0].endOffset

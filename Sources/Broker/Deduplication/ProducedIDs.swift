@@ -54,6 +54,9 @@ package struct ProducedIDs: Sendable {
 
     package init(_ hasher: IDHasher) { self.hasher = hasher }
 
+    /// Upper bound for the stored size of the batches, in bytes.
+    package var maximumBytes: Int { batches.reduce(0) { $0 + max($1.bytes.count, $1.bytesWithoutRepeats.count) } }
+
     /// Reads the ids of the next batch, which is valid. `body` has its decompressed records.
     package mutating func add(_ bytes: ByteSlice, _ header: RecordBatchHeader, body: ByteSlice) throws(RecordError) {
         var ids: [RecordID] = []

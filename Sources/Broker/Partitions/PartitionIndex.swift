@@ -122,7 +122,7 @@ package struct PartitionIndex: Sendable {
 
     /// Like `search`, but only in the part of the index that is in memory; nil if no batches are found.
     func range(reaching timestamp: Int64, from offset: Int64, end: Int64) -> StoredRange? {
-        guard let first else { return nil }
+        guard let first, offset < end else { return nil }
         let start = offset <= first.baseOffset ? Cursor(chunk: 0, item: 0) : cursor(holding: offset)
         for number in start.chunk..<chunks.count where chunks[number].maxTimestamp >= timestamp {
             let items = chunks[number].items

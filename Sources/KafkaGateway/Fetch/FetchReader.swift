@@ -22,6 +22,7 @@ struct FetchReader {
     private struct PartitionResult {
         var error: KafkaErrorCode
         var topic: UInt32 = 0
+        var fetchOffset: Int64 = 0
         var highWatermark: Int64 = -1
         var lastStable: Int64 = -1
         var logStart: Int64 = -1
@@ -138,7 +139,7 @@ struct FetchReader {
         guard let state = broker.partition(key) else { return result.error = .unknownTopicOrPartition }
         result.error = gateway.check(leaderEpoch: partition.currentLeaderEpoch)
         if result.error.isError { return }
-        result.topic = topic
+        (result.topic, result.fetchOffset) = (topic, partition.fetchOffset)
         result.highWatermark = state.endOffset
         result.lastStable = state.lastStableOffset
         result.logStart = state.logStartOffset
@@ -224,6 +225,32 @@ struct FetchReader {
     private mutating func omit(_ cut: Cut) {
         bytes -= ranges[cut.range].length
         found[cut.partition].ranges = cut.range..<cut.range
+    }
+
+    /// Filters for the partitions whose topics have had repeats. Call this after the cuts.
+    var emptyBatchFilters: [EmptyBatchFilter] {
+        let broker = gateway.broker
+        guard broker.hasDedupWindows, !readsOwnCopy else { return [] }
+        return found.enumerated().compactMap { position, result in
+            guard !result.ranges.isEmpty, broker.dedup[result.topic]?.repeatCount ?? 0 > 0 else { return nil }
+            return EmptyBatchFilter(partition: position, ranges[result.ranges], from: result.fetchOffset)
+        }
+    }
+
+    /// Keeps only what the finished `filters` have kept. Returns false if all partitions have only gaps up to their
+    /// end, so that the response need not be sent now.
+    mutating func apply(_ filters: [EmptyBatchFilter]) -> Bool {
+        var (filters, kept, isUrgent) = (filters[...], [StoredRange](), hasError || isCut)
+        for position in found.indices {
+            let (start, own) = (kept.count, ranges[found[position].ranges])
+            let filter = filters.first?.partition == position ? filters.popFirst() : nil
+            kept += filter?.kept[...] ?? own
+            found[position].ranges = start..<kept.count
+            guard let last = own.last else { continue }
+            isUrgent = isUrgent || filter?.hasRecords != false || last.nextOffset < found[position].lastStable
+        }
+        (ranges, bytes) = (kept, kept.reduce(0) { $0 + $1.length })
+        return isUrgent
     }
 
     private func checkOffset(

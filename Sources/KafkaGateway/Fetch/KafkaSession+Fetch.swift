@@ -22,7 +22,7 @@ extension KafkaSession {
         if reader.isOutOfRange { return confirmRange(reserve(holding: 0), header, request) }
         if !reader.missing.isEmpty { return load(reader.missing, reserve(holding: 0), header, request) }
         if !mayWait || reader.isSatisfied(by: request) {
-            return send(reader, reserve(holding: 0), header, request)
+            return send(reader, reserve(holding: 0), header, request, waitingWith: mayWait ? frame : nil)
         }
         let watch = link.hub.longPolls.watch(PollQuery(header, request, gateway.broker), for: watches)
         watch.isQuiet = reader.ranges.isEmpty
@@ -30,11 +30,13 @@ extension KafkaSession {
     }
 
     private func wait(
-        on watch: PartitionWatch, _ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice
+        on watch: PartitionWatch, _ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice,
+        ticket: ResponseQueue.Ticket? = nil
     ) {
         let deadline = gateway.hub.now + .milliseconds(request.maxWaitMs)
         let held = frame.count + request.partitions.count * FetchWait.bytesPerPartition
-        let fetch = FetchWait(session: self, ticket: reserve(holding: held), header: header, request: request)
+        if let ticket { responses.hold(ticket, bytes: held) }
+        let fetch = FetchWait(session: self, ticket: ticket ?? reserve(holding: held), header: header, request: request)
         link.hub.longPolls.add(fetch, to: watch, deadline: deadline)
     }
 
@@ -76,13 +78,50 @@ extension KafkaSession {
         send(reader, ticket, header, request)
     }
 
-    /// Sends the records found. Records on disk are first compared with their checksums.
+    /// Sends the records found. With the request's `frame`, a fetch that has found only gaps waits first: some clients
+    /// ask for the same gap again at once.
     private func send(
-        _ reader: FetchReader, _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: FetchRequest
+        _ reader: FetchReader, _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: FetchRequest,
+        waitingWith frame: ByteSlice? = nil
     ) {
         guard reader.cuts.isEmpty else {
             return applyCuts(of: reader) { [self] reader in send(reader, ticket, header, request) }
         }
+        let filters = reader.emptyBatchFilters
+        if filters.isEmpty { return transmit(reader, ticket, header, request) }
+        let index = replica.appliedIndex
+        responses.hold(ticket, bytes: reader.bytes)
+        run(filters) { [self] filters in
+            var reader = reader
+            guard !reader.apply(filters), let frame, replica.appliedIndex == index, replica.leader != nil else {
+                return transmit(reader, ticket, header, request)
+            }
+            let watch = link.hub.longPolls.watch(PollQuery(header, request, gateway.broker), for: watches)
+            watch.isQuiet = false
+            wait(on: watch, header, request, frame: frame, ticket: ticket)
+        }
+    }
+
+    /// Passes each filter the content of its ranges. `completion` is not called if the connection closes meanwhile.
+    private func run(_ filters: [EmptyBatchFilter], _ completion: @escaping ([EmptyBatchFilter]) -> Void) {
+        var (filters, position) = (filters, 0)
+        StepLoop.run { [self] loop in
+            guard !isClosed else { return }
+            guard position < filters.count, let range = filters[position].unread.first else {
+                return completion(filters)
+            }
+            replica.reader.readRecords(range) { bytes in
+                filters[position].add(bytes)
+                if filters[position].unread.isEmpty { position += 1 }
+                loop.next()
+            }
+        }
+    }
+
+    /// Sends the ranges as they are. Records on disk are first compared with their checksums.
+    private func transmit(
+        _ reader: FetchReader, _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: FetchRequest
+    ) {
         guard !isClosed else { return }
         responses.hold(ticket, bytes: reader.bytes)
         replica.reader.open(reader.ranges) { [self] read in

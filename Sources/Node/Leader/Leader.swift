@@ -175,13 +175,13 @@ package final class Leader {
         ids: ProducedIDs? = nil
     ) -> AdmissionOutcome? {
         guard acceptsProposals else { return nil }
-        let limit = context.settings.maximumProposalBytes
-        if batches.count > limit { return .rejected(.messageTooLarge(size: batches.count, limit: limit)) }
+        let (size, limit) = (max(batches.count, ids?.maximumBytes ?? 0), context.settings.maximumProposalBytes)
+        if size > limit { return .rejected(.messageTooLarge(size: size, limit: limit)) }
         if let ids {
             abortReplacedTransactions()
             if admission.ids.hasReserved(anyOf: ids) { queueService?.flush() }
         }
-        if admission.openBytes + batches.count > context.settings.maximumEntryBytes { flushOpenEntry() }
+        if admission.openBytes + size > context.settings.maximumEntryBytes { flushOpenEntry() }
         guard isActive else { return nil }
         var now = appender.nextTimestamp
         if machine.broker.storesQueue(key.topic) {

@@ -53,6 +53,11 @@ package final class PartitionReader {
     /// called before this function returns.
     package func read(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) { entries.read(range, respond) }
 
+    /// Like `read`, but faster and with fewer checks; see `LogReader.readRecords`.
+    package func readRecords(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) {
+        entries.readRecords(range, respond)
+    }
+
     /// Reads the timestamp of entry `index`, in milliseconds since 1970. `respond` gets nil if the entry is deleted or
     /// unreadable.
     package func readTime(ofEntry index: UInt64, _ respond: @escaping (Int64?) -> Void) {

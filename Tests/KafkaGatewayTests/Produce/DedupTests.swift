@@ -23,13 +23,13 @@ struct DedupTests {
     }
 
     /// A batch with one record for each letter.
-    private func batch(_ letters: String, _ codec: CompressionCodec = .none) throws -> ByteSlice {
+    private func batch(_ letters: String, _ codec: CompressionCodec = .none, at time: Int64 = 1) throws -> ByteSlice {
         var builder = RecordBatchBuilder()
         let bytes = ByteSlice(utf8: letters)
-        for position in 0..<bytes.count { builder.append(key: bytes.slice(position, 1), value: nil, timestamp: 1) }
+        for position in 0..<bytes.count { builder.append(key: bytes.slice(position, 1), value: nil, timestamp: time) }
         let plain = builder.finish()
         let body = try Compression.compress(plain.dropFirst(RecordBatchHeader.size), codec)
-        return RecordBatch.changing(plain, body: body, codec, recordCount: Int32(bytes.count), maxTimestamp: 1)
+        return RecordBatch.changing(plain, body: body, codec, recordCount: Int32(bytes.count), maxTimestamp: time)
     }
 
     private func produce(_ batches: ByteSlice...) throws -> [KafkaErrorCode] {
@@ -70,5 +70,41 @@ struct DedupTests {
         let (half, large) = (String(repeating: "a", count: 70_000), String(repeating: "a", count: 140_000))
         #expect(try produce(batch(half, .zstd), batch(half, .zstd)) == [.none, .requestTimedOut])
         #expect(try produce(batch(large, .zstd)) == [.messageTooLarge])
+    }
+
+    @Test func aFetchHasNoEmptyBatchButItsLast() throws {
+        for letters in ["a", "a", "a", "b", "a", "b"] { _ = try produce(batch(letters)) }
+        var (rest, offsets) = (ByteSlice.empty, [Int64]())
+        if case .inline(let stored) = try client.fetch("t", from: 0).records { rest = stored }
+        while !rest.isEmpty {
+            let header = try RecordBatch.framedHeader(rest)
+            offsets.append(header.baseOffset)
+            rest = rest.dropFirst(header.totalLength)
+        }
+        #expect(offsets == [0, 3, 5])
+    }
+
+    @Test(arguments: [false, true]) func aFetchOfGapsWaits(getsRecord: Bool) throws {
+        for _ in 0..<2 { _ = try produce(batch("a")) }
+        let consumer = try cluster.connect(to: leader)
+        try consumer.send(FetchRequest.one(id: try client.topicID("t"), from: 1, maxWaitMs: 500), version: 13)
+        cluster.settle()
+        #expect(consumer.connection.isSilent)
+        if getsRecord { _ = try produce(batch("b")) } else { cluster.run(milliseconds: 600) }
+        #expect(!consumer.connection.isSilent)
+    }
+
+    @Test(arguments: ["CreateTime", "LogAppendTime"]) func aSearchByTimeEndsAtAGap(type: String) throws {
+        try client.create("u", configs: [
+            .init(name: "holdfast.dedup.window.ms", value: "60000"), .init(name: "holdfast.dedup.id", value: "KEYS"),
+            .init(name: "message.timestamp.type", value: type),
+        ])
+        for time: Int64 in [1, 5] {
+            _ = try client.produce(try batch("a", at: time), to: "u")
+            cluster.run(milliseconds: 20)
+        }
+        let stored = try client.offset(of: 0, in: "u").timestamp
+        #expect(try client.offset(of: stored + 1, in: "u").offset == -1)
+        #expect(try type == "LogAppendTime" || client.offset(of: -3, in: "u").offset == 0)
     }
 }

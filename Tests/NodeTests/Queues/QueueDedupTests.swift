@@ -90,6 +90,15 @@ final class QueueDedupTests: CommitWaiter {
         #expect(try rig.drain("q") == ["c", "d"])
     }
 
+    @Test func manyGapsPushNoMessageOut() throws {
+        try declare(["x-max-length": .int32(2)])
+        for _ in 0..<28 {
+            _ = try leader.admit(ids: Array(repeating: "a", count: 10_000), to: 0)
+            rig.cluster.settle()
+        }
+        #expect(try rig.replica.broker.dedup.repeatCount == 279_999 && rig.drain("q") == ["a"])
+    }
+
     @Test func gapsAreNoMessages() throws {
         try declare(["x-max-length": .int32(2)])
         try produce("a", "a", "b", "a")

@@ -1,0 +1,50 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
+
+/// Leaves the empty batches out of one partition's part of a fetch. Each batch that had only repeats is stored empty,
+/// and kafka-go crashes on two of them in a row. The last batch stays, so that consumers move past its offsets.
+struct EmptyBatchFilter {
+    /// Position of the partition in the request.
+    let partition: Int
+    private let fetchOffset: Int64
+    /// The ranges that `add` has not seen yet.
+    private(set) var unread: ArraySlice<StoredRange>
+    private(set) var kept: [StoredRange] = []
+    /// Whether a kept batch may have records that the consumer lacks.
+    private(set) var hasRecords = false
+
+    init(partition: Int, _ ranges: ArraySlice<StoredRange>, from offset: Int64) {
+        (self.partition, unread, fetchOffset) = (partition, ranges, offset)
+    }
+
+    /// Takes the content of the first unread range; nil if it is unreadable. A damaged range is kept whole, because
+    /// the check before sending reports it.
+    mutating func add(_ bytes: ByteSlice?) {
+        let range = unread.removeFirst()
+        if let bytes, case .success(let parts) = Result(catching: { try parts(of: range, bytes) }) {
+            kept += parts
+        } else {
+            kept.append(range)
+            hasRecords = true
+        }
+    }
+
+    private mutating func parts(of range: StoredRange, _ bytes: ByteSlice) throws(RecordError) -> [StoredRange] {
+        var (parts, end): ([StoredRange], Int) = ([], 0)
+        while end < bytes.count {
+            let (header, position) = (try RecordBatch.framedHeader(bytes.dropFirst(end)), range.position + end)
+            end += header.totalLength
+            guard header.recordCount > 0 || end == bytes.count && unread.isEmpty else { continue }
+            if header.recordCount > 0, header.lastOffset >= fetchOffset { hasRecords = true }
+            if parts.last.map({ $0.position + $0.length }) != position {
+                var part = range
+                (part.position, part.length, part.baseOffset) = (position, 0, header.baseOffset)
+                parts.append(part)
+            }
+            parts[parts.count - 1].length += header.totalLength
+            parts[parts.count - 1].nextOffset = header.lastOffset &+ 1
+        }
+        return parts
+    }
+}
