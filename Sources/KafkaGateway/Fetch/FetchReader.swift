@@ -42,7 +42,7 @@ struct FetchReader {
     private(set) var bytes = 0
     private var hasError = false
     /// Whether the response leaves out records that the client can get at once with another fetch.
-    private var isCut = false
+    private(set) var isCut = false
     private(set) var missing: [MissingIndex] = []
     /// Element of `ranges` of which only some batches are sent. Trimming requires a read, to find the batch boundaries.
     struct Cut {
@@ -237,20 +237,30 @@ struct FetchReader {
         }
     }
 
-    /// Keeps only what the finished `filters` have kept. Returns false if all partitions have only gaps up to their
-    /// end, so that the response need not be sent now.
+    /// Keeps only what the finished `filters` have kept. Returns whether the response has records or errors.
     mutating func apply(_ filters: [EmptyBatchFilter]) -> Bool {
-        var (filters, kept, isUrgent) = (filters[...], [StoredRange](), hasError || isCut)
+        var (filters, kept, hasContent) = (filters[...], [StoredRange](), hasError)
         for position in found.indices {
             let (start, own) = (kept.count, ranges[found[position].ranges])
             let filter = filters.first?.partition == position ? filters.popFirst() : nil
             kept += filter?.kept[...] ?? own
             found[position].ranges = start..<kept.count
-            guard let last = own.last else { continue }
-            isUrgent = isUrgent || filter?.hasRecords != false || last.nextOffset < found[position].lastStable
+            hasContent = hasContent || filter?.hasRecords ?? !own.isEmpty
         }
         (ranges, bytes) = (kept, kept.reduce(0) { $0 + $1.length })
-        return isUrgent
+        return hasContent
+    }
+
+    /// The request for what follows the ranges found; nil if they reach the end of their partitions.
+    func continuation(of request: FetchRequest) -> FetchRequest? {
+        var (next, hasMore) = (request, false)
+        for (position, result) in zip(request.topics.flatMap(\.partitions), found) {
+            let end = request.isReadCommitted ? result.lastStable : result.highWatermark
+            guard let offset = ranges[result.ranges].last?.nextOffset, offset < end else { continue }
+            next.setFetchOffset(offset, ofPartitionAt: position)
+            hasMore = true
+        }
+        return hasMore ? next : nil
     }
 
     private func checkOffset(

@@ -78,22 +78,30 @@ extension KafkaSession {
         send(reader, ticket, header, request)
     }
 
-    /// Sends the records found. With the request's `frame`, a fetch that has found only gaps waits first: some clients
-    /// ask for the same gap again at once.
+    /// Sends the records found. Some clients do not move past a response that has only the gaps of repeats. So such a
+    /// fetch reads on, for up to `skipBytes`. At the end of its partitions it waits, if it has the request's `frame`.
     private func send(
         _ reader: FetchReader, _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: FetchRequest,
-        waitingWith frame: ByteSlice? = nil
+        waitingWith frame: ByteSlice? = nil, skipBytes: Int = 32 << 20
     ) {
         guard reader.cuts.isEmpty else {
-            return applyCuts(of: reader) { [self] reader in send(reader, ticket, header, request) }
+            return applyCuts(of: reader) { [self] in send($0, ticket, header, request, skipBytes: skipBytes) }
         }
         let filters = reader.emptyBatchFilters
         if filters.isEmpty { return transmit(reader, ticket, header, request) }
-        let index = replica.appliedIndex
+        let (index, skipBytes) = (replica.appliedIndex, skipBytes - max(reader.bytes, 512 << 10))
         responses.hold(ticket, bytes: reader.bytes)
         run(filters) { [self] filters in
             var reader = reader
-            guard !reader.apply(filters), let frame, replica.appliedIndex == index, replica.leader != nil else {
+            if reader.apply(filters) || skipBytes <= 0 { return transmit(reader, ticket, header, request) }
+            if let next = reader.continuation(of: request) {
+                reader = FetchReader(for: self)
+                reader.locate(next)
+                if reader.isOutOfRange { return confirmRange(ticket, header, next) }
+                if !reader.missing.isEmpty { return load(reader.missing, ticket, header, next) }
+                return send(reader, ticket, header, next, skipBytes: skipBytes)
+            }
+            guard let frame, !reader.isCut, replica.appliedIndex == index, replica.leader != nil else {
                 return transmit(reader, ticket, header, request)
             }
             let watch = link.hub.longPolls.watch(PollQuery(header, request, gateway.broker), for: watches)

@@ -49,6 +49,10 @@ package struct FetchRequest: KafkaRequestBody {
         self.clusterId = clusterId
     }
 
+    package mutating func setFetchOffset(_ offset: Int64, ofPartitionAt position: Int) {
+        partitions[position].fetchOffset = offset
+    }
+
     package mutating func append(topic name: ByteSlice, id: KafkaUUID? = nil, partitions added: [Partition]) {
         let range = partitions.count..<partitions.count + added.count
         topics.append(KafkaTopicRange(name: name, id: id, partitions: range))

@@ -84,6 +84,15 @@ struct DedupTests {
         #expect(offsets == [0, 3, 5])
     }
 
+    @Test func aSmallFetchReadsOnToTheNextRecord() throws {
+        for letter in "aaaaaaaab" { _ = try produce(batch("\(letter)")) }
+        let request = FetchRequest.one("t", from: 1, partitionMaxBytes: 130)
+        let response: FetchResponse = try client.call(request, version: 12)
+        var batches = ByteSlice.empty
+        if case .inline(let stored) = response.partitions[0].records { batches = stored }
+        #expect(try RecordBatchHeader(batches).baseOffset == 8)
+    }
+
     @Test(arguments: [false, true]) func aFetchOfGapsWaits(getsRecord: Bool) throws {
         for _ in 0..<2 { _ = try produce(batch("a")) }
         let consumer = try cluster.connect(to: leader)
