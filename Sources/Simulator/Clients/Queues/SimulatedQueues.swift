@@ -156,7 +156,7 @@ final class SimulatedQueues {
                 continue
             }
             wrong = "Q4: \(report.ready) ready and \(report.unacked) unacked messages stay in queue \(name)"
-            if name.hasPrefix(ByteString(SessionWorkload.prefix)) {
+            if name.hasPrefix(ByteString(SessionWorkload.prefix)) || name.hasPrefix("amq.rabbitmq.reply-to") {
                 // The operator deletes the queues that clients have left. An exclusive one must go by itself.
                 guard sessions.haveClientsGone, manager.owner(of: report.declaration.name) == nil else { continue }
                 manager.delete(queue: report.declaration.name, ifUnused: false, ifEmpty: false, by: 0) { _ in }
