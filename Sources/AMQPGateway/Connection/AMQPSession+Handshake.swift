@@ -178,14 +178,18 @@ extension AMQPSession {
         throw AMQPError(.notAllowed, "negotiated \(name) = \(value) is \(violation)")
     }
 
+    /// The refusal of all connections while the cluster's level is too low; nil otherwise.
+    var levelError: AMQPError? {
+        guard gateway.replica.level < .sessions else { return nil }
+        let levels = "AMQP needs cluster level \(ClusterLevel.sessions), not \(gateway.replica.level)"
+        return AMQPError(.notImplemented, levels + "; upgrade all nodes, and run `holdfast cluster upgrade`")
+    }
+
     private func open(_ host: ByteString, _ frame: AMQPFrame) throws(AMQPError) {
         if gateway.settings.virtualHosts?.contains(host) == false {
             throw AMQPError(.notAllowed, "vhost \(host) not found; add it to the setting amqp-vhosts of all nodes")
         }
-        guard gateway.replica.level >= .sessions else {
-            let levels = "AMQP needs cluster level \(ClusterLevel.sessions), not \(gateway.replica.level)"
-            throw AMQPError(.notImplemented, levels + "; upgrade all nodes, and run `holdfast cluster upgrade`")
-        }
+        if let levelError { throw levelError }
         let outbox = gateway.settings.isSpool ? Outbox.name(of: host) : nil
         // A spool that has just started may not have created its outbox yet. Try again later.
         if let outbox, gateway.hub.broker.number(ofQueue: outbox) == nil { return postpone(frame) }
