@@ -134,14 +134,6 @@ int holdfast_connect_start(const struct holdfast_address *address) {
     return fd;
 }
 
-int holdfast_socket_pair(int *first, int *second) {
-    int ends[2];
-    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends)) return -errno;
-    *first = ends[0];
-    *second = ends[1];
-    return 0;
-}
-
 int holdfast_socket_error(int fd) {
     int error = 0;
     socklen_t length = sizeof error;
@@ -153,11 +145,7 @@ static int set_option(int fd, int level, int option, int value) {
     return setsockopt(fd, level, option, &value, sizeof value) == 0 ? 0 : -errno;
 }
 
-// A local socket (AF_UNIX) does not have the option TCP_NODELAY, and does not need it.
-int holdfast_set_nodelay(int fd) {
-    int result = set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    return result == -EOPNOTSUPP ? 0 : result;
-}
+int holdfast_set_nodelay(int fd) { return set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1); }
 
 int holdfast_set_buffers(int fd, int send_bytes, int receive_bytes) {
     int result = send_bytes > 0 ? set_option(fd, SOL_SOCKET, SO_SNDBUF, send_bytes) : 0;

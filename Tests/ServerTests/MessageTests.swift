@@ -21,10 +21,10 @@ import Testing
 
     @Test func aLowLimitOfOpenFilesIsNamedWithTheOneNeeded() {
         let few = ClientListeners.clientLimit(wanted: 10_000, openFiles: 20_000, securePorts: 1)
-        #expect(few.limit == 2_500)
-        let expected = "limited to 2,500 clients, not 10,000: raise open files from 20,000 to 80,000 (ulimit -n)"
+        #expect(few.limit == 3_333)
+        let expected = "limited to 3,333 clients, not 10,000: raise open files from 20,000 to 60,000 (ulimit -n)"
         #expect(few.warning == expected)
-        let enough = ClientListeners.clientLimit(wanted: 10_000, openFiles: 80_000, securePorts: 1)
+        let enough = ClientListeners.clientLimit(wanted: 10_000, openFiles: 60_000, securePorts: 1)
         #expect(enough.limit == 10_000 && enough.warning == nil)
     }
 

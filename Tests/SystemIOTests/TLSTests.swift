@@ -72,9 +72,9 @@ import Testing
         var reasons: [String?] = []
         acceptor.onAccept = { descriptor, _ in
             do {
-                _ = try TLSPipe(
-                    loop: loop, client: descriptor, context: context, onOpen: { _, _ in },
-                    onClose: { reasons.append($0) })
+                _ = try TLSHandshake(loop: loop, descriptor: descriptor, context: context) {
+                    if case .failed(let reason) = $0 { reasons.append(reason) }
+                }
             } catch {
                 Issue.record("\(error)")
             }

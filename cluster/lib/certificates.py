@@ -37,6 +37,16 @@ def make_node_certificates(folder, nodes):
                 "-days", "2", "-subj", f"/CN={name}", *options)
 
 
+def encrypted_node(folder):
+    """Type of a node whose links to other nodes use the files of `make_node_certificates`."""
+    class EncryptedNode(Node):
+        def serve_command(self):
+            return [*super().serve_command(), "--peer-tls-ca", f"{folder}/ca.crt", "--peer-tls-certificate",
+                    f"{folder}/node-{self.number}.crt", "--peer-tls-key", f"{folder}/node-{self.number}.key"]
+
+    return EncryptedNode
+
+
 def secure_options(folder, *, needs_client=True):
     """Options of `holdfast serve` for listeners with TLS, with logins and with both.
 

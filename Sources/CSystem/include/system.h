@@ -75,8 +75,6 @@ int holdfast_local_port(int fd);
 int holdfast_accept(int fd, struct holdfast_address *peer);
 /// Starts to connect, without waiting. The returned socket becomes writable when the result is known.
 int holdfast_connect_start(const struct holdfast_address *address);
-/// Creates two connected local sockets that do not block.
-int holdfast_socket_pair(int *first, int *second);
 /// Returns the result of holdfast_connect_start, or a pending error of the socket: 0 or a negated errno.
 int holdfast_socket_error(int fd);
 int holdfast_set_nodelay(int fd);

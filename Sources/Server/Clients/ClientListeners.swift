@@ -8,7 +8,7 @@ final class ClientListeners {
     private struct Port {
         let configuration: ListenerConfiguration
         let gateway: any Gateway
-        /// Listener that serves the port's connections. For a TLS port, it gets them decrypted from the `TLSListener`.
+        /// Listener that serves the port's connections. For a TLS port, it gets them from the `TLSListener`.
         let listener: Listener
     }
 
@@ -75,8 +75,8 @@ final class ClientListeners {
         var settings = ListenerSettings(
             host: port.address.host, port: port.address.port, maximumConnections: maximumConnections,
             connection: connection)
+        settings.hosts = hosts
         guard port.listener.usesTLS, let certificate else {
-            settings.hosts = hosts
             do throws(SystemError) {
                 return try Listener(
                     loop: loop, settings: settings, files: files, onAccept: serve(port.listener, gateway, subject: nil))
@@ -84,16 +84,16 @@ final class ClientListeners {
                 throw .system(error)
             }
         }
-        let decrypted = Listener(adoptingOn: loop, settings: settings, files: files)
+        let adopter = Listener(adoptingOn: loop, settings: settings, files: files)
         let arrivals = loop.makeMailbox(of: TLSListener.Arrival.self) { [unowned self] arrivals in
             for arrival in arrivals {
                 // Refuse a client whose TLS handshake finished after the ports were closed.
                 if isClosed {
-                    arrival.refuse()
+                    arrival.stream.refuse()
                     continue
                 }
-                let makeHandler = serve(port.listener, gateway, subject: arrival.subject)
-                decrypted.adopt(arrival.descriptor, peer: arrival.peer, makeHandler)
+                let makeHandler = serve(port.listener, gateway, subject: arrival.stream.peerSubject)
+                adopter.adopt(arrival.stream.descriptor, tls: arrival.stream, peer: arrival.peer, makeHandler)
             }
         }
         do throws(TLSSetupError) {
@@ -104,7 +104,7 @@ final class ClientListeners {
         } catch {
             throw .configuration(ConfigurationError(error.description))
         }
-        return decrypted
+        return adopter
     }
 
     private func serve(
@@ -127,11 +127,11 @@ final class ClientListeners {
     }
 
     /// Computes the maximum number of clients per port from the process's limit on open files. Half of `openFiles` is
-    /// reserved for the log. A client needs one file on the plain port, and three on a secure port.
+    /// reserved for the log. A client needs one file. A secure port needs as many again for handshakes.
     /// - Returns: The limit, and a warning for the operator if the limit is below `wanted`; otherwise the warning is
     ///   nil.
     static func clientLimit(wanted: Int, openFiles: Int, securePorts: Int) -> (limit: Int, warning: String?) {
-        let filesPerClient = 2 * (1 + 3 * securePorts)
+        let filesPerClient = 2 * (1 + 2 * securePorts)
         let limit = min(wanted, openFiles / filesPerClient)
         if limit == wanted { return (limit, nil) }
         let clients = "limited to \(grouped(limit)) clients, not \(grouped(wanted))"

@@ -102,12 +102,13 @@ package final class SystemDiskQueue: DiskQueue {
 
     /// Sends `chunks` on the reader thread, then calls `done` on the loop. Until then, do not use or close `socket`.
     func send(
-        _ chunks: [FileChunk], skipping: Int, to socket: Int32, _ done: @escaping (FileSend.Result) -> Void
+        _ chunks: [FileChunk], skipping: Int, to socket: Int32, tls: TLSStream?,
+        _ done: @escaping (FileSend.Result) -> Void
     ) {
         let id = nextSend
         nextSend += 1
         senders[id] = done
-        reads.push(.send(FileSend(id: id, socket: socket, chunks: chunks, skipped: skipping)))
+        reads.push(.send(FileSend(id: id, socket: socket, tls: tls, chunks: chunks, skipped: skipping)))
     }
 
     private func received(_ messages: [DiskCompletion]) {

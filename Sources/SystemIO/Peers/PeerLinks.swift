@@ -151,24 +151,25 @@ extension PeerLinks {
         _ id: UInt64, _ descriptor: Int32, _ address: String, to peer: NodeID?,
         _ done: @escaping (Result<PeerSession, SessionError>) -> Void
     ) {
-        func open(_ descriptor: Int32, certifiedName: String?) {
+        func open(_ stream: TLSStream?) {
             do throws(SystemError) {
                 let connection = try Connection(
-                    loop: loop, descriptor: descriptor, id: id, peer: address, settings: connectionSettings, files: nil)
-                done(.success(PeerSession(connection, to: peer, certifiedName: certifiedName, self)))
+                    loop: loop, descriptor: descriptor, tls: stream, id: id, peer: address,
+                    settings: connectionSettings, files: nil)
+                done(.success(PeerSession(connection, to: peer, certifiedName: stream?.peerCommonName, self)))
             } catch {
                 done(.failure(SessionError(description: error.description)))
             }
         }
         enableDeadPeerDetection(descriptor)
-        guard let tls else { return open(descriptor, certifiedName: nil) }
+        guard let tls else { return open(nil) }
         let deadline = loop.schedule(after: settings.handshakeTimeout) {
             tls.cancel(id, "no handshake in time")
         }
         tls.begin(id, descriptor, isDialled: peer != nil) { [loop] outcome in
             loop.cancel(deadline)
             switch outcome {
-            case .open(let local, let name): open(local, certifiedName: name)
+            case .open(let stream): open(stream)
             case .failed(let reason): done(.failure(SessionError(description: reason)))
             }
         }

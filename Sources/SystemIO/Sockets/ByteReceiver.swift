@@ -12,6 +12,8 @@ struct ByteReceiver {
     }
 
     mutating func writableBytes() -> UnsafeMutableRawBufferPointer {
+        // If no slice refers to the buffer, use its beginning again: that is probably still in the processor's cache.
+        if isKnownUniquelyReferenced(&storage) { tail = 0 }
         if storage.capacity - tail < min(4096, bufferSize / 4) {
             storage = ByteStorage(capacity: bufferSize)
             tail = 0

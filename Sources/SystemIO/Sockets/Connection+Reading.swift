@@ -8,6 +8,32 @@ extension Connection {
         case .frames: readFrames()
         case .raw: readRaw()
         }
+        guard tls != nil, state == .open else { return }
+        updateLowWatermark()
+        queueBufferedRead()
+    }
+
+    /// Lets the kernel collect a large frame before it wakes the loop. TLS clients send each record separately, and a
+    /// turn for each record would cost more than its decryption.
+    private func updateLowWatermark() {
+        // TLS may already hold a part of the next record, so fewer bytes than those missing may still arrive.
+        let certain = (assembler.largeFrame ?? 0) - assembler.bufferedBytes - (20 << 10)
+        var bytes = Int32(min(max(certain, 1), 256 << 10))
+        guard bytes != lowWatermark else { return }
+        lowWatermark = bytes
+        if setsockopt(descriptor, SOL_SOCKET, SO_RCVLOWAT, &bytes, 4) == 0 { return }
+        close(.failed(SystemError("configuring the socket", peer, errno: errno)))
+    }
+
+    /// Continues reading soon if TLS has taken more input from the socket than it has delivered.
+    func queueBufferedRead() {
+        guard tls?.hasBufferedInput == true, state == .open, interest.contains(.readable), !isBufferedReadQueued
+        else { return }
+        isBufferedReadQueued = true
+        loop.soon {
+            self.isBufferedReadQueued = false
+            self.ready(.readable)
+        }
     }
 
     private func readFrames() {
@@ -23,6 +49,8 @@ extension Connection {
             assembler.filled(count)
             deliverFrames()
             budget -= count
+            // One buffer of a client's requests is enough for a turn. The disks write them while the next are read.
+            if settings.yieldsWhenBusy, assembler.largeFrame == nil { return }
             // A short read means that the socket is empty, so another call is unnecessary.
             if state != .open || isReadingPaused || isPostponed || count < buffer.count { return }
         }
@@ -43,7 +71,7 @@ extension Connection {
 
     /// Reads into `buffer` and returns the number of bytes; 0 if there are none, or if the connection has ended.
     private func receive(into buffer: UnsafeMutableRawBufferPointer) -> Int {
-        let count = holdfast_receive(descriptor, buffer.baseAddress, buffer.count)
+        let count = tls?.receive(into: buffer) ?? holdfast_receive(descriptor, buffer.baseAddress, buffer.count)
         if count > 0 {
             countReceived(count)
             return count

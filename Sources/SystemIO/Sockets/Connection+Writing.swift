@@ -17,7 +17,7 @@ extension Connection: TurnFlushable {
         queueFlush()
     }
 
-    /// Queues a part of a file. A disk thread sends it with sendfile, even if `file` is closed before that.
+    /// Queues a part of a file. A disk thread sends it, even if `file` is closed before that.
     package func send(file: DiskFile, offset: UInt64, length: Int) throws(DiskError) {
         guard let files else { fatalError("connection \(id) was made without a disk queue") }
         guard length >= 0 else { fatalError("file chunk of \(length) bytes") }
@@ -63,8 +63,10 @@ extension Connection: TurnFlushable {
 
     /// Sends queued bytes with one system call. Returns the byte count; 0 if the socket is full or has failed.
     private func writeGathered() -> Int {
-        let (used, bytes, fileFollows) = output.gather(loop.pieces, capacity: EventLoop.vectorCapacity)
-        let sent = holdfast_send(descriptor, loop.pieces, Int32(used), fileFollows ? 1 : 0)
+        let (used, bytes, fileFollows) = output.gather(
+            loop.pieces, capacity: EventLoop.vectorCapacity, maximumBytes: tls == nil ? .max : TLSStream.batchBytes)
+        let sent = tls?.send(UnsafeBufferPointer(start: loop.pieces, count: used), count: bytes)
+            ?? holdfast_send(descriptor, loop.pieces, Int32(used), fileFollows ? 1 : 0)
         if sent == -Int(EAGAIN) {
             block()
             return 0
@@ -75,7 +77,7 @@ extension Connection: TurnFlushable {
         }
         countSent(sent)
         output.advance(sent)
-        if sent < bytes {
+        if sent < bytes, tls == nil {
             block()
             return 0
         }
@@ -92,7 +94,7 @@ extension Connection: TurnFlushable {
     private func startFileSend(_ chunks: [FileChunk]) {
         guard let files else { fatalError("connection \(id) has a file chunk and no disk queue") }
         readerOwnsSocket = true
-        files.send(chunks, skipping: output.headWritten, to: descriptor) { self.finishFileSend($0) }
+        files.send(chunks, skipping: output.headWritten, to: descriptor, tls: tls) { self.finishFileSend($0) }
     }
 
     private func finishFileSend(_ result: FileSend.Result) {

@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastCSystem
 import HoldfastPorts
 
-/// Non-blocking TCP connection. For the event-loop thread only.
+/// Non-blocking TCP connection, with or without TLS. For the event-loop thread only.
 ///
 /// Queued output is written at the end of each iteration of the event loop, in as few system calls as possible. File
 /// ranges are sent by a disk thread; meanwhile no other thread writes to the socket or closes it.
@@ -14,12 +14,13 @@ package final class Connection {
     package let peer: String
     package private(set) var bytesReceived: UInt64 = 0
     package private(set) var bytesSent: UInt64 = 0
-    package private(set) var isReadingPaused = false
+    @exclusivity(unchecked) package private(set) var isReadingPaused = false
     /// Memory for large frames, shared with other connections; nil if unlimited. Set it before anything is received.
     package var receiveMemory: ReceiveMemory?
 
     let loop: EventLoop
     let descriptor: Int32
+    let tls: TLSStream?
     let settings: ConnectionSettings
     let files: SystemDiskQueue?
     var handler: (any ConnectionHandler)?
@@ -33,6 +34,10 @@ package final class Connection {
     var isDelivering = false
     /// Whether the connection waits in the loop's queue for `takeTurn`.
     var isPostponed = false
+    /// Whether the loop will read the input that `tls` has buffered.
+    var isBufferedReadQueued = false
+    /// Number of bytes from which the socket counts as readable (SO_RCVLOWAT).
+    var lowWatermark: Int32 = 1
     var largeFrame = LargeFrame.none
     var output = OutputQueue()
     var isFlushQueued = false
@@ -54,11 +59,12 @@ package final class Connection {
 
     /// Takes over `descriptor`, a connected non-blocking socket. If this fails, the descriptor is closed.
     init(
-        loop: EventLoop, descriptor: Int32, id: UInt64, peer: String, settings: ConnectionSettings,
-        files: SystemDiskQueue?
+        loop: EventLoop, descriptor: Int32, tls: TLSStream? = nil, id: UInt64, peer: String,
+        settings: ConnectionSettings, files: SystemDiskQueue?
     ) throws(SystemError) {
         self.loop = loop
         self.descriptor = descriptor
+        self.tls = tls
         self.id = id
         self.peer = peer
         self.settings = settings
@@ -126,6 +132,7 @@ extension Connection {
     /// Closes the connection now and drops its output. The handler is called later, from the loop.
     package func close(_ reason: CloseReason = .closedLocally("closed")) {
         guard state != .closed else { return }
+        if state != .lingering, !readerOwnsSocket { tls?.sendCloseNotify() }
         state = .closed
         if let closeTimer { loop.cancel(closeTimer) }
         output.removeAll()
@@ -161,6 +168,7 @@ extension Connection {
     func linger() {
         guard state == .flushing else { return }
         state = .lingering
+        tls?.sendCloseNotify()
         let result = holdfast_shutdown_writing(descriptor)
         if result < 0 { return close(.closedLocally("closed")) }
         closeLater(Self.lingerTime)
@@ -195,6 +203,7 @@ extension Connection {
         guard wanted != interest else { return }
         interest = wanted
         loop.setInterest(descriptor, wanted)
+        queueBufferedRead()
     }
 }
 

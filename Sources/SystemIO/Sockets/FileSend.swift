@@ -21,6 +21,7 @@ final class FileChunk: Sendable {
 struct FileSend: Sendable {
     let id: UInt64
     let socket: Int32
+    let tls: TLSStream?
     let chunks: [FileChunk]
     /// Number of bytes of the first chunk that were sent before.
     let skipped: Int
@@ -50,7 +51,9 @@ struct FileSend: Sendable {
             while skip < chunk.length {
                 if sent >= Self.limit { return Result(id: id, sent: sent, outcome: .progressed) }
                 let wanted = min(chunk.length - skip, Self.limit - sent)
-                let count = holdfast_sendfile(socket, chunk.file.descriptor, chunk.offset + UInt64(skip), wanted)
+                let (file, offset) = (chunk.file.descriptor, chunk.offset + UInt64(skip))
+                let count = tls?.send(file: file, offset: offset, count: wanted)
+                    ?? holdfast_sendfile(socket, file, offset, wanted)
                 if count <= 0 { return Result(id: id, sent: sent, outcome: Self.outcome(count, chunk)) }
                 sent += count
                 skip += count

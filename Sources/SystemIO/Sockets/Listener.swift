@@ -68,7 +68,7 @@ package final class Listener {
 
     /// Serves a connected, non-blocking socket, and takes over its descriptor. `peer` is the other side's address:port.
     package func adopt(
-        _ descriptor: Int32, peer: String, _ makeHandler: (Connection) -> (any ConnectionHandler)?
+        _ descriptor: Int32, tls: TLSStream? = nil, peer: String, _ makeHandler: (Connection) -> (any ConnectionHandler)?
     ) {
         let count = connections.count + otherConnectionCount()
         guard count < settings.maximumConnections, settings.hosts?.admit(peer) ?? true else {
@@ -80,7 +80,7 @@ package final class Listener {
         let connection: Connection
         do throws(SystemError) {
             connection = try Connection(
-                loop: loop, descriptor: descriptor, id: loop.newConnectionID(), peer: peer,
+                loop: loop, descriptor: descriptor, tls: tls, id: loop.newConnectionID(), peer: peer,
                 settings: settings.connection, files: files)
         } catch {
             // Drop only this connection. If descriptors or memory have run out, `acceptor` will fail too, and back off.

@@ -47,17 +47,18 @@ struct OutputQueue {
 
     /// Fills `pieces` with the bytes at the front of the queue. `fileFollows` is true if a part of a file comes next.
     func gather(
-        _ pieces: UnsafeMutablePointer<holdfast_piece>, capacity: Int
+        _ pieces: UnsafeMutablePointer<holdfast_piece>, capacity: Int, maximumBytes: Int = .max
     ) -> (used: Int, bytes: Int, fileFollows: Bool) {
         var used = 0
         var bytes = 0
         var skip = headWritten
         for chunk in chunks {
             guard case .bytes(let slice) = chunk else { return (used, bytes, true) }
-            if used == capacity { break }
+            if used == capacity || bytes == maximumBytes { break }
+            let length = min(slice.count - skip, maximumBytes - bytes)
             let base = slice.unsafeBytes.baseAddress?.advanced(by: skip)
-            (pieces + used).initialize(to: holdfast_piece(base: base, length: slice.count - skip))
-            bytes += slice.count - skip
+            (pieces + used).initialize(to: holdfast_piece(base: base, length: length))
+            bytes += length
             used += 1
             skip = 0
         }

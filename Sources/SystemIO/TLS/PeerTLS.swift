@@ -1,14 +1,10 @@
 import HoldfastCSystem
 import HoldfastPorts
 
-/// Mutual TLS for the links between nodes. A separate thread does the handshakes and the encryption, and gives the node
-/// a plaintext local socket for each link. Call the methods on the event-loop thread only.
+/// Mutual TLS for the links between nodes. A separate thread does the handshakes. Call the methods on the event-loop
+/// thread only.
 package final class PeerTLS {
-    enum Outcome: Sendable {
-        /// The handshake is complete. The receiver takes over the local socket `descriptor`.
-        case open(descriptor: Int32, certifiedName: String)
-        case failed(String)
-    }
+    typealias Outcome = TLSHandshake.Outcome
 
     fileprivate enum Command: Sendable {
         case begin(id: UInt64, descriptor: Int32, isDialled: Bool)
@@ -34,8 +30,8 @@ package final class PeerTLS {
         do throws(SystemError) {
             // After its start, only the new thread uses this loop.
             nonisolated(unsafe) let thread = try EventLoop()
-            let pipes = PeerPipes(loop: thread, context: context, outcomes: outcomes)
-            commands = thread.makeMailbox { (commands: [Command]) in commands.forEach(pipes.execute) }
+            let handshakes = PeerHandshakes(loop: thread, context: context, outcomes: outcomes)
+            commands = thread.makeMailbox { (commands: [Command]) in commands.forEach(handshakes.execute) }
             _ = try WorkerThread("peer-tls") { thread.run() }
         } catch {
             throw TLSSetupError(error)
@@ -46,7 +42,7 @@ package final class PeerTLS {
     func begin(_ id: UInt64, _ descriptor: Int32, isDialled: Bool, _ done: @escaping (Outcome) -> Void) {
         guard isDialled || waiting.count < Self.backlog else {
             holdfast_close(descriptor)
-            return done(.failed("\(Self.backlog) TLS handshakes are waiting"))
+            return done(.failed(reason: "\(Self.backlog) TLS handshakes are waiting"))
         }
         waiting[id] = done
         commands?.post(.begin(id: id, descriptor: descriptor, isDialled: isDialled))
@@ -56,13 +52,12 @@ package final class PeerTLS {
     func cancel(_ id: UInt64, _ reason: String) { commands?.post(.cancel(id: id, reason: reason)) }
 }
 
-/// Connections of a `PeerTLS`. For the TLS thread only.
-private final class PeerPipes {
+/// Unfinished handshakes of a `PeerTLS`. For the TLS thread only.
+private final class PeerHandshakes {
     private let loop: EventLoop
     private let context: TLSContext
     private let outcomes: Mailbox<(UInt64, PeerTLS.Outcome)>
-    /// Pipes whose handshake is in progress, by id. Afterwards the loop keeps a pipe alive while its sockets are open.
-    private var handshakes: [UInt64: TLSPipe] = [:]
+    private var handshakes: [UInt64: TLSHandshake] = [:]
 
     init(loop: EventLoop, context: TLSContext, outcomes: Mailbox<(UInt64, PeerTLS.Outcome)>) {
         self.loop = loop
@@ -72,34 +67,31 @@ private final class PeerPipes {
 
     func execute(_ command: PeerTLS.Command) {
         switch command {
-        case .cancel(let id, let reason): handshakes[id]?.close(reason)
+        case .cancel(let id, let reason): handshakes[id]?.fail(reason)
         case .begin(let id, let descriptor, let isDialled):
             do throws(SystemError) {
-                let pipe = try TLSPipe(
-                    loop: loop, client: descriptor, context: context,
-                    onOpen: { [self] local, _ in opened(id, local) }, onClose: { [self] in closed(id, $0) })
-                if isDialled { pipe.session.becomeClient() }
-                handshakes[id] = pipe
+                let handshake = try TLSHandshake(loop: loop, descriptor: descriptor, context: context) { [self] in
+                    finish(id, $0)
+                }
+                if isDialled { handshake.session.becomeClient() }
+                handshakes[id] = handshake
             } catch {
-                outcomes.post((id, .failed(error.description)))
+                outcomes.post((id, .failed(reason: error.description)))
             }
         }
     }
 
-    private func opened(_ id: UInt64, _ local: Int32) {
-        let name = handshakes.removeValue(forKey: id)?.session.peerCommonName ?? ""
-        outcomes.post((id, .open(descriptor: local, certifiedName: name)))
-    }
-
-    private func closed(_ id: UInt64, _ reason: String?) {
-        guard let pipe = handshakes.removeValue(forKey: id) else { return }
-        let verificationError = pipe.session.verificationError.map {
+    private func finish(_ id: UInt64, _ outcome: PeerTLS.Outcome) {
+        guard let session = handshakes.removeValue(forKey: id)?.session, case .failed(let reason) = outcome else {
+            return outcomes.post((id, outcome))
+        }
+        let verificationError = session.verificationError.map {
             "the certificate is not trusted (\($0)); check peer-tls-ca"
         }
         let text =
-            pipe.session.isWithoutTLS
+            session.isWithoutTLS
             ? "the other side does not use it; set peer-tls-certificate on all nodes or on none"
-            : verificationError ?? reason ?? "closed during the handshake"
-        outcomes.post((id, .failed("TLS: " + text)))
+            : verificationError ?? reason
+        outcomes.post((id, .failed(reason: "TLS: " + text)))
     }
 }

@@ -1,20 +1,14 @@
 import HoldfastBytes
 import HoldfastCSystem
 
-/// TLS port with its own thread, so that slow handshakes do not delay the node. For each client, this thread passes the
-/// decrypted bytes to the node through a local socket.
+/// TLS port. Its own thread does the handshakes, because each takes a millisecond or more. The node then takes over
+/// the connection.
 package final class TLSListener {
     /// Client whose handshake is complete.
     package struct Arrival: Sendable {
-        /// Node's end of the local socket, non-blocking. The receiver takes it over.
-        package let descriptor: Int32
+        package let stream: TLSStream
         /// Client's address, as "address:port".
         package let peer: String
-        /// Subject of the client's certificate (RFC 2253); nil if it has shown none.
-        package let subject: String?
-
-        /// Closes the socket. Call this if nobody takes it over.
-        package func refuse() { holdfast_close(descriptor) }
     }
 
     private let commands: Mailbox<Void>
@@ -49,13 +43,11 @@ package final class TLSListener {
 private final class TLSClients {
     private let loop: EventLoop
     private let context: TLSContext
-    private let maximumConnections: Int
     private let hosts: HostLimit
     private let logger: LineLogger
     private let onArrival: @Sendable (TLSListener.Arrival) -> Void
-    private var connectionCount = 0
-    /// Clients whose handshake is in progress. They are limited to half of the connections, so cannot fill the port.
-    private var handshakes: FairConnectionLimiter<TLSPipe>
+    /// Clients whose handshake is in progress.
+    private var handshakes: FairConnectionLimiter<TLSHandshake>
 
     init(
         loop: EventLoop, context: TLSContext, maximumConnections: Int, hosts: HostLimit, logger: LineLogger,
@@ -63,7 +55,6 @@ private final class TLSClients {
     ) {
         self.loop = loop
         self.context = context
-        self.maximumConnections = maximumConnections
         self.hosts = hosts
         self.logger = logger
         self.onArrival = onArrival
@@ -72,33 +63,30 @@ private final class TLSClients {
 
     func accept(_ descriptor: Int32, _ address: SocketAddress) {
         let peer = address.description
-        guard connectionCount < maximumConnections, hosts.admit(peer) else {
+        guard hosts.admit(peer) else {
             holdfast_close(descriptor)
             return
         }
-        connectionCount += 1
         let id = loop.newConnectionID()
         do throws(SystemError) {
-            // The loop keeps the pipe alive while its sockets are open.
-            let pipe = try TLSPipe(
-                loop: loop, client: descriptor, context: context,
-                onOpen: { [self] in
-                    handshakes.remove(id)
-                    onArrival(.init(descriptor: $0, peer: peer, subject: $1))
-                },
-                // After the port is closed, only these closures keep the `TLSClients` alive.
-                onClose: { [self] in closed(id, peer, $0) })
-            let evicted = handshakes.add(pipe, id: id, host: withoutPort(peer))
-            evicted?.close("more than \(handshakes.limit) handshakes are not complete")
+            // After the port is closed, only these closures keep the `TLSClients` alive.
+            let handshake = try TLSHandshake(loop: loop, descriptor: descriptor, context: context) { [self] in
+                finish(id, peer, $0)
+            }
+            let evicted = handshakes.add(handshake, id: id, host: withoutPort(peer))
+            evicted?.fail("more than \(handshakes.limit) handshakes are not complete")
         } catch {
-            closed(id, peer, "\(error)")
+            finish(id, peer, .failed(reason: "\(error)"))
         }
     }
 
-    private func closed(_ id: UInt64, _ peer: String, _ reason: String?) {
+    private func finish(_ id: UInt64, _ peer: String, _ outcome: TLSHandshake.Outcome) {
         handshakes.remove(id)
-        connectionCount -= 1
+        // The listener that adopts an open connection counts it again.
         hosts.release(peer)
-        if let reason { logger.info("tls connection refused", ["peer": peer, "reason": reason]) }
+        switch outcome {
+        case .open(let stream): onArrival(.init(stream: stream, peer: peer))
+        case .failed(let reason): logger.info("tls connection refused", ["peer": peer, "reason": reason])
+        }
     }
 }

@@ -42,6 +42,9 @@ final class TLSSession {
         return progress(SSL_do_handshake(session))
     }
 
+    /// Makes the session use a `TLSSocket`, which the caller must keep. Call this when the handshake is complete.
+    func replaceSocket(_ descriptor: Int32) -> TLSSocket { TLSSocket(descriptor, of: session) }
+
     func read(into buffer: UnsafeMutableRawBufferPointer) -> Progress {
         ERR_clear_error()
         return progress(SSL_read(session, buffer.baseAddress, Int32(clamping: buffer.count)))

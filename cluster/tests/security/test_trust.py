@@ -12,11 +12,11 @@ from contextlib import ExitStack
 
 import pytest
 
-from certificates import make_node_certificates
+from certificates import encrypted_node, make_node_certificates
 from clusters import kafka_ports, neighbour
 from commands import run
 from keys import admin_token, key_file
-from nodes import Node, wait_until
+from nodes import wait_until
 from wire import NO_ERROR, Connection, batch, create_topic, produce_to_leader
 
 HELLO, WELCOME, REFUSAL, CHALLENGE, PROOF = range(1, 6)
@@ -190,13 +190,7 @@ def test_a_node_without_a_key_stays_on_loopback(new_cluster):
 @pytest.fixture
 def encrypted(new_cluster, scratch):
     make_node_certificates(scratch, 3)
-
-    class EncryptedNode(Node):
-        def serve_command(self):
-            return [*super().serve_command(), "--peer-tls-ca", f"{scratch}/ca.crt", "--peer-tls-certificate",
-                    f"{scratch}/node-{self.number}.crt", "--peer-tls-key", f"{scratch}/node-{self.number}.key"]
-
-    return new_cluster(node_type=EncryptedNode)
+    return new_cluster(node_type=encrypted_node(scratch))
 
 
 @pytest.mark.slow
