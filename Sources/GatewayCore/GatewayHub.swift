@@ -8,6 +8,7 @@ import HoldfastQueues
 /// `NodeRuntime` calls `tick` about 20 times a second, and `endTurn` after each turn of the event loop.
 package final class GatewayHub {
     package let node: Node
+    package let replica: Replica
     package let settings: GatewaySettings
     package internal(set) var metrics = GatewayMetrics()
     package private(set) var gateways: [any Gateway] = []
@@ -16,7 +17,7 @@ package final class GatewayHub {
     private(set) var openedLinks: UInt64 = 0
     private var limits = ClientLimits()
     /// Size of the responses that clients have not read yet, in bytes. Requests that wait for a response count, too.
-    package internal(set) var unreadBytes = 0
+    @exclusivity(unchecked) package internal(set) var unreadBytes = 0
     let waiting = LinkQueues()
     /// Links whose clients have not logged in yet.
     var awaitingLogin = FairConnectionLimiter<ClientLink>(limit: .max)
@@ -48,12 +49,13 @@ package final class GatewayHub {
     /// Queue of the jobs of `ClientLink.hold(_:during:_:)`. Several jobs may be outstanding, so that the worker thread
     /// stays busy during a long turn of the event loop.
     let frameJobs = FairQueue(concurrency: 4)
-    /// Size of the frames that wait for `frameJobs`, in bytes. The server reads no large frames while this size exceeds
-    /// its limit.
+    /// Size of the frames that wait for `frameJobs` or for their turn to write, in bytes. The server reads no large
+    /// frames while this size exceeds its limit.
     package internal(set) var offloadedBytes = 0
 
     package init(node: Node, settings: GatewaySettings) {
         self.node = node
+        replica = node.replica
         self.settings = settings
         node.relay = relay
         node.replica.queueEnvironment.policy = self
@@ -61,8 +63,7 @@ package final class GatewayHub {
 
     deinit { node.replica.queueEnvironment.policy = nil }
 
-    package var replica: Replica { node.replica }
-    package var broker: Broker { node.replica.broker }
+    package var broker: Broker { replica.broker }
     package var now: Instant { node.clock.now }
     package var connectionCount: Int { links.count }
     /// Number of bytes by which `unreadBytes` may still grow; negative above the limit. Gateways shrink their responses
@@ -194,6 +195,7 @@ package final class GatewayHub {
         longPolls.endTurn()
         acknowledgements.endTurn()
         for gateway in gateways { gateway.endTurn() }
+        replica.leader?.giveTurns()
         if waiting.hasHeld, !replica.isTransferringLeadership, !isElecting { waiting.releaseHeld() }
         retryAwaitingLeader()
         if waiting.hasCongested, !replica.isCongested { waiting.resumeCongested() }
@@ -206,6 +208,7 @@ package final class GatewayHub {
             // Resumed links may have produced records, and queues may have new deliveries. Process both in this turn.
             node.endTurn()
         } while waiting.hasDirty || proxy.isDue
+        if replica.leader?.hasTurns == true { requestTurn?() }
     }
 
     private func updateLeaderlessSince() {

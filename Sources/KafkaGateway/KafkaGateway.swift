@@ -25,7 +25,9 @@ package final class KafkaGateway: Gateway {
     /// spool (a store-and-forward node) uses this hook to copy the definitions of these topics from its cluster.
     package var beforeCreating: (_ names: [String], _ proceed: @escaping () -> Void) -> Void = { $1() }
 
-    package internal(set) var metrics = KafkaMetrics()
+    /// Empty request whose memory the next Produce request uses.
+    var spareProduce = ProduceRequest()
+    @exclusivity(unchecked) package internal(set) var metrics = KafkaMetrics()
     package let traffic = TopicTraffic()
 
     package init(_ hub: GatewayHub, settings: KafkaSettings) {

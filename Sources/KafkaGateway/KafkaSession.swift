@@ -42,31 +42,60 @@ package final class KafkaSession: ClientSession {
     }
 
     package func receive(_ frame: ByteSlice) {
+        var body = exchange(&gateway.spareProduce, with: ProduceRequest())
         do {
-            var request = try KafkaRequest.decode(frame: frame)
-            if mustWaitForElection(request.header) { return link.holdForLeader(frame) }
-            let awaited = request.header.apiKey.reads
-            if !changes.parts(responses).isDisjoint(with: awaited) {
-                heldFor = awaited
-                return link.hold(frame)
+            if let header = try KafkaRequest.decodeProduce(frame: frame, into: &body) {
+                receive(header, &body, frame: frame)
+            } else {
+                receive(try KafkaRequest.decode(frame: frame), frame: frame)
             }
-            if case .produce(var body) = request.body {
-                complete(&body)
-                if holdForRecordCheck(body, frame: frame) { return }
-                request.body = .produce(body)
-            }
-            gateway.metrics.count(request.header.apiKey)
-            if link.summary.name == nil { link.summary.setName(request.header.clientId?.array) }
-            link.beginQuotas(clientID: request.header.clientId)
-            let ticket = responses.nextTicket
-            let key = request.header.apiKey
-            handle(request, frame: frame)
-            if key == .produce { recordCheck = nil } else { recordChanges(key, ticket) }
-            link.endQuotas()
         } catch {
             gateway.metrics.requests += 1
             refuse(error)
         }
+        body.removeAll()
+        gateway.spareProduce = body
+    }
+
+    private func receive(_ header: KafkaRequestHeader, _ body: inout ProduceRequest, frame: ByteSlice) {
+        if holdForEarlierRequests(header, frame: frame) { return }
+        complete(&body)
+        if holdForRecordCheck(body, frame: frame) || link.holdForTurn(frame) { return }
+        if begin(header) { produce(header, body, frame: frame) }
+        recordCheck = nil
+        link.endQuotas()
+    }
+
+    private func receive(_ request: KafkaRequest, frame: ByteSlice) {
+        if mustWaitForElection(request.header) { return link.holdForLeader(frame) }
+        if holdForEarlierRequests(request.header, frame: frame) { return }
+        let ticket = responses.nextTicket
+        if begin(request.header) { handle(request, frame: frame) }
+        recordChanges(request.header.apiKey, ticket)
+        link.endQuotas()
+    }
+
+    /// Holds a request that reads state which earlier requests may still change. Returns false for other requests.
+    private func holdForEarlierRequests(_ header: KafkaRequestHeader, frame: ByteSlice) -> Bool {
+        let awaited = header.apiKey.reads
+        if changes.parts(responses).isDisjoint(with: awaited) { return false }
+        heldFor = awaited
+        link.hold(frame)
+        return true
+    }
+
+    /// Counts a request. If this connection must not send it, closes the connection and returns false.
+    private func begin(_ header: KafkaRequestHeader) -> Bool {
+        gateway.metrics.count(header.apiKey)
+        if link.summary.name == nil { link.summary.setName(header.clientId?.array) }
+        link.beginQuotas(clientID: header.clientId)
+        if link.isForwarded, !Self.forwardable.contains(header.apiKey) {
+            link.close(reason: "\(header.apiKey) is not a request to be forwarded")
+            return false
+        }
+        if isAllowed(header.apiKey) { return true }
+        link.close(reason: "\(header.apiKey) before the login")
+        return false
     }
 
     /// Records which parts of the state a pending request may still change. Produce requests are tracked by
@@ -91,10 +120,6 @@ package final class KafkaSession: ClientSession {
 
     private func handle(_ request: KafkaRequest, frame: ByteSlice) {
         let header = request.header
-        if link.isForwarded, !Self.forwardable.contains(header.apiKey) {
-            return link.close(reason: "\(header.apiKey) is not a request to be forwarded")
-        }
-        guard isAllowed(header.apiKey) else { return link.close(reason: "\(header.apiKey) before the login") }
         switch request.body {
         case .produce(let body): produce(header, body, frame: frame)
         case .fetch(let body): fetch(header, body, frame: frame)

@@ -21,6 +21,10 @@ package struct NodeSettings: Sendable {
     package var cacheBytes = 64 << 20
     /// Number of accepted but uncommitted bytes above which the gateways stop reading from producers.
     package var maximumUncommittedBytes = 64 << 20
+    /// Time within which an entry should be committed beside bulk producers. See `CommitWindow`.
+    package var commitTargetMilliseconds = 5
+    /// Minimum size of the `CommitWindow`. A client with up to a sixteenth of it uncommitted never waits for its turn.
+    package var minimumWindowBytes = 256 << 10
     /// Number of unflushed bytes on the leader above which the gateways stop reading from producers.
     package var maximumUnflushedBytes = 96 << 20
     /// Payload bytes applied between two snapshots. After a large snapshot, the interval is longer: see

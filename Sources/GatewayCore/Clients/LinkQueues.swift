@@ -6,7 +6,8 @@ final class LinkQueues {
     private var dirty: [ClientLink] = []
     /// Links that have stopped reading because too many bytes of this leader's log are not committed yet.
     private var congested: [ClientLink] = []
-    /// Links with frames that wait for the end of an election or of a transfer of leadership.
+    /// Links with frames that wait for the end of an election or of a transfer of leadership, or whose turn to write
+    /// has come.
     private var held: [ClientLink] = []
     /// Links that do not read for now, because of a quota.
     private var muted: [ClientLink] = []

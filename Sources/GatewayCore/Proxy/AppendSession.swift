@@ -14,6 +14,7 @@ final class AppendSession: WriteTrackerDelegate {
     let channel: ProxyChannel
     private unowned let hub: GatewayHub
     private let tracker: WriteTracker
+    private let flow = WriteFlow()
     /// Batches that wait for their commit, oldest first.
     private var awaitingCommit = Deque<Pending>()
     /// Batches that need more copies than a majority, oldest first. They do not delay those of other topics.
@@ -33,7 +34,9 @@ final class AppendSession: WriteTrackerDelegate {
         defer { sendReady() }
         while channel.isOpen, server.isReady, !hub.replica.isCongested, let message = channel.first {
             switch message {
-            case .append(let id, let batch): append(batch, id)
+            case .append(let id, let batch):
+                if hub.replica.leader?.mayWrite(batch.count, flow) == false { return }
+                append(batch, id)
             case .find(let id): guard find(id) else { return }
             default: channel.close()
             }

@@ -28,7 +28,7 @@ extension KafkaSession {
             if request.transactionalId != nil, result.hasError { return confirm(header, request, result.response) }
             return respond(header, result.response)
         }
-        _ = responses.add(.produce(condition, result))
+        responses.add(condition, result)
         writes.wait(for: condition)
     }
 

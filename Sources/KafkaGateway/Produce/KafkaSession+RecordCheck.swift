@@ -8,8 +8,11 @@ extension KafkaSession {
     /// Returns false if the request can be handled now. If settings or rights change meanwhile, the check is repeated.
     func holdForRecordCheck(_ request: ProduceRequest, frame: ByteSlice) -> Bool {
         let items = itemsToCheck(request)
-        if items.isEmpty { recordCheck = nil }
-        if items.isEmpty || items == recordCheck?.items {
+        guard !items.isEmpty else {
+            if recordCheck != nil { recordCheck = nil }
+            return false
+        }
+        if items == recordCheck?.items {
             guard let job = recordCheck?.compressionJob(gateway.hub) else { return false }
             link.hold(frame, during: job) { [weak self] in self?.recordCheck = $0 }
             return true

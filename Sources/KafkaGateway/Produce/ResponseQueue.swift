@@ -14,14 +14,6 @@ struct ResponseQueue {
         /// Produce response that waits until its records may be acknowledged.
         case produce(AcknowledgementCondition, ProduceResult)
         case ready([StoredBytes])
-
-        var heldBytes: Int {
-            switch self {
-            case .waiting(let bytes): bytes
-            case .produce(_, let result): result.heldBytes
-            case .ready(let pieces): pieces.reduce(0) { $0 + $1.length }
-            }
-        }
     }
 
     private var slots = Deque<Slot>()
@@ -45,6 +37,11 @@ struct ResponseQueue {
         return ticket
     }
 
+    mutating func add(_ condition: AcknowledgementCondition, _ result: consuming ProduceResult) {
+        account(condition, result, 1)
+        slots.append(.produce(condition, result))
+    }
+
     func isReady(_ ticket: Ticket) -> Bool {
         guard let position = position(of: ticket) else { return ticket < firstTicket }
         if case .ready = slots[position] { return true }
@@ -65,15 +62,19 @@ struct ResponseQueue {
 
     /// Takes ready responses from the head of the queue. `isMet` tells whether a produce response may be sent.
     mutating func takeSendable(into output: inout OutputBuffer, _ isMet: (AcknowledgementCondition) -> Bool) {
-        while let slot = slots.first {
-            switch slot {
-            case .waiting: return
+        // Taking a slot is cheaper than looking at it, which copies it.
+        while let slot = slots.popFirst() {
+            switch consume slot {
+            case .waiting(let bytes): return slots.prepend(.waiting(holding: bytes))
             case .produce(let condition, let result):
-                guard isMet(condition) else { return }
-                output.append(result, more: produceCount - 1)
-            case .ready(let response): for piece in response { output.append(piece) }
+                guard isMet(condition) else { return slots.prepend(.produce(condition, result)) }
+                account(condition, result, -1)
+                output.append(result, more: produceCount)
+            case .ready(let response):
+                account(.ready(response), -1)
+                for piece in response { output.append(piece) }
             }
-            advance()
+            firstTicket += 1
         }
     }
 
@@ -124,14 +125,16 @@ struct ResponseQueue {
     }
 
     private mutating func account(_ slot: Slot, _ sign: Int) {
-        heldBytes += sign * slot.heldBytes
-        guard case .produce(let condition, _) = slot else { return }
-        produceCount += sign
-        if condition.awaitsFlush { flushCount += sign }
+        switch slot {
+        case .waiting(let bytes): heldBytes += sign * bytes
+        case .produce(let condition, let result): account(condition, result, sign)
+        case .ready(let pieces): heldBytes += sign * pieces.reduce(0) { $0 + $1.length }
+        }
     }
 
-    private mutating func advance() {
-        account(slots.removeFirst(), -1)
-        firstTicket += 1
+    private mutating func account(_ condition: AcknowledgementCondition, _ result: ProduceResult, _ sign: Int) {
+        heldBytes += sign * result.heldBytes
+        produceCount += sign
+        if condition.awaitsFlush { flushCount += sign }
     }
 }

@@ -75,6 +75,19 @@ package struct KafkaRequest: Equatable, Sendable {
             return KafkaRequest(header: header, body: body)
         } catch { throw .malformedBody(header, error) }
     }
+
+    /// Like `decode`, for the most frequent request. It uses the memory of the empty `body`, so it need not allocate.
+    /// Returns nil if the frame is no Produce request.
+    package static func decodeProduce(
+        frame: ByteSlice, into body: inout ProduceRequest
+    ) throws(KafkaRequestError) -> KafkaRequestHeader? {
+        guard frame.count >= 2, frame.int16(at: 0) == ApiKey.produce.rawValue else { return nil }
+        var reader = ByteReader(frame)
+        reader.remainingElements = maximumElements
+        let header = try KafkaRequestHeader(from: &reader)
+        do { try body.read(from: &reader, version: header.apiVersion) } catch { throw .malformedBody(header, error) }
+        return header
+    }
 }
 
 extension KafkaRequest.Body {

@@ -38,6 +38,10 @@ package protocol KafkaBody: KafkaStructure {
 extension KafkaBody {
     package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
         self.init()
+        try read(from: &reader, version: version)
+    }
+
+    mutating func read(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
         var decoder = KafkaDecoder(reader, version: version, isFlexible: SupportedApis[Self.apiKey].isFlexible(version))
         code(with: &decoder)
         reader.remainingElements = decoder.reader.remainingElements

@@ -30,6 +30,12 @@ package struct ProduceRequest: KafkaRequestBody {
         partitions += added
     }
 
+    /// Removes all topics and partitions. Their memory is kept if it is small.
+    package mutating func removeAll() {
+        topics.removeAll(keepingCapacity: topics.count <= 16)
+        partitions.removeAll(keepingCapacity: partitions.count <= 16)
+    }
+
     /// Sets the name of each topic that is given by id. `name` looks up the name for an id.
     package mutating func nameTopics(_ name: (KafkaUUID) -> ByteSlice) {
         for position in topics.indices {

@@ -21,16 +21,17 @@ package enum AppendResult {
 package final class Leader {
     package let term: UInt64
     /// False once the term is over.
-    package private(set) var isActive = true
+    @exclusivity(unchecked) package private(set) var isActive = true
     /// Assigns offsets to records, and tracks the changes that are not applied yet.
     package private(set) var admission: Admission
     /// Service that runs the queues. Nil if the cluster level has no queues yet (`ClusterLevel.queues`), and until a
     /// majority of the voters has reported its clocks.
-    package private(set) var queueService: (any QueueService)?
+    @exclusivity(unchecked) package private(set) var queueService: (any QueueService)?
 
     let dedupClock: DedupClock
     private var waiters = WaiterQueue()
     private var proposals = PendingProposals()
+    private var scheduler: WriteScheduler
     private var readBarriers = ReadBarriers()
     private var tasks: LeaderTasks?
 
@@ -49,6 +50,7 @@ package final class Leader {
         (self.appender, self.diskSpace, self.clock) = (appender, diskSpace, clock)
         term = consensus.raft.term
         admission = Admission(leading: machine.broker, term: term)
+        scheduler = WriteScheduler(context.settings, term: term)
         dedupClock = DedupClock(context, machine.broker)
     }
 
@@ -57,16 +59,44 @@ package final class Leader {
 
     /// Whether `maximumUncommittedBytes` or `maximumUnflushedBytes` is exceeded. Gateways then stop reading.
     package var isCongested: Bool {
-        proposals.bytes + admission.openBytes + (queueService?.openBytes ?? 0)
-            > context.settings.maximumUncommittedBytes
+        uncommittedBytes > context.settings.maximumUncommittedBytes
             || appender.unflushedBytes > context.settings.maximumUnflushedBytes
     }
+
+    /// Size of the accepted changes that are not applied yet, in bytes.
+    package var uncommittedBytes: Int { proposals.bytes + admission.openBytes + (queueService?.openBytes ?? 0) }
 
     /// Log index of the next entry: the one that is being filled with records.
     package var openEntryIndex: UInt64 { consensus.raft.lastPosition.index + 1 }
 
     /// Log index of the last entry, including the one that is still being filled with records.
     package var tailIndex: UInt64 { admission.openBytes > 0 ? openEntryIndex : openEntryIndex - 1 }
+
+    // MARK: Fair admission
+
+    /// Number of uncommitted bytes above which bulk producers wait.
+    package var windowBytes: Int { scheduler.windowBytes }
+    /// Number of clients that wait for their turn to write.
+    package var waitingFlowCount: Int { scheduler.waitingCount }
+    /// Whether `giveTurns` would let a client write.
+    package var hasTurns: Bool { waitingFlowCount > 0 && !isCongested && scheduler.hasTurns(log) }
+
+    /// Whether the client of `flow` may write `bytes` now. If not, it gets a turn later. See `WriteScheduler`.
+    package func mayWrite(_ bytes: Int, _ flow: WriteFlow) -> Bool {
+        scheduler.admit(bytes, of: flow, appliedIndex: machine.appliedIndex, log)
+    }
+
+    /// Lets waiting clients write, as far as the window has room.
+    package func giveTurns() {
+        guard hasTurns else { return }
+        for flow in scheduler.takeTurns(log) { flow.onTurn?() }
+    }
+
+    private var log: WriteScheduler.Log {
+        .init(
+            appliedIndex: machine.appliedIndex, openIndex: openEntryIndex, uncommittedBytes: uncommittedBytes,
+            unflushedBytes: appender.unflushedBytes)
+    }
 
     // MARK: Appending
 
@@ -283,14 +313,23 @@ package final class Leader {
     func start(_ tasks: LeaderTasks) { self.tasks = tasks }
     func start(_ queues: any QueueService) { queueService = queues }
 
+    func endTurn() {
+        flushOpenEntry()
+        queueService?.endTurn()
+        guard acceptsProposals, admission.openBytes == 0, scheduler.endTurn(log, at: context.clock.now) else { return }
+        _ = append(.noop, waiter: nil) { _ in [] }
+    }
+
     func runTasks() { tasks?.tick() }
 
     /// Removes and returns the callback of read barrier `id`, which Raft has confirmed or failed.
     func takeReadBarrier(_ id: UInt64) -> ((Bool) -> Void)? { readBarriers.take(id) }
 
     func onApplied(_ entry: LogEntry, _ result: ApplyResult?) {
-        if let proposed = proposals.takeTime(through: entry.index) {
-            context.callbacks.onOwnCommit?(context.clock.now - proposed)
+        if let proposal = proposals.take(through: entry.index) {
+            let now = context.clock.now
+            context.callbacks.onOwnCommit?(now - proposal.time)
+            scheduler.onApplied(proposal, isSynced: entry.kind != .relaxedCommand, at: now)
         }
         if entry.term == term { proposals.onApplied(bytes: entry.payloadLength) }
         while let waiter = waiters.next(through: entry.index) {
@@ -314,5 +353,6 @@ package final class Leader {
         for waiter in waiters.takeAll() where notifiesWaiters {
             waiter.target.onCommitOutcome(ticket: waiter.ticket, .unknown)
         }
+        for flow in scheduler.takeAll() where notifiesWaiters { flow.onTurn?() }
     }
 }

@@ -12,7 +12,7 @@ package final class Replica {
     package static let bindingsSweptPerTick = 1_000
 
     /// This node's leadership. Nil unless this node leads and has applied the first entry of its term.
-    package private(set) var leader: Leader?
+    @exclusivity(unchecked) package private(set) var leader: Leader?
     /// Reads the records of partitions.
     package let reader: PartitionReader
     package let membership: MembershipManager
@@ -154,8 +154,7 @@ package final class Replica {
 
     func endTurn() {
         applier.resume()
-        leader?.flushOpenEntry()
-        leader?.queueService?.endTurn()
+        leader?.endTurn()
     }
 
     func onDisk(_ completion: DiskCompletion) {

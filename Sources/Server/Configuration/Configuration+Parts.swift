@@ -21,6 +21,7 @@ extension Configuration {
         settings.rewriteCheckMilliseconds = rewriteCheckMilliseconds
         settings.tasks = tasks
         settings.dedupBytes = dedupBytes
+        settings.commitTargetMilliseconds = commitTargetMilliseconds
         let listeners = access.listeners.compactMap { port in
             port.advertised.map { ListenerAddress(port.listener.name, $0.endpoint) }
         }

@@ -25,6 +25,7 @@ package struct Configuration: Sendable {
     package var tasks: LeaderTaskSettings
     package var rewriteCheckMilliseconds: Int
     package var dedupBytes: Int
+    package var commitTargetMilliseconds: Int
     package var maximumRequestBytes: Int
     package var arrivingRequestBytes: Int
     package var maximumConnections: Int
@@ -62,6 +63,7 @@ package struct Configuration: Sendable {
         tasks = try LeaderTaskSettings(values)
         rewriteCheckMilliseconds = try values.integer("rewrite-check-ms", in: 100...86_400_000)
         dedupBytes = try values.integer("dedup-bytes", in: (1 << 16)...(1 << 31))
+        commitTargetMilliseconds = try values.integer("commit-target-ms", in: 1...1000)
         maximumRequestBytes = try values.integer("max-request-bytes", in: 1024...(1 << 30))
         arrivingRequestBytes = try values.integer("arriving-request-bytes", in: (1 << 20)...(1 << 40))
         maximumConnections = try values.integer("max-connections", in: 1...1_000_000)

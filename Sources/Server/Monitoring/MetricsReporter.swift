@@ -97,6 +97,12 @@ final class MetricsReporter: AdminHandler {
     private func addDiskMetrics(to page: inout MetricsPage) {
         let disk = diskQueue.metrics
         page.gauge("holdfast_unflushed_bytes", "memory for entries that wait for the disk", replica.unflushedBytes)
+        let leader = replica.leader
+        page.gauge("holdfast_uncommitted_bytes", "changes that wait for their commit", leader?.uncommittedBytes ?? 0)
+        page.gauge(
+            "holdfast_commit_window_bytes", "uncommitted bytes above which bulk producers wait",
+            leader?.windowBytes ?? 0)
+        page.gauge("holdfast_waiting_producers", "clients that wait for a turn to write", leader?.waitingFlowCount ?? 0)
         page.histogram("holdfast_fsync_seconds", "duration of fdatasync", disk.syncTimes.snapshot(), .seconds)
         page.histogram("holdfast_write_bytes", "size of one write to the log", disk.writeBytes.snapshot(), .bytes)
         page.counter(

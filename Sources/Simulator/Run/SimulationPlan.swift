@@ -46,6 +46,8 @@ package struct SimulationPlan: Sendable {
     package static let firstSeedWithQueues: UInt64 = 1_000_000
     /// Lowest seed that can have RocketMQ clients: the multiples of 5 from here on do.
     package static let firstSeedWithRocketMQ: UInt64 = 2_000_000
+    /// Lowest seed whose commit window can be so small that clients wait for their turn to write.
+    package static let firstSeedWithSmallWindow: UInt64 = 4_500_000
 
     /// Creates the plan of a seed. `withQueues` and `withRocketMQ` add these clients even if the seed has none.
     package init(seed: UInt64, withQueues: Bool = false, withRocketMQ: Bool = false) {
@@ -59,6 +61,7 @@ package struct SimulationPlan: Sendable {
         if withRocketMQ || seed >= Self.firstSeedWithRocketMQ && seed % 5 == 0 { addRocketMQ() }
         if queues != nil || rocketMQ != nil, settings.levels.contains(.sessions) { dedup = DedupPlan(seed: seed) }
         if let limit = dedup?.memoryLimit { settings.dedupBytes = limit }
+        if seed >= Self.firstSeedWithSmallWindow, seed % 7 < 3 { settings.minimumWindowBytes = 256 << (seed % 7 * 2) }
     }
 
     /// Adds queues, in place of most other clients.

@@ -276,6 +276,30 @@ struct SessionTests {
         #expect(try cluster.connect().offset(of: -1, in: "t").offset == 9)
     }
 
+    @Test func aSmallProducerOvertakesABulkProducer() throws {
+        let cluster = try TestCluster.ready(node: { $0.minimumWindowBytes = 4000 })
+        let (bulk, small) = (try cluster.connect(), try cluster.connect())
+        try small.create("t")
+        for _ in 0..<9 { try bulk.send(.one(.batch([String(repeating: "x", count: 5000)]), to: "t")) }
+        try small.send(.one(.batch(["small"]), to: "t"))
+        #expect(!bulk.connection.isReading && small.connection.isReading)
+        cluster.run(milliseconds: 200)
+        #expect(bulk.connection.isReading && bulk.connection.frameCount == 9 && small.connection.frameCount == 1)
+    }
+
+    @Test func producersThatWaitForTheirTurnAreAnsweredWhenLeadershipEnds() throws {
+        let cluster = try TestCluster.ready(nodes: 3, node: { $0.minimumWindowBytes = 4000 })
+        let leader = try cluster.elect()
+        let bulk = try cluster.connect(to: leader)
+        try bulk.create("t")
+        let ids = cluster.cluster.members.map(\.id)
+        for other in ids where other != ids[leader] { cluster.cluster.network.setLink(ids[leader], other, up: false) }
+        for _ in 0..<3 { try bulk.send(.one(.batch([String(repeating: "x", count: 5000)]), to: "t")) }
+        #expect(!bulk.connection.isReading)
+        cluster.run(milliseconds: 5000)
+        #expect(bulk.connection.isReading && bulk.connection.frameCount == 3)
+    }
+
     /// 1. The consumer has too many pending responses, so the gateway stops reading from it.
     /// 2. A producer sends so much that too many bytes are uncommitted.
     /// 3. The consumer's responses are sent. Reading must resume only when enough bytes are committed.

@@ -24,6 +24,8 @@ final class LeaderChannel {
     private var staged: [(publication: Publication, options: PublishOptions)] = []
     /// Memory of the routes in `staged`, in bytes. The client's node limits the messages themselves.
     private var routeBytes = 0
+    /// Size of the messages in `staged`, in bytes.
+    var stagedBytes = 0
 
     init(id: UInt64, of session: LeaderSession) { (self.id, self.session, manager) = (id, session, session.manager) }
 
@@ -107,7 +109,7 @@ final class LeaderChannel {
 
     func rollBack() {
         session.releaseRoutes(routeBytes)
-        (staged, routeBytes) = ([], 0)
+        (staged, routeBytes, stagedBytes) = ([], 0, 0)
     }
 
     /// Adds the whole transaction to the pending log entry, or nothing of it. Returns its outcome.

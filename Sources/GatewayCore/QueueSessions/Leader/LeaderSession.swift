@@ -33,6 +33,7 @@ final class LeaderSession {
     /// Tracks the automatic deletions that begin when the connection or one of its consumers ends.
     let cascade = Cascade()
     private let publisher: SessionPublisher
+    private let flow = WriteFlow()
     /// Whether the session is restored, and still reaches its node.
     private(set) var isAttached = false
     /// Value of `SessionState.hasClaims`, including a change that is not applied yet.
@@ -162,7 +163,7 @@ final class LeaderSession {
             let channel = channel(entry.channel)
             do {
                 if !channel.hasFailed {
-                    if channel.hasStagedMessages, try mustWait(toStore: true) { return .stalled }
+                    if channel.hasStagedMessages, try mustWait(toStore: channel.stagedBytes) { return .stalled }
                     record(entry.number, try channel.commit(settlements, reportsUnrouted: reportsUnrouted))
                 }
             } catch {
@@ -197,7 +198,8 @@ final class LeaderSession {
         while batch.count > 0, !channel.hasFailed {
             if manager.isBusy { return .outOfBudget }
             do throws(QueueError) {
-                if try mustWait(toStore: !isStaged) { return .stalled }
+                if try mustWait(toStore: isStaged ? nil : batch.firstSize) { return .stalled }
+                if isStaged { channel.stagedBytes += batch.firstSize }
                 let next: (message: RoutableMessage, options: PublishOptions)
                 do { next = try batch.next() } catch { throw .broker(.unreadableRecords) }
                 (unreported, isReportUrgent) = (number, true)
@@ -229,11 +231,13 @@ final class LeaderSession {
     }
 
     /// Whether the next message must wait. Throws instead if its client has gone, and the wait could be long: the
-    /// client's unacked messages would wait, too.
-    private func mustWait(toStore: Bool) throws(QueueError) -> Bool {
+    /// client's unacked messages would wait, too. `bytes` is nil for a message that is only staged.
+    private func mustWait(toStore bytes: Int?) throws(QueueError) -> Bool {
         let replica = publisher.replica
-        if toStore { setBlocked(replica.diskSpace.areWritesBlocked) }
-        guard toStore && (isBlocked || replica.isCongested) || publisher.isThrottled else { return false }
+        if bytes != nil { setBlocked(replica.diskSpace.areWritesBlocked) }
+        guard bytes != nil && (isBlocked || replica.isCongested) || publisher.isThrottled else {
+            return bytes.map { replica.leader?.mayWrite($0, flow) == false } ?? false
+        }
         if let closingSince, isBlocked || server.hub.now - closingSince >= Self.lingerTime { throw .disconnected }
         return true
     }

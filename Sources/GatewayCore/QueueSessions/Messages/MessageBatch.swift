@@ -42,6 +42,9 @@ struct MessageBatch: Equatable {
     private(set) var bytes: ByteSlice
     private(set) var count: Int
 
+    /// Size of the first message, in bytes.
+    var firstSize: Int { bytes.count < 4 ? 0 : min(Int(bytes.uint32(at: 0)), bytes.count) }
+
     /// Removes and decodes the first message.
     mutating func next() throws(DecodeError) -> (message: RoutableMessage, options: PublishOptions) {
         var reader = ByteReader(bytes)

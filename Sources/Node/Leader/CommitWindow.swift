@@ -1,0 +1,61 @@
+import HoldfastBytes
+
+/// Number of uncommitted bytes that the cluster commits within a target time. It is learnt from the commit times of
+/// entries, as delay-based congestion control learns a window (TCP Vegas).
+///
+/// The target is a multiple of the base time: the commit time of a small entry in an idle log. So distant nodes and
+/// slow syncs do not limit throughput. A log that is never idle hides the base time, so a probe measures it (as in
+/// BBR's ProbeRTT): bulk writes pause, and the leader commits an empty entry.
+struct CommitWindow {
+    private static let baseTimesPerTarget = 5
+    /// A period lasts this many base times, and at least `minimumPeriod`. It has at most one probe.
+    private static let baseTimesPerPeriod = 100
+    private static let minimumPeriod = Duration.seconds(1)
+
+    private(set) var bytes: Int
+    private let limits: ClosedRange<Int>
+    private let minimumTarget: Duration
+    /// Shortest commit time of this period and of the two periods before it; nil for a period without a sync.
+    private var shortest: [Duration?] = [nil, nil, nil]
+    /// Minimum of `shortest`.
+    private var baseTime: Duration?
+    private var periodEnd = Instant.zero
+    /// Whether a small entry has had the log to itself in this period.
+    private var hasIdleSample = false
+
+    init(_ settings: NodeSettings) {
+        bytes = min(settings.minimumWindowBytes, settings.maximumUncommittedBytes)
+        limits = bytes...settings.maximumUncommittedBytes
+        minimumTarget = .milliseconds(settings.commitTargetMilliseconds)
+    }
+
+    var target: Duration { max(minimumTarget, (baseTime ?? .zero) * Self.baseTimesPerTarget) }
+
+    /// Whether the period is over, but has not shown the base time.
+    func needsProbe(at now: Instant) -> Bool { !hasIdleSample && now >= periodEnd }
+
+    /// Learns from an entry whose commit has taken `time`. `backlog` is its size plus that of the uncommitted entries
+    /// before it, in bytes.
+    mutating func onCommit(backlog: Int, time: Duration) {
+        let (target, time) = (target.wholeNanoseconds / 1000, max(time.wholeNanoseconds / 1000, 1))
+        let estimate = Int(Int64(backlog) * min(target, 2 * time) / time)
+        if time <= target {
+            bytes = max(bytes, estimate)
+        } else if estimate < bytes {
+            bytes -= (bytes - estimate) / 4
+        }
+        bytes = min(max(bytes, limits.lowerBound), limits.upperBound)
+    }
+
+    /// Learns the base time from an entry whose commit has included a sync.
+    mutating func onSync(time: Duration, wasIdle: Bool, at now: Instant) {
+        shortest[0] = min(shortest[0] ?? time, time)
+        baseTime = min(baseTime ?? time, time)
+        hasIdleSample = hasIdleSample || wasIdle
+        guard hasIdleSample, now >= periodEnd else { return }
+        shortest = [nil] + shortest.dropLast()
+        baseTime = shortest.compactMap { $0 }.min()
+        periodEnd = now + max(Self.minimumPeriod, (baseTime ?? time) * Self.baseTimesPerPeriod)
+        hasIdleSample = false
+    }
+}
