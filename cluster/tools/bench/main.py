@@ -21,18 +21,20 @@ from bench.costs import Costs, resident_megabytes
 from bench.dedup import Dedup
 from bench.limits import Limits
 from bench.long_log import LongLog
+from bench.mixed import Mixed
 from bench.neighbours import Neighbours
 from bench.open_pages import OpenPages
 from bench.outage import Outage
 from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
 from bench.sections import AGAINST, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
+from bench.tls import TLS
 from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as, wait_until
 from wire import WireError, create_topic, leader_port
 
 # Options of each program. A program for RocketMQ is compiled from the source without that prefix.
 PROGRAMS = {"floor.c": ["-pthread"], "latency.c": [], "pipeline.c": [], "transaction.c": [], "crowd.c": [],
-            "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
+            "clients.c": [], "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
             "rocketmq-latency.c": ["-DROCKETMQ"], "rocketmq-pipeline.c": ["-DROCKETMQ"]}
 TOPIC = "bench"
 
@@ -64,7 +66,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, Dedup, Limits, LongLog, Neighbours, OpenPages, Outage, Remedies, RocketMQ):
+class Bench(Costs, Dedup, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage, Remedies, RocketMQ, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -198,6 +200,13 @@ class Bench(Costs, Dedup, Limits, LongLog, Neighbours, OpenPages, Outage, Remedi
             self.row(f"{label}, 1,000 in flight", f"{ours:,.0f} acks/s", f"≥ {target:,} acks/s", ours >= target,
                      f"{floor:,.0f} fsyncs/s", ours / floor)
             self.row_written(f"pipeline-{size}")
+
+    def section_connections(self):
+        with self.new_topic() as target:
+            self.record_runs("connections", "clients", *target, 1024, self.scaled(200_000, 20_000), 200)
+
+    def row_connections(self):
+        self.row("1 KB, 200 connections", f"{self.median('connections', 'records_per_s')['records_per_s']:,.0f} acks/s")
 
     def section_consumer(self):
         count = self.scaled(2_000_000, 200_000)
@@ -372,6 +381,7 @@ def parse(arguments):
     parser.add_argument("--limit", type=at_least_one, default=30, metavar="SECONDS",
                         help="time in which a broker may create the queues of the section queues; a restart may take "
                              "twice as long (default 30)")
+    parser.add_argument("--seconds", type=at_least_one, help="duration of the section sustained (default 60, quick 5)")
     parser.add_argument("--gigabytes", type=positive,
                         help="GB that the sections memory, restart, spool and unacked write (default 2, quick 0.2)")
     parser.add_argument("--entries", type=whole,

@@ -1,11 +1,14 @@
 // Speed of a librdkafka producer: one partition, acks=all, linger.ms=5; all other settings are the library's defaults.
 // The time runs from the first record given to the library to the last acknowledgement of the broker.
 // Usage: producer BROKERS TOPIC RECORDS BYTES [NAME=VALUE …]      (settings of librdkafka)
+// BENCH_SECONDS ends the run after that time. BENCH_KEYS gives each key to two records.
 #include "common.h"
 
 #include <librdkafka/rdkafka.h>
 
 static size_t acknowledged, refused;
+static int has_keys;
+static uint64_t deadline = UINT64_MAX;
 
 static void on_delivery(rd_kafka_t *client, const rd_kafka_message_t *message, void *opaque) {
     (void)client, (void)opaque;
@@ -27,19 +30,26 @@ static rd_kafka_resp_err_t produce_one(rd_kafka_t *client, rd_kafka_topic_t *top
                                  RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY),
                                  RD_KAFKA_V_HEADER("message-id", next_id(), ID_BYTES), RD_KAFKA_V_END);
     }
-    return rd_kafka_produce(topic, 0, RD_KAFKA_MSG_F_COPY, value, size, NULL, 0, NULL) ? rd_kafka_last_error() : 0;
+    static size_t calls;
+    size_t key = calls++ / 2;
+    int result = rd_kafka_produce(topic, 0, RD_KAFKA_MSG_F_COPY, value, size, has_keys ? &key : NULL, sizeof key, NULL);
+    return result ? rd_kafka_last_error() : 0;
 }
 
-static void produce(rd_kafka_t *client, rd_kafka_topic_t *topic, size_t records, uint8_t *value, size_t size) {
+/// Returns the number of records. It is below `records` if the deadline has passed.
+static size_t produce(rd_kafka_t *client, rd_kafka_topic_t *topic, size_t records, uint8_t *value, size_t size) {
     for (size_t i = 0; i < records; i++) {
         memcpy(value, &i, size < sizeof i ? size : sizeof i);
         for (rd_kafka_resp_err_t error; (error = produce_one(client, topic, value, size));) {
             if (error != RD_KAFKA_RESP_ERR__QUEUE_FULL) fail("produce: %s", rd_kafka_err2str(error));
             rd_kafka_poll(client, 10);
         }
-        if ((i & 1023) == 0) rd_kafka_poll(client, 0);
+        if ((i & 1023) != 0) continue;
+        rd_kafka_poll(client, 0);
+        if (now_nanoseconds() >= deadline) records = i + 1;
     }
     if (rd_kafka_flush(client, 300000)) fail("not everything was acknowledged within 300 s");
+    return records;
 }
 
 int main(int count, char **arguments) {
@@ -63,11 +73,13 @@ int main(int count, char **arguments) {
     uint8_t *value = malloc(size);
     if (!topic || !value) fail("no memory, or a bad topic name");
     for (size_t i = 0; i < size; i++) value[i] = (uint8_t)('a' + i % 26);
+    has_keys = getenv("BENCH_KEYS") != NULL;
     // This record sets up connections and metadata before the measurement.
     produce(client, topic, 1, value, size);
     acknowledged = 0;
     uint64_t began = now_nanoseconds();
-    produce(client, topic, records, value, size);
+    if (getenv("BENCH_SECONDS")) deadline = began + number_argument("seconds", getenv("BENCH_SECONDS")) * 1000000000u;
+    records = produce(client, topic, records, value, size);
     double seconds = (double)(now_nanoseconds() - began) / 1e9;
     if (refused || acknowledged != records) fail("%zu of %zu records acknowledged", acknowledged, records);
     printf("{\"records\": %zu, \"bytes\": %zu, \"seconds\": %.3f, \"records_per_s\": %.0f, \"mb_per_s\": %.1f, "

@@ -51,6 +51,10 @@ def all_runs(arguments, gigabytes):
     return one_run(arguments, gigabytes) * (1 if arguments.beside else arguments.runs)
 
 
+def percentile(label, series):
+    return Figure(f"{label}: 99th percentile, µs", series, "p99_us", more_is_better=False)
+
+
 SECTIONS = {
     "latency": Section(
         "one record of 1 KB in flight", lambda arguments: stored(all_runs(arguments, 0.03)), floor=True,
@@ -64,6 +68,31 @@ SECTIONS = {
         lambda arguments: stored(all_runs(arguments, 0.62)), floor=True,
         beside=(Figure("100 bytes, 1,000 in flight: acks/s", "pipeline-100", "records_per_s"),
                 Figure("1 KB, 1,000 in flight: acks/s", "pipeline-1024", "records_per_s"))),
+    "connections": Section(
+        "200 connections, each with one record of 1 KB in flight", lambda arguments: stored(all_runs(arguments, 0.25)),
+        beside=(Figure("1 KB, 200 connections: acks/s", "connections", "records_per_s"),)),
+    "mixed": Section(
+        "small requests beside a bulk producer at full speed", lambda arguments: stored(one_run(arguments, 0.85)),
+        beside=(percentile("1 KB record alone", "mixed-alone"),
+                *(percentile(f"{name} beside a bulk producer", f"mixed-{name}")
+                  for name in ("1 KB record", "offset commit", "new topic")),
+                percentile("1 KB record beside a bulk AMQP publisher", "mixed-amqp"),
+                Figure("bulk producer alone: MB/s", "mixed-bulk", "mb_per_s"),
+                Figure("bulk producer beside small records: MB/s", "mixed-1 KB record", "mb_per_s"),
+                Figure("bulk AMQP publisher beside small records: messages/s", "mixed-amqp", "per_s"))),
+    "background": Section(
+        "a small producer beside a follower that catches up, a backup, and compaction",
+        lambda arguments: stored(one_run(arguments, 0.65), nodes=4),
+        beside=tuple(percentile(f"1 KB record, {name}", f"background-{name}")
+                     for name in ("alone", "catch-up", "backup", "compaction"))),
+    "sustained": Section(
+        "changes of leader under a bulk producer: with equal disks, and with a slow one", lambda _: stored(2)),
+    "tls": Section(
+        "processor time that TLS adds for clients and between nodes, beside `openssl speed`", lambda _: stored(0.95),
+        beside=(*(Figure(f"TLS of a {name}: added time, % of the cipher's", f"tls-{name}", "percent_of_cipher", False)
+                  for name in ("producer", "consumer", "leader", "follower")),
+                *(Figure(f"TLS of a {name}: MB/s", f"tls-{name}", "mb_per_s")
+                  for name in ("producer", "consumer", "leader")))),
     "ack-levels": Section(
         "latency and rate for each level of acknowledgement: a majority, its memory, the leader alone, all nodes",
         lambda arguments: stored(all_runs(arguments, 0.11))),
