@@ -29,6 +29,7 @@ def test_sections_are_chosen_by_name():
     (["--sections", "a"], "there is no section 'a'; the sections without --against are: latency, throughput"),
     (["--sections", "backlog"], "backlog cannot run without --against"),
     (["--sections", "latency", "--against", "nothing"], "latency cannot run with --against"),
+    (["--sections", "backlog", "--against", "nats"], "the sections against these brokers are: loads, curve"),
     (["--sections", "memory", "--beside", sys.executable], "memory cannot run with --beside"),
 ))
 def test_a_wrong_section_is_refused_with_the_possible_names(arguments, problem, capsys):

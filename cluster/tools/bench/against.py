@@ -1,6 +1,7 @@
 """Sections of cluster/bench --against: queues of Holdfast beside quorum queues of RabbitMQ, with one client program.
 
-Each section has new clusters. The brokers are measured in turn, never at the same time.
+Each section has new clusters. The brokers are measured in turn, never at the same time. peers/loads.py has the
+sections for all brokers.
 """
 
 import json
@@ -10,7 +11,9 @@ import time
 from contextlib import ExitStack, contextmanager, suppress
 
 from bench.costs import idle_percent, processor_seconds, resident_megabytes, restart_seconds
-from bench.rabbitmq import rabbitmq_cluster
+from bench.peers.brokers import RabbitMQ
+from bench.peers.loads import Loads, figure
+from bench.peers.rabbitmq import rabbitmq_cluster
 from nodes import ClusterError
 
 OURS, FOLLOWER, THEIRS = "Holdfast", "Holdfast by a follower", "RabbitMQ"
@@ -32,12 +35,6 @@ COSTS = (("created in, s", "created_s"), ("memory of the largest node, MB", "res
          ("idle, % of a core", "idle_percent"), ("kill -9 of all: served again in, s", "restart_s"))
 
 
-def figure(value):
-    if value is None or isinstance(value, str):
-        return value or ""
-    return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
-
-
 def disk_megabytes(cluster):
     """Space that the files of the largest node take on the disk."""
     def taken(node):
@@ -50,13 +47,14 @@ def disk_megabytes(cluster):
     return max(map(taken, cluster.nodes))
 
 
-class Against:
-    """Measures the sections with the programs and clusters of a `Bench`. `lines` is the table of results."""
+class Against(Loads):
+    """Measures the sections with the programs and clusters of a `Bench`. `tables` has the results."""
 
     def __init__(self, bench):
         self.bench, self.arguments, self.note = bench, bench.arguments, bench.note
-        self.brokers = [OURS, THEIRS] if self.arguments.against == "rabbitmq" else [OURS]
+        self.brokers = [OURS, *(THEIRS for broker in self.arguments.against if isinstance(broker, RabbitMQ))]
         self.lines = [("section", "figure", OURS, "by a follower", THEIRS, "ratio", "target", "met")]
+        self.tables = [self.lines]
 
     def row(self, label, values, ratio=None, most=None):
         """Adds a line with `values` by broker. The target is for their `ratio`, or is the `most` that ours may be."""

@@ -86,7 +86,19 @@ static inline int has_frame(const struct client *client) {
     return count >= 8 && count >= 8 + number_at(client->input + client->read_at + 3, 4);
 }
 
-/// Returns the next frame. Before it waits, it sends all that was written. A refusal of the broker ends the program.
+/// Decodes a whole frame. A refusal of the broker ends the program.
+static inline struct frame decode_frame(const uint8_t *start) {
+    struct frame frame = {start[0], 0, start + 7, number_at(start + 3, 4)};
+    if (frame.type != METHOD_FRAME) return frame;
+    frame = (struct frame){frame.type, (uint32_t)number_at(frame.bytes, 4), frame.bytes + 4, frame.count - 4};
+    if (frame.method == CONNECTION_CLOSE || frame.method == CHANNEL_CLOSE || frame.method == BASIC_RETURN) {
+        fail("the broker says %d: %.*s", (int)number_at(frame.bytes, 2), frame.bytes[2], frame.bytes + 3);
+    }
+    if (frame.method == BASIC_NACK) fail("the broker has refused a message");
+    return frame;
+}
+
+/// Returns the next frame. Before it waits, it sends all that was written.
 static inline struct frame next_frame(struct client *client) {
     while (!has_frame(client)) {
         flush(client);
@@ -98,15 +110,8 @@ static inline struct frame next_frame(struct client *client) {
         client->read_end += (size_t)count;
     }
     const uint8_t *start = client->input + client->read_at;
-    struct frame frame = {start[0], 0, start + 7, number_at(start + 3, 4)};
-    client->read_at += frame.count + 8;
-    if (frame.type != METHOD_FRAME) return frame;
-    frame = (struct frame){frame.type, (uint32_t)number_at(frame.bytes, 4), frame.bytes + 4, frame.count - 4};
-    if (frame.method == CONNECTION_CLOSE || frame.method == CHANNEL_CLOSE || frame.method == BASIC_RETURN) {
-        fail("the broker says %d: %.*s", (int)number_at(frame.bytes, 2), frame.bytes[2], frame.bytes + 3);
-    }
-    if (frame.method == BASIC_NACK) fail("the broker has refused a message");
-    return frame;
+    client->read_at += 8 + number_at(start + 3, 4);
+    return decode_frame(start);
 }
 
 /// Skips all frames before the next one with this method.
@@ -153,6 +158,24 @@ static inline struct client *open_client(const char *port) {
     await(client, CONNECTION_OPEN + 1);
     call(client, CHANNEL_OPEN, 1);
     return client;
+}
+
+/// Publishes a persistent, mandatory message through the default exchange.
+static inline void send_message(struct client *client, const char *queue, const uint8_t *body, size_t size) {
+    begin_method(client, BASIC_PUBLISH);
+    put_number(client, 0, 3);
+    put_text(client, queue, 1);
+    put_number(client, 1, 1);
+    end_frame(client);
+    begin_frame(client, HEADER_FRAME, 1);
+    put_number(client, METHOD(60, 0), 4);
+    put_number(client, size, 8);
+    put_number(client, has_ids() ? 0x108002 : 0x100002, 3);  // delivery-mode 2, and perhaps message-id
+    if (has_ids()) put_text(client, next_id(), 1);
+    end_frame(client);
+    begin_frame(client, BODY_FRAME, 1);
+    put_bytes(client, body, size);
+    end_frame(client);
 }
 
 #endif

@@ -74,6 +74,20 @@ static inline int connect_to(const char *host, const char *port) {
     return connection;
 }
 
+/// Writes `value` as `count` decimal digits.
+static inline void put_digits(uint8_t *at, uint64_t value, int count) {
+    for (; count--; value /= 10) at[count] = (uint8_t)('0' + value % 10);
+}
+
+/// A response of a broker to load.c.
+struct response {
+    /// Size in bytes; 0 if only a part has arrived.
+    size_t size;
+    /// Outcome of the message `number`. STORED_UP_TO also covers all earlier ones, and OTHER is about no message.
+    enum { OTHER, STORED, STORED_UP_TO, BUSY } kind;
+    uint64_t number;
+};
+
 enum { ID_BYTES = 32 };
 
 /// Whether each message gets an id of its own. The variable BENCH_IDS turns this on.

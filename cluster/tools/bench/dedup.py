@@ -11,7 +11,7 @@ KAFKA = "Kafka, librdkafka, 100 bytes"
 # Program and size of a message for each load, and the number of messages
 LOADS = {KAFKA: ("producer", SIZE, 1_000_000), "Kafka, librdkafka, 1 KB": ("producer", 1024, 300_000),
          "AMQP, 100 bytes, 1,000 in flight": ("queues", SIZE, 500_000),
-         "RocketMQ, 100 bytes, 1,000 in flight": ("rocketmq-pipeline", SIZE, 300_000)}
+         "RocketMQ, 100 bytes, 1,000 in flight": ("rocketmq-load", SIZE, 300_000)}
 
 
 class Dedup:
@@ -36,7 +36,8 @@ class Dedup:
                             "--bootstrap", self.cluster.bootstrap], check=True, stdout=subprocess.DEVNULL)
             words = {"producer": (self.cluster.bootstrap, name, count, size),
                      "queues": ("publish", leader.amqp_port, name, count, UNLIMITED, size, UNCONFIRMED),
-                     "rocketmq-pipeline": (host, leader.rocketmq_port, name, size, count, UNCONFIRMED)}
+                     "rocketmq-load": (host, leader.rocketmq_port, name, size, f"count={count}",
+                                       f"window={UNCONFIRMED}")}
             result = self.run(program, *words[program], variables=WITH_IDS)
             metrics = self.cluster.leader().get("/metrics")[1].decode()
             ids = int(metrics.split("\nholdfast_dedup_ids ")[1].split()[0])

@@ -25,17 +25,18 @@ from bench.mixed import Mixed
 from bench.neighbours import Neighbours
 from bench.open_pages import OpenPages
 from bench.outage import Outage
+from bench.peers.brokers import CHOICES, parse_brokers
 from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
-from bench.sections import AGAINST, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
+from bench.sections import AGAINST, ANY_BROKER, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
 from bench.tls import TLS
 from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as, wait_until
 from wire import WireError, create_topic, leader_port
 
-# Options of each program. A program for RocketMQ is compiled from the source without that prefix.
-PROGRAMS = {"floor.c": ["-pthread"], "latency.c": [], "pipeline.c": [], "transaction.c": [], "crowd.c": [],
-            "clients.c": [], "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
-            "rocketmq-latency.c": ["-DROCKETMQ"], "rocketmq-pipeline.c": ["-DROCKETMQ"]}
+# Options of each program. PROTOCOL-load is compiled from load.c.
+PROGRAMS = {"floor.c": ["-pthread"], "transaction.c": [], "crowd.c": [],
+            "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
+            **{f"{name}-load.c": [f"-D{name.upper()}"] for name in ("kafka", "amqp", "rocketmq", "nats")}}
 TOPIC = "bench"
 
 
@@ -60,7 +61,7 @@ def compile_programs(directory):
     sources = Path(__file__).parent
     for name, options in PROGRAMS.items():
         command = ["gcc", "-std=gnu11", "-O2", "-Wall", "-Wextra", "-o", str(directory / Path(name).stem),
-                   str(sources / name.removeprefix("rocketmq-")), *options]
+                   str(sources / ("load/load.c" if name.endswith("-load.c") else name)), *options]
         done = subprocess.run(command, capture_output=True, text=True)
         if done.returncode != 0:
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
@@ -157,7 +158,7 @@ class Bench(Costs, Dedup, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
 
     def section_latency(self):
         with self.new_topic() as target:
-            self.record_runs("latency", "latency", *target, 1024, self.scaled(20000, 2000))
+            self.record_runs("latency", "kafka-load", *target, 1024, f"count={self.scaled(20000, 2000)}")
 
     def row_latency(self):
         floor, seen = self.floor("1 KB", "median_us"), self.median("latency", "median_us")
@@ -191,7 +192,7 @@ class Bench(Costs, Dedup, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
     def section_pipeline(self):
         for size, count in ((100, self.scaled(1_000_000, 100_000)), (1024, self.scaled(500_000, 50_000))):
             with self.new_topic() as target:
-                self.record_runs(f"pipeline-{size}", "pipeline", *target, size, count, 1000)
+                self.record_runs(f"pipeline-{size}", "kafka-load", *target, size, f"count={count}", "window=1000")
 
     def row_pipeline(self):
         floor = 1e6 / self.floor("1 KB", "median_us")
@@ -203,7 +204,8 @@ class Bench(Costs, Dedup, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
 
     def section_connections(self):
         with self.new_topic() as target:
-            self.record_runs("connections", "clients", *target, 1024, self.scaled(200_000, 20_000), 200)
+            self.record_runs("connections", "kafka-load", *target, 1024, f"count={self.scaled(200_000, 20_000)}",
+                             "connections=200")
 
     def row_connections(self):
         self.row("1 KB, 200 connections", f"{self.median('connections', 'records_per_s')['records_per_s']:,.0f} acks/s")
@@ -353,6 +355,8 @@ def chosen_sections(parser, parsed):
     """Names of the sections to run, in the order of `SECTIONS`. Exits with code 2 if --sections has a wrong name."""
     possible, when = ((BESIDE, "with --beside") if parsed.beside else
                       (AGAINST, "with --against") if parsed.against else (PLAIN, "without --against"))
+    if parsed.against and not any(broker.protocol == "amqp" for broker in parsed.against):
+        possible, when = ANY_BROKER, "against these brokers"
     names = possible if parsed.sections is None else parsed.sections.split(",")
     for name in names:
         if name not in possible:
@@ -373,8 +377,15 @@ def parse(arguments):
     other.add_argument("--beside", type=program, metavar="PROGRAM",
                        help="compare this build of holdfast with another one, run by run, in the sections "
                             + ", ".join(BESIDE))
-    other.add_argument("--against", choices=("rabbitmq", "nothing"),
-                       help="measure queues over AMQP, beside three nodes of Debian's RabbitMQ or alone")
+    other.add_argument("--against", type=parse_brokers, metavar="BROKER,…",
+                       help=f"compare with other brokers: {CHOICES}; or nothing. Those with an address must run "
+                            "already; the others are installed into .build/ and started")
+    parser.add_argument("--seconds", type=positive,
+                        help="time for each load of the sections loads and curve (default 3, quick 0.3)")
+    parser.add_argument("--producers", type=at_least_one, default=4,
+                        help="connections of the section curve (default 4)")
+    parser.add_argument("--picture", type=Path, metavar="FILE",
+                        help="SVG file that the section curve writes (default .cluster/bench-curve.svg)")
     parser.add_argument("--messages", type=at_least_one,
                         help="messages of the sections backlog and rocketmq-waiting (default 1000000, quick 50000)")
     parser.add_argument("--queues", type=at_least_one, help="queues of the section queues (default 100000, quick 1000)")
@@ -391,6 +402,9 @@ def parse(arguments):
                         help="keep the data and logs of each section's last cluster in .cluster/bench-SECTION.run")
     parsed = parser.parse_args(arguments)
     parsed.sections = chosen_sections(parser, parsed)
+    if parsed.picture and ("curve" not in parsed.sections or not parsed.picture.parent.is_dir()):
+        parser.error("--picture needs the section curve of --against, and a folder that exists")
+    parsed.seconds = parsed.seconds or (0.3 if parsed.quick else 3)
     parsed.messages = parsed.messages or (50_000 if parsed.quick else 1_000_000)
     parsed.queues = parsed.queues or (1000 if parsed.quick else 100_000)
     parsed.runs = parsed.runs or (1 if parsed.quick else 3)
@@ -424,7 +438,9 @@ def main():
         if arguments.against:
             against = Against(bench)
             bench.play(against, arguments.sections)
-            print_aligned(against.lines)
+            for table in against.tables:
+                if len(table) > 1:
+                    print_aligned(table)
         else:
             bench.measure()
             bench.print_table()

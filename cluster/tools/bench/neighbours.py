@@ -96,7 +96,8 @@ class Neighbours:
             create_topic(ports, TOPIC, 1)
             create_topic(ports, IDLE_TOPIC, PARTITIONS)
             # Fill the nodes' caches first, or their growth would count as the cost of a disturbance.
-            self.run("pipeline", "127.0.0.1", leader_port(ports, TOPIC), TOPIC, 1024, self.scaled(80_000, 2000), 1000)
+            self.run("kafka-load", "127.0.0.1", leader_port(ports, TOPIC), TOPIC, 1024,
+                     f"count={self.scaled(80_000, 2000)}", "window=1000")
             self.raw["neighbours"] = {}
             before = produce_for(cluster, self.scaled(8, 1))
             for name, disturbance in disturbances.items():

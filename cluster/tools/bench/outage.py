@@ -45,7 +45,8 @@ class Outage:
                     for spool in spools:
                         spool.wait_empty()
                     rounds = self.scaled(10000, 1000) // (10 if name == "through" else 1)
-                    results[name].append(self.run("latency", "127.0.0.1", port, TOPIC, RECORD_BYTES, rounds))
+                    results[name].append(
+                        self.run("kafka-load", "127.0.0.1", port, TOPIC, RECORD_BYTES, f"count={rounds}"))
             return results
 
         self.raw["spool-latency"] = self.on_new_cluster(latencies)

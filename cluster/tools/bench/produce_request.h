@@ -120,4 +120,19 @@ static inline void check_response(const struct produce_request *request, const u
     if (error) fail("request %u was answered with Kafka error code %d", correlation, error);
 }
 
+static inline int open_producer(const char *host, const char *port) { return connect_to(host, port); }
+
+static inline void set_number(uint8_t *request, int connection, uint64_t number) {
+    (void)connection;
+    set_correlation(request, (uint32_t)number);
+}
+
+static inline struct response read_response(const struct produce_request *request, const uint8_t *bytes, size_t count) {
+    size_t size = count < 4 ? 4 : 4 + get_big_endian(bytes, 4);
+    if (size > count) return (struct response){0};
+    uint32_t number = size < 8 ? 0 : (uint32_t)get_big_endian(bytes + 4, 4);
+    check_response(request, bytes, number);
+    return (struct response){size, STORED, number};
+}
+
 #endif

@@ -47,24 +47,6 @@ static void declare(const char *port, const char *prefix, uint64_t count, uint64
     report(done, began, "");
 }
 
-/// Publishes a persistent, mandatory message through the default exchange.
-static void send_message(struct client *client, const char *queue, const uint8_t *body, size_t size) {
-    begin_method(client, BASIC_PUBLISH);
-    put_number(client, 0, 3);
-    put_text(client, queue, 1);
-    put_number(client, 1, 1);
-    end_frame(client);
-    begin_frame(client, HEADER_FRAME, 1);
-    put_number(client, METHOD(60, 0), 4);
-    put_number(client, size, 8);
-    put_number(client, has_ids() ? 0x108002 : 0x100002, 3);  // delivery-mode 2, and perhaps message-id
-    if (has_ids()) put_text(client, next_id(), 1);
-    end_frame(client);
-    begin_frame(client, BODY_FRAME, 1);
-    put_bytes(client, body, size);
-    end_frame(client);
-}
-
 /// Publishes with a window of unconfirmed messages. With a window of 1 it also measures the latency.
 static void publish(const char *port, const char *queue, uint64_t count, uint64_t nanoseconds, size_t size,
                     uint64_t window) {

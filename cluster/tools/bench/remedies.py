@@ -37,20 +37,21 @@ class Remedies:
         self.row(words, ours, "", None, floor, statistics.median(one / other for one, other in pairs))
 
     def section_ack_levels(self):
-        loads = (("latency", 1024, self.scaled(2000, 200)), ("pipeline", SIZE, self.scaled(100_000, 10_000), 1000))
+        loads = (("latency", 1024, self.scaled(2000, 200), 1), ("pipeline", SIZE, self.scaled(100_000, 10_000), 1000))
         with self.new_topic() as (host, port, _):
             for number, (setting, _) in enumerate(ACK_LEVELS.values()):
                 subprocess.run([self.binary, "topic", "create", f"level-{number}", "--config", setting, "--bootstrap",
                                 self.cluster.bootstrap], check=True, stdout=subprocess.DEVNULL)
-            for program, *sizes in loads * self.arguments.runs:
+            for load, size, count, window in loads * self.arguments.runs:
                 for number, (level, (_, variables)) in enumerate(ACK_LEVELS.items()):
-                    self.raw.setdefault(f"{program} on {level}", []).append(
-                        self.run(program, host, port, f"level-{number}", *sizes, variables=variables))
+                    self.raw.setdefault(f"{load} on {level}", []).append(
+                        self.run("kafka-load", host, port, f"level-{number}", size, f"count={count}",
+                                 f"window={window}", variables=variables))
 
     def row_ack_levels(self):
-        for program, words, key, unit in (("latency", "1 KB, one in flight: median", "median_us", "µs"),
-                                          ("pipeline", "100 bytes, 1,000 in flight", "records_per_s", "acks/s")):
-            series = [[result[key] for result in self.raw[f"{program} on {level}"]] for level in ACK_LEVELS]
+        for load, words, key, unit in (("latency", "1 KB, one in flight: median", "median_us", "µs"),
+                                       ("pipeline", "100 bytes, 1,000 in flight", "records_per_s", "acks/s")):
+            series = [[result[key] for result in self.raw[f"{load} on {level}"]] for level in ACK_LEVELS]
             for level, values in zip(ACK_LEVELS, series):
                 self.row_of_pairs(f"{words}, on {level}", list(zip(values, series[0])), unit)
 

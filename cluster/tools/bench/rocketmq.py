@@ -69,15 +69,16 @@ class RocketMQ:
         return [node for node in self.cluster.nodes if node is not leader]
 
     def section_rocketmq(self):
-        loads = (("latency", 1024, self.scaled(10000, 500)), ("pipeline", 100, self.scaled(400_000, 20_000), 1000),
+        loads = (("latency", 1024, self.scaled(10000, 500), 1), ("pipeline", 100, self.scaled(400_000, 20_000), 1000),
                  ("pipeline", 1024, self.scaled(100_000, 5000), 1000))
         with self.new_topic() as (host, _, topic):
-            for (program, size, *rest), _ in itertools.product(loads, range(self.arguments.runs)):
+            for (load, size, count, window), _ in itertools.product(loads, range(self.arguments.runs)):
                 follower, leader = self.followers()[0], self.cluster.leader()
-                for place, prefix, port in (("kafka", "", leader.kafka_port),
-                                            ("leader", "rocketmq-", leader.rocketmq_port),
-                                            ("follower", "rocketmq-", follower.rocketmq_port)):
-                    self.record(f"rocketmq-{program}-{size}-{place}", prefix + program, host, port, topic, size, *rest)
+                for place, protocol, port in (("kafka", "kafka", leader.kafka_port),
+                                            ("leader", "rocketmq", leader.rocketmq_port),
+                                            ("follower", "rocketmq", follower.rocketmq_port)):
+                    self.record(f"rocketmq-{load}-{size}-{place}", f"{protocol}-load", host, port, topic, size,
+                                f"count={count}", f"window={window}")
 
     def row_beside_kafka(self, words, load, place, key, unit, least=None, most=None):
         """Adds a row whose floor is the Kafka port. Its ratio is the median of the ratios within each run."""
@@ -146,8 +147,8 @@ class RocketMQ:
         """Sends `count` messages of 100 bytes to the leader, or one more. Returns their number."""
         text = json.dumps(remoting.encode_properties(properties))[1:-1]
         # The program adds a tenth to warm up.
-        return self.run("rocketmq-pipeline", "127.0.0.1", self.cluster.leader().rocketmq_port, topic, 100,
-                        count * 10 // 11, 1000, variables={"BENCH_PROPERTIES": text})["sent"]
+        return self.run("rocketmq-load", "127.0.0.1", self.cluster.leader().rocketmq_port, topic, 100,
+                        f"count={count * 10 // 11}", "window=1000", variables={"BENCH_PROPERTIES": text})["sent"]
 
     def section_rocketmq_waiting(self):
         count, seen = self.arguments.messages, self.raw.setdefault("rocketmq-waiting", {})

@@ -1,14 +1,16 @@
-"""Debian's RabbitMQ as three plain processes on loopback, with its default settings.
+"""RabbitMQ as three plain processes on loopback, with its default settings.
 
 The cluster has an Erlang port mapper and a cookie of its own, so it does not meet another RabbitMQ on the machine.
 """
 
 import os
+import re
 import resource
 import secrets
 import shutil
 import socket
 import subprocess
+from pathlib import Path
 
 from nodes import Cluster, Node, Shape, default_root, free_ports, wait_until
 
@@ -39,7 +41,8 @@ class RabbitNode(Node):
 
     def start(self):
         self.child = start_process([self.cluster.binary], self.log, {
-            "PATH": os.environ["PATH"], "HOME": str(self.cluster.directory), "LANG": "C.UTF-8",
+            "PATH": f"{self.cluster.binary.parent}:{os.environ['PATH']}",
+            "HOME": str(self.cluster.directory), "LANG": "C.UTF-8",
             # With this variable the script becomes the node's process, instead of starting it as a child.
             "RUNNING_UNDER_SYSTEMD": "true",
             "ERL_EPMD_PORT": str(self.cluster.mapper_port), "ERL_CRASH_DUMP_SECONDS": "0",
@@ -62,8 +65,8 @@ class RabbitCluster(Cluster):
     """Three nodes of RabbitMQ in .cluster/rabbitmq.run."""
 
     def __init__(self, ports):
-        super().__init__(default_root() / "rabbitmq.run", Shape(3, "rabbitmq", ports), os.environ["CLUSTER_RABBITMQ"],
-                         node_type=RabbitNode)
+        super().__init__(default_root() / "rabbitmq.run", Shape(3, "rabbitmq", ports),
+                         Path(os.environ["CLUSTER_RABBITMQ"]), node_type=RabbitNode)
         self.mapper_port = ports.of("admin", 1)
         self.mapper = None
 
@@ -74,8 +77,8 @@ class RabbitCluster(Cluster):
         cookie = self.directory / ".erlang.cookie"
         cookie.touch(0o600)
         cookie.write_text(secrets.token_hex(16))
-        self.mapper = start_process(["epmd", "-port", self.mapper_port, "-address", "127.0.0.1"],
-                                    self.directory / "epmd.log")
+        self.mapper = start_process([self.binary.with_name("epmd"), "-port", self.mapper_port,
+                                     "-address", "127.0.0.1"], self.directory / "epmd.log")
         for node in self.nodes:
             node.format()
             node.start()
@@ -85,14 +88,19 @@ class RabbitCluster(Cluster):
         """A quorum queue is led by the node through which it was declared. The benchmark uses the first."""
         return self.nodes[0]
 
+    def version(self):
+        return wait_until(lambda: re.search(r"Starting RabbitMQ (\S+)", self.leader().log.read_text(errors="replace")),
+                          20, "RabbitMQ to log its version")[1]
+
     def stop_mapper(self):
         if self.mapper is not None:
             self.mapper.kill()
             self.mapper.wait()
 
     def check_replicas(self):
-        """Raises ClusterError unless every node is a member of a quorum queue."""
-        wait_until(lambda: all(node.queue_count() for node in self.nodes), 20, "RabbitMQ to replicate a queue")
+        """Raises ClusterError unless every node is a member of all quorum queues."""
+        wait_until(lambda: all(node.queue_count() == self.leader().queue_count() > 0 for node in self.nodes), 20,
+                   "RabbitMQ to replicate a queue")
 
 
 def rabbitmq_cluster(offset):

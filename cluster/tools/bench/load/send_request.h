@@ -1,12 +1,14 @@
-// A RocketMQ send (310) with one message for partition 0, and its response. It has the interface of produce_request.h.
+// A RocketMQ send (310) with one message for partition 0, and its response. See protocol.h.
 // The header is JSON and has the fields that Java's client sends by default.
 #ifndef BENCH_SEND_REQUEST_H
 #define BENCH_SEND_REQUEST_H
 
-#include "common.h"
+#include "../common.h"
 
 /// The request's number comes first and has ten digits, so that it can be replaced in place.
-#define HEADER_START "{\"opaque\":1"
+#define NUMBER_KEY "\"opaque\":1"
+#define HEADER_START "{" NUMBER_KEY
+#define BUSY_START "{\"code\":2,"
 #define SUCCESS_START "{\"code\":0,"
 
 struct produce_request {
@@ -34,7 +36,7 @@ static inline struct produce_request make_produce_request(const char *topic, siz
         topic, (long long)time(NULL), properties ? properties : "");
     if (length < 0 || (size_t)length >= sizeof header) fail("the topic or the properties are too long");
     id_position = 8 + (size_t)(strstr(header, "UNIQ_KEY") - header) + strlen("UNIQ_KEY\\u0001");
-    struct produce_request request = {.count = 8 + (size_t)length + size, .response_count = 512};
+    struct produce_request request = {.count = 8 + (size_t)length + size, .response_count = 4096};
     if (!(request.bytes = malloc(request.count))) fail("no memory for a request of %zu bytes", size);
     uint8_t *at = put_big_endian(put_big_endian(request.bytes, request.count - 4, 4), (uint64_t)length, 4);
     memcpy(at, header, (size_t)length);
@@ -42,20 +44,23 @@ static inline struct produce_request make_produce_request(const char *topic, siz
     return request;
 }
 
-static inline void set_correlation(uint8_t *request, uint32_t correlation) {
-    uint8_t *digits = request + 8 + strlen(HEADER_START);
-    for (int i = 8; i >= 0; i--, correlation /= 10) digits[i] = (uint8_t)('0' + correlation % 10);
+static inline int open_producer(const char *host, const char *port) { return connect_to(host, port); }
+
+static inline void set_number(uint8_t *request, int connection, uint64_t number) {
+    (void)connection;
+    put_digits(request + 8 + strlen(HEADER_START), number, 9);
     if (has_ids()) memcpy(request + id_position, next_id(), ID_BYTES);
 }
 
-/// Ends the program unless `response` is SEND_OK. Responses may come in any order, so their numbers are not compared.
-static inline void check_response(const struct produce_request *request, const uint8_t *response,
-                                  uint32_t correlation) {
-    (void)request;
-    int length = (int)get_big_endian(response, 4) - 4;
-    if (length < (int)strlen(SUCCESS_START) || memcmp(response + 8, SUCCESS_START, strlen(SUCCESS_START))) {
-        fail("response %u is not SEND_OK: %.*s", correlation, length < 0 ? 0 : length, response + 8);
-    }
+static inline struct response read_response(const struct produce_request *request, const uint8_t *bytes, size_t count) {
+    size_t size = count < 4 ? 4 : 4 + get_big_endian(bytes, 4);
+    if (size > count) return (struct response){0};
+    if (size < 8 || size > request->response_count) fail("a response of %zu bytes is no acknowledgement", size);
+    const char *header = (const char *)bytes + 8, *number = memmem(header, size - 8, NUMBER_KEY, strlen(NUMBER_KEY));
+    int is_stored = number && !strncmp(header, SUCCESS_START, strlen(SUCCESS_START));
+    int is_busy = number && !strncmp(header, BUSY_START, strlen(BUSY_START));
+    if (!is_stored && !is_busy) fail("a response is not SEND_OK: %.*s", (int)size - 8, header);
+    return (struct response){size, is_stored ? STORED : BUSY, strtoull(number + strlen(NUMBER_KEY), NULL, 10)};
 }
 
 #endif

@@ -1,0 +1,88 @@
+"""cluster/bench --against: its brokers, load generator and picture. No other broker is installed here."""
+
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from xml.etree import ElementTree
+
+import pytest
+
+import wire
+from bench.main import Bench, compile_programs, parse
+from bench.peers.brokers import declare_queue, parse_brokers
+from bench.peers.loads import RATES, curve_points, new_topic
+from bench.peers.picture import Curve, draw
+from nodes import ClusterError
+
+
+@pytest.fixture(scope="module")
+def bench(tmp_path_factory):
+    made = Bench(parse([]))
+    made.directory = tmp_path_factory.mktemp("programs")
+    compile_programs(made.directory)
+    return made
+
+
+def test_each_broker_brings_its_port_of_holdfast():
+    assert [broker.name for broker in parse_brokers("rabbitmq,nats,kafka=a.example:9092")] == [
+        "Holdfast, Kafka port", "Holdfast, AMQP port", "RabbitMQ, quorum queue", "NATS, default", "Kafka"]
+
+
+@pytest.mark.parametrize("value", ("", "kafka", "kafka=", "kafka=a", "kafka=a:70000", "nats=a:1", "nats,nats"))
+def test_a_wrong_broker_is_refused(value, capsys):
+    with pytest.raises(SystemExit):
+        parse(["--against", value])
+    assert "argument --against" in capsys.readouterr().err
+
+
+def test_a_curve_has_the_rates_that_most_runs_reached():
+    runs = [dict.fromkeys(RATES[:count], {"median_us": 1000 * count, "p99_us": 9000}) for count in (1, 2, 3)]
+    assert curve_points(runs) == {1000: (2, 9), 2000: (3, 9)}
+
+
+def test_the_picture_says_who_syncs_and_draws_slower_points_higher():
+    curves = [Curve("A & B", True, {1000: (0.5, 2), 2000: (3, 400)}, True), Curve("C", False, {}, False)]
+    picture = ElementTree.fromstring(draw(curves, RATES, "conditions"))
+    assert [one.text for one in picture.findall("{*}text")][-5:-1] == [
+        "A & B", "syncs before it acknowledges", "C", "does not sync"]
+    first, third, second, fourth = (int(one.get("cy")) for one in picture.findall("{*}circle"))
+    assert first > second > third > fourth > 0
+
+
+def check_running_broker(bench, leader, value):
+    broker = parse_brokers(value)[-1]
+    with wire.Connection(leader.kafka_port) as link:
+        with broker.running(bench) as create:
+            host, port, name = new_topic(create)
+            result = bench.run(f"{broker.protocol}-load", host, port, name, 100, "count=100", "connections=3",
+                               "window=7")
+            assert result["records"] == 100 and link.list_offset(name, 0, -1)[2] == result["sent"]
+        assert name not in link.metadata()["topics"]
+
+
+def load_with_answer(bench, answer, *options):
+    """Runs the load generator against a server that gives `answer` to each publish of NATS."""
+    with ThreadPoolExecutor() as pool, socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(30)
+        result = pool.submit(bench.run, "nats-load", *server.getsockname(), "subject", 10, *options)
+        with server.accept()[0] as link, link.makefile("rb") as lines:
+            for line in lines:
+                if line.startswith(b"PUB"):
+                    link.sendall(b"PING\r\nMSG %s 1 %d\r\n%s\r\n" % (line.split()[2], len(answer), answer))
+        return result.result()
+
+
+@pytest.mark.slow(seconds=5)
+def test_the_load_generator_in_each_protocol(bench, new_cluster):
+    leader = new_cluster().wait_ready()
+    check_running_broker(bench, leader, f"kafka={leader.bootstrap}")
+    check_running_broker(bench, leader, f"rocketmq={leader.rocketmq}")
+
+    host, port = declare_queue(bench, leader, "load-1")
+    sent = bench.run("amqp-load", host, port, "load-1", 100, "count=100", "window=7")["sent"]
+    assert bench.run("queues", "consume", port, "load-1", sent, 1)["count"] == 111
+
+    with pytest.raises(ClusterError):
+        load_with_answer(bench, b'{"error":{}}', "count=1")
+    # All messages are planned for the first millisecond, so the median includes 1,000 earlier round trips.
+    result = load_with_answer(bench, b'{"seq":1}', "ms=1", "rate=2000000")
+    assert result["records"] + result["missed"] == 2000 and result["median_us"] > 1000
