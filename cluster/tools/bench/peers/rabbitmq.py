@@ -71,7 +71,7 @@ class RabbitCluster(Cluster):
         self.mapper = None
 
     def form(self):
-        """Starts one node after the other. Nodes that start together may each found a cluster."""
+        """Starts all nodes together, because each waits for the others."""
         shutil.rmtree(self.directory, ignore_errors=True)
         self.directory.mkdir(parents=True)
         cookie = self.directory / ".erlang.cookie"
@@ -79,10 +79,8 @@ class RabbitCluster(Cluster):
         cookie.write_text(secrets.token_hex(16))
         self.mapper = start_process([self.binary.with_name("epmd"), "-port", self.mapper_port,
                                      "-address", "127.0.0.1"], self.directory / "epmd.log")
-        for node in self.nodes:
-            node.format()
-            node.start()
-            self.wait_ready(BOOT_SECONDS, [node])
+        self.format_and_start()
+        self.wait_ready(BOOT_SECONDS)
 
     def leader(self):
         """A quorum queue is led by the node through which it was declared. The benchmark uses the first."""
