@@ -42,7 +42,7 @@ def test_a_curve_has_the_rates_that_most_runs_reached():
 def test_the_picture_says_who_syncs_and_draws_slower_points_higher():
     curves = [Curve("A & B", True, {1000: (0.5, 2), 2000: (3, 400)}, True), Curve("C", False, {}, False)]
     picture = ElementTree.fromstring(draw(curves, RATES, "conditions"))
-    assert [one.text for one in picture.findall("{*}text")][-5:-1] == [
+    assert [" ".join(one.text.split()) for one in picture.findall("{*}text")][-5:-1] == [
         "A & B", "syncs before it acknowledges", "C", "does not sync"]
     first, third, second, fourth = (int(one.get("cy")) for one in picture.findall("{*}circle"))
     assert first > second > third > fourth > 0

@@ -1,6 +1,7 @@
 """Draws latency against offered load as SVG: two panels with logarithmic axes, and a legend."""
 
 import math
+import textwrap
 from html import escape
 from typing import NamedTuple
 
@@ -25,7 +26,7 @@ def text(x, y, words, anchor="start", size=12, bold=False):
 
 def line(points, style='stroke="#e3e6ea"'):
     places = " ".join(f"{x:.0f},{y:.0f}" for x, y in points)
-    return f'<polyline fill="none" {style}\n  points="{places}"/>'
+    return f'<polyline fill="none" {style} points="{places}"/>'
 
 
 def stroke(curve, colour):
@@ -72,10 +73,13 @@ def draw(curves, rates, conditions):
     ours, others = iter(OUR_COLOURS), iter(OTHER_COLOURS)
     coloured = [(curve, next(ours if curve.is_ours else others)) for curve in curves]
     height = BOTTOM + 92 + math.ceil(len(curves) / LEGEND_COLUMNS) * LEGEND_ROW
-    return "\n".join([
+    elements = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}"',
         '  font-family="Helvetica, Arial, sans-serif">', '<rect width="100%" height="100%" rx="8" fill="#fff"/>',
         text(24, 32, "Time from the planned send to the acknowledgement", size=17, bold=True),
         text(24, 52, "Lower is better. A line ends at the last rate with which the broker kept up."),
         *panel(80, "Median", 0, coloured, rates), *panel(520, "99th percentile", 1, coloured, rates),
-        *legend(coloured), text(24, height - 16, conditions), "</svg>\n"])
+        *legend(coloured), text(24, height - 16, conditions), "</svg>"]
+    # The lines of a file in the repository have a limit. A continued line begins with the space that it replaces.
+    wrapper = textwrap.TextWrapper(120, subsequent_indent=" ", break_on_hyphens=False, break_long_words=False)
+    return "".join(wrapper.fill(element) + "\n" for element in elements)
