@@ -160,10 +160,14 @@ static inline struct client *open_client(const char *port) {
     return client;
 }
 
-/// Publishes a persistent, mandatory message through the default exchange.
+/// Exchange for all publishes. The empty name is the default exchange.
+static const char *exchange = "";
+
+/// Publishes a persistent, mandatory message.
 static inline void send_message(struct client *client, const char *queue, const uint8_t *body, size_t size) {
     begin_method(client, BASIC_PUBLISH);
-    put_number(client, 0, 3);
+    put_number(client, 0, 2);
+    put_text(client, exchange, 1);
     put_text(client, queue, 1);
     put_number(client, 1, 1);
     end_frame(client);

@@ -380,7 +380,7 @@ def parse(arguments):
     other.add_argument("--against", type=parse_brokers, metavar="BROKER,…",
                        help=f"compare with other brokers: {CHOICES}; or nothing. Those with an address must run "
                             "already; the others are installed into .build/ and started")
-    parser.add_argument("--seconds", type=positive,
+    parser.add_argument("--load-seconds", type=positive,
                         help="time for each load of the sections loads and curve (default 3, quick 0.3)")
     parser.add_argument("--producers", type=at_least_one, default=4,
                         help="connections of the section curve (default 4)")
@@ -404,7 +404,7 @@ def parse(arguments):
     parsed.sections = chosen_sections(parser, parsed)
     if parsed.picture and ("curve" not in parsed.sections or not parsed.picture.parent.is_dir()):
         parser.error("--picture needs the section curve of --against, and a folder that exists")
-    parsed.seconds = parsed.seconds or (0.3 if parsed.quick else 3)
+    parsed.load_seconds = parsed.load_seconds or (0.3 if parsed.quick else 3)
     parsed.messages = parsed.messages or (50_000 if parsed.quick else 1_000_000)
     parsed.queues = parsed.queues or (1000 if parsed.quick else 100_000)
     parsed.runs = parsed.runs or (1 if parsed.quick else 3)

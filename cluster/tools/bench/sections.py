@@ -143,10 +143,10 @@ SECTIONS = {
         lambda arguments: stored(arguments.messages * 1500 / 1e9)),
     "loads": Section(
         "the same loads for each broker: one in flight, 200 connections, 1,000 in flight, batches, consumers",
-        lambda arguments: stored(0.8 * arguments.seconds), against=True),
+        lambda arguments: stored(0.8 * arguments.load_seconds), against=True),
     "curve": Section(
         "latency at fixed rates of 1,000 to 128,000 messages/s, as a table and a picture",
-        lambda arguments: stored(0.4 * arguments.seconds), against=True),
+        lambda arguments: stored(0.4 * arguments.load_seconds), against=True),
     "queue-speed": Section(
         "messages of 100 bytes: confirmed publishes, consume and ack, latency with one in flight",
         lambda arguments: stored(all_runs(arguments, 0.5)) + stored(), against=True),

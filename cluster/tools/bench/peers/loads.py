@@ -71,7 +71,7 @@ class Loads:
         # Otherwise this load pays for the writes that an earlier one has left in the page cache.
         os.sync()
         return self.bench.run(f"{broker.protocol}-load", *target, *options,
-                              f"ms={math.ceil(self.arguments.seconds * 1000)}")
+                              f"ms={math.ceil(self.arguments.load_seconds * 1000)}")
 
     def add_table(self, rows):
         """Adds a table with a column for each broker. A row is a label, and values by the broker's name."""
@@ -103,7 +103,7 @@ class Loads:
         if broker.protocol == "kafka":
             for size, per_second in ((100, 1_000_000), (1024, 150_000)):
                 host, port, name = new_topic(create)
-                arguments = f"{host}:{port}", name, math.ceil(per_second * self.arguments.seconds)
+                arguments = f"{host}:{port}", name, math.ceil(per_second * self.arguments.load_seconds)
                 os.sync()
                 yield f"producer-{size}", self.bench.run("producer", *arguments, size)
             yield "consumer", self.bench.run("consumer", *arguments)
@@ -121,7 +121,7 @@ class Loads:
         path = options.picture or default_root() / "bench-curve.svg"
         path.write_text(draw(curves, RATES, (
             f"Messages of 1 KB, one per request; producers: {options.producers}. {who} and the client share "
-            f"{os.cpu_count()} cores and one disk. {runs} of {options.seconds:g} s.")), encoding="utf-8")
+            f"{os.cpu_count()} cores and one disk. {runs} of {options.load_seconds:g} s.")), encoding="utf-8")
         self.note(f"  the picture: {path}")
 
     def all_rates(self, broker, create):
