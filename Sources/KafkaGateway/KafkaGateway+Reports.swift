@@ -45,6 +45,8 @@ extension KafkaGateway {
             ("connections", "open Kafka connections", listeners.connections),
             ("arriving_bytes", "memory used by large requests that are still arriving", listeners.arrivingBytes),
             ("waiting_connections", "connections whose large request waits for memory", listeners.waitingConnections),
+            ("fetch_sessions", "open fetch sessions", fetchSessions.count),
+            ("fetch_session_partitions", "partitions in all fetch sessions", fetchSessions.partitionCount),
         ] {
             page.gauge("holdfast_kafka_\(name)", help, value)
         }
@@ -78,6 +80,12 @@ extension KafkaGateway {
             ("throttle_milliseconds", "time for which quotas throttled clients", hub.metrics.throttleMilliseconds),
             ("fetched_bytes", "record bytes sent to consumers", metrics.fetchedBytes),
             ("fetch_searches", "lookups of the records for a fetch", metrics.fetchSearches),
+            ("fetch_searched_partitions", "partitions in the lookups for fetches", metrics.searchedPartitions),
+            ("incremental_fetches", "fetches that continued a fetch session", metrics.incrementalFetches),
+            ("declined_fetch_sessions", "fetches that found no room for a session", metrics.declinedFetchSessions),
+            ("evicted_fetch_sessions", "fetch sessions closed to make room", metrics.evictedFetchSessions),
+            ("fetch_redirects", "partitions whose consumer was sent to another node", metrics.fetchRedirects),
+            ("follower_fetched_bytes", "record bytes sent to consumers as a follower", metrics.followerFetchedBytes),
             ("forwarded_requests", "requests forwarded to the leader", hub.metrics.forwardedRequests),
         ]
     }

@@ -14,6 +14,8 @@ package final class KafkaGateway: Gateway {
     private var transfers: [LeaderTransferWait] = []
     private(set) lazy var coordinator = GroupCoordinator(gateway: self)
     private(set) lazy var transactions = TransactionCoordinator(gateway: self)
+    private(set) lazy var fetchSessions = FetchSessions(gateway: self)
+    private(set) lazy var followerReads = FollowerReads(gateway: self)
     private lazy var offsetsPublisher = OffsetsPublisher(gateway: self)
     /// Lookups of records by timestamp. They run one at a time, because each may decompress much data.
     let lookups = FairQueue()
@@ -35,6 +37,7 @@ package final class KafkaGateway: Gateway {
         self.settings = settings
         replica = hub.replica
         hub.add(self)
+        followerReads.serveCalls()
     }
 
     package var node: Node { hub.node }
@@ -57,7 +60,12 @@ package final class KafkaGateway: Gateway {
 
     package func abandon() { transfers = [] }
 
+    package func onApplied(_ changes: BrokerChanges) { fetchSessions.onApplied(changes) }
+    package func onProxyClosed(_ session: ProxySession) { followerReads.onProxyClosed(session) }
+    package var hasWaitingReaders: Bool { followerReads.hasReaders }
+
     package func onRoleChange() {
+        followerReads.onRoleChange()
         checkTransfers()
         coordinator.syncWithLeadership()
     }
@@ -68,6 +76,7 @@ package final class KafkaGateway: Gateway {
         checkTransfers()
         coordinator.tick()
         offsetsPublisher.tick(now: now)
+        followerReads.tick(now: now)
     }
 
     package func reservationReason(ofTopic name: String) -> String? {

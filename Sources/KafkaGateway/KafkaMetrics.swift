@@ -19,6 +19,16 @@ package struct KafkaMetrics: Sendable {
     package var fetchedBytes: UInt64 = 0
     /// Number of times that records were looked up for a fetch. An idle consumer causes no lookups.
     package internal(set) var fetchSearches: UInt64 = 0
+    /// Partitions in these lookups.
+    var searchedPartitions: UInt64 = 0
+    var incrementalFetches: UInt64 = 0
+    /// Full fetches that got no session, because the node's sessions have too many partitions.
+    var declinedFetchSessions: UInt64 = 0
+    var evictedFetchSessions: UInt64 = 0
+    /// Partitions for which a consumer was sent to a follower in its rack, or back to the leader.
+    var fetchRedirects: UInt64 = 0
+    /// Part of `fetchedBytes` that this node has sent as a follower.
+    var followerFetchedBytes: UInt64 = 0
     /// Produce requests with `acks=1` that were handled like `acks=all`.
     package var upgradedAcks: UInt64 = 0
     /// Produce requests that were acknowledged when only the leader's disk was known to have their records.

@@ -18,6 +18,7 @@ package final class KafkaSession: ClientSession {
     /// Result of validating the records of the next produce request; nil if no check is needed or it is still running.
     var recordCheck: RecordCheck?
     let watches = WatchSet()
+    var fetchSession: FetchSession?
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
     /// Parts of the state that a held request needs, and that earlier requests may still change. Empty if none is held.
@@ -38,6 +39,7 @@ package final class KafkaSession: ClientSession {
     package func onEnd() {
         writes.close()
         link.hub.longPolls.cancel(watches)
+        gateway.fetchSessions.close(fetchSession)
         gateway.remove(self)
     }
 

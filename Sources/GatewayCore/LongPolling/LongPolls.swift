@@ -61,6 +61,13 @@ package final class LongPolls {
         if let spare = owner.spare { remove(spare) }
     }
 
+    /// Wakes the request that waits on `watch`, for a gateway that tracks changes by itself.
+    package func notify(_ watch: PartitionWatch) {
+        guard watch.request != nil, !watch.isWoken else { return }
+        watch.isWoken = true
+        woken.append((watch, watch.arrival))
+    }
+
     // MARK: Events
 
     /// Wakes the requests whose partitions have changed, and those whose topic is deleted.

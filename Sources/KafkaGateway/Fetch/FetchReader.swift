@@ -21,7 +21,9 @@ struct FetchReader {
 
     private struct PartitionResult {
         var error: KafkaErrorCode
-        var topic: UInt32 = 0
+        var topic: UInt32?
+        /// Broker id of the node from which the client should fetch instead; -1 for this node.
+        var redirect: Int32 = -1
         var fetchOffset: Int64 = 0
         var highWatermark: Int64 = -1
         var lastStable: Int64 = -1
@@ -40,6 +42,7 @@ struct FetchReader {
     /// Log positions of all records found, in the order of the request's partitions.
     private(set) var ranges: [StoredRange] = []
     private(set) var bytes = 0
+    /// Whether a partition has an error or a redirection.
     private var hasError = false
     /// Whether the response leaves out records that the client can get at once with another fetch.
     private(set) var isCut = false
@@ -64,6 +67,7 @@ struct FetchReader {
     private let loaded: [PartitionKey: OffsetIndex?]
     /// Whether a tool requests this node's own copy of the partitions. A follower then serves the fetch, too.
     private var readsOwnCopy = false
+    private var route = FetchRoute.own
 
     init(for session: KafkaSession, loaded: [PartitionKey: OffsetIndex?] = [:]) {
         self.session = session
@@ -100,7 +104,9 @@ struct FetchReader {
     /// may exceed the limits, so that a consumer always makes progress. Nothing else may exceed them (KIP-74).
     mutating func locate(_ request: FetchRequest) {
         readsOwnCopy = request.replicaId == KafkaGateway.debuggingReplica
+        route = session.route(of: request)
         gateway.metrics.fetchSearches += 1
+        gateway.metrics.searchedPartitions += UInt64(request.partitions.count)
         let broker = gateway.broker
         let limit = limit(of: request)
         for topic in request.topics {
@@ -126,24 +132,33 @@ struct FetchReader {
         unknown: KafkaErrorCode, refusal: KafkaErrorCode?
     ) {
         let first = ranges.count
-        var result = PartitionResult(error: .none, ranges: first..<first)
+        var result = PartitionResult(error: .none, topic: topic, ranges: first..<first)
         defer {
-            hasError = hasError || result.error.isError
+            if result.error.isError { leaveToLeader(partition, &result) }
+            hasError = hasError || result.error.isError || result.redirect >= 0
             found.append(result)
         }
         if let refusal { return result.error = refusal }
-        guard readsOwnCopy || gateway.replica.leader != nil else { return result.error = .notLeaderOrFollower }
+        switch route {
+        case .toLeader, .notLeader: return result.error = .notLeaderOrFollower
+        case .own, .follower, .toFollowers: break
+        }
         guard let topic else { return result.error = unknown }
         guard partition.index >= 0 else { return result.error = .unknownTopicOrPartition }
         let key = PartitionKey(topic: topic, partition: UInt32(partition.index))
         guard let state = broker.partition(key) else { return result.error = .unknownTopicOrPartition }
         result.error = gateway.check(leaderEpoch: partition.currentLeaderEpoch)
         if result.error.isError { return }
-        (result.topic, result.fetchOffset) = (topic, partition.fetchOffset)
+        result.fetchOffset = partition.fetchOffset
         result.highWatermark = state.endOffset
         result.lastStable = state.lastStableOffset
         result.logStart = state.logStartOffset
         if isCommitted { result.aborted = [] }
+        if case .toFollowers(let near) = route {
+            checkOffset(partition, state, &result)
+            if !result.error.isError { result.redirect = near[(Int(topic) + Int(key.partition)) % near.count] }
+            return
+        }
         let remaining = min(Int(partition.maxBytes), limit - bytes - expectedBytes)
         guard remaining > 0 || bytes + expectedBytes == 0 else { return checkOffset(partition, state, &result) }
         let outcome = gateway.replica.reader.locate(
@@ -161,6 +176,21 @@ struct FetchReader {
         case .unknownPartition: result.error = unknown
         }
         if ranges.count > first { take(first, partition, state, maximumBytes: max(remaining, 0), &result) }
+    }
+
+    /// Replaces an error of a follower in the client's rack, which may lack the newest records, topics and rights. The
+    /// client is redirected to the leader, because some clients stay with a follower for minutes after an error.
+    private func leaveToLeader(_ partition: FetchRequest.Partition, _ result: inout PartitionResult) {
+        switch route {
+        case .own, .toFollowers, .notLeader: break
+        case .follower(let leader), .toLeader(let leader):
+            if result.error == .kafkaStorageError { return }
+            // Only an error makes a client with an old leader epoch renew its metadata.
+            let isOutdated = gateway.check(leaderEpoch: partition.currentLeaderEpoch) == .fencedLeaderEpoch
+            result = PartitionResult(
+                error: isOutdated ? .notLeaderOrFollower : .none, topic: result.topic,
+                redirect: isOutdated ? -1 : leader, ranges: result.ranges)
+        }
     }
 
     /// Adds `ranges[first...]` to the partition's result. The first range may be larger than `maximumBytes`.
@@ -232,7 +262,8 @@ struct FetchReader {
         let broker = gateway.broker
         guard broker.hasDedupWindows, !readsOwnCopy else { return [] }
         return found.enumerated().compactMap { position, result in
-            guard !result.ranges.isEmpty, broker.dedup[result.topic]?.repeatCount ?? 0 > 0 else { return nil }
+            guard !result.ranges.isEmpty, let topic = result.topic, broker.dedup[topic]?.repeatCount ?? 0 > 0
+            else { return nil }
             return EmptyBatchFilter(partition: position, ranges[result.ranges], from: result.fetchOffset)
         }
     }
@@ -275,7 +306,9 @@ struct FetchReader {
     func response(
         to header: KafkaRequestHeader, _ request: FetchRequest, _ read: StoredRead, throttleTimeMs: Int32
     ) -> [StoredBytes] {
-        var response = FetchResponse(throttleTimeMs: throttleTimeMs)
+        var response = FetchResponse(throttleTimeMs: throttleTimeMs, sessionId: request.sessionId)
+        let fetchSession = session.fetchSession(of: request)
+        defer { fetchSession?.finish() }
         var pieces: [[StoredBytes]] = []
         var ordinal = 0
         for topic in request.topics {
@@ -286,13 +319,17 @@ struct FetchReader {
                 let stored = read.pieces(of: result.ranges)
                 // The log entry is damaged, or has just been deleted. The error is retriable.
                 if stored == nil { result.error = .kafkaStorageError }
+                let length = stored?.reduce(0) { $0 + $1.length } ?? 0
+                let described = describe(partition, result, length: length)
+                if fetchSession?.record(described, topic: result.topic) == false, request.isIncremental { continue }
                 pieces.append(stored ?? [])
-                let length = pieces[ordinal - 1].reduce(0) { $0 + $1.length }
-                partitions.append(describe(partition, result, length: length))
-                guard length > 0 else { continue }
+                partitions.append(described)
+                if result.redirect >= 0 { gateway.metrics.fetchRedirects += 1 }
+                guard length > 0, let number = result.topic else { continue }
                 let count = ranges[result.ranges.upperBound - 1].nextOffset - partition.fetchOffset
-                gateway.traffic.countOut(count, bytes: length, topic: result.topic)
+                gateway.traffic.countOut(count, bytes: length, topic: number)
             }
+            if partitions.isEmpty, request.isIncremental { continue }
             response.append(topic: topic.name, id: topic.id, partitions: partitions)
         }
         if let leader = response.partitions.lazy.compactMap(\.currentLeader).first {
@@ -302,6 +339,7 @@ struct FetchReader {
             }
         }
         gateway.metrics.fetchedBytes += UInt64(bytes)
+        if case .follower = route { gateway.metrics.followerFetchedBytes += UInt64(bytes) }
         var output: [StoredBytes] = []
         for segment in response.segments(version: header.apiVersion, correlationId: header.correlationId) {
             switch segment {
@@ -320,10 +358,12 @@ struct FetchReader {
             lastStableOffset: result.lastStable, logStartOffset: result.logStart,
             currentLeader: result.error == .notLeaderOrFollower ? gateway.currentLeader : nil,
             abortedTransactions: result.aborted?.map { .init(producerId: $0.producer, firstOffset: $0.firstOffset) },
-            records: length == 0 ? .empty : .external(count: length))
+            preferredReadReplica: result.redirect, records: length == 0 ? .empty : .external(count: length))
     }
 }
 
 extension FetchRequest {
     var isReadCommitted: Bool { isolationLevel == 1 }
+    /// Whether the request continues a fetch session. The epochs 0 and -1 request a full fetch.
+    var isIncremental: Bool { sessionEpoch != 0 && sessionEpoch != -1 }
 }

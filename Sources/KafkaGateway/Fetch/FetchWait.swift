@@ -10,7 +10,7 @@ final class FetchWait: LongPollRequest {
     private let session: KafkaSession
     let ticket: ResponseQueue.Ticket
     let header: KafkaRequestHeader
-    let request: FetchRequest
+    private(set) var request: FetchRequest
 
     /// Creates the wait for a request without errors. A request with an error gets its response at once instead.
     init(session: KafkaSession, ticket: ResponseQueue.Ticket, header: KafkaRequestHeader, request: FetchRequest) {
@@ -28,13 +28,31 @@ final class FetchWait: LongPollRequest {
     }
 
     func onChange(endWait: () -> Void) {
+        guard followSession() else {
+            endWait()
+            return reportEndOfSession()
+        }
         let found = searchAgain()
         guard found.isSatisfied(by: request) else { return }
         endWait()
         session.complete(self, found)
     }
 
-    func onExpired(_ watch: PartitionWatch) { session.completeAtDeadline(self, watch) }
+    func onExpired(_ watch: PartitionWatch) {
+        if followSession() { session.completeAtDeadline(self, watch) } else { reportEndOfSession() }
+    }
+
+    /// Gives an incremental fetch the partitions that have changed meanwhile. Returns false if its session has ended.
+    private func followSession() -> Bool {
+        guard request.isIncremental else { return true }
+        guard let changes = session.sessionChanges(for: request) else { return false }
+        request = changes
+        return true
+    }
+
+    private func reportEndOfSession() {
+        session.fill(ticket, header, FetchResponse(errorCode: .fetchSessionIdNotFound))
+    }
 }
 
 extension PollQuery {

@@ -5,14 +5,65 @@ import HoldfastKafkaWire
 import HoldfastNode
 
 extension KafkaSession {
-    /// Fetch (key 1). Only the leader returns records. Fetch sessions (KIP-227) are declined with session id 0.
+    /// Fetch (key 1). In all later steps, the request's `sessionId` is the one for the response.
     func fetch(_ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice) {
-        // Session epochs 0 and -1 request a full fetch. Other epochs continue a fetch session, which cannot exist here.
-        if request.sessionEpoch != 0 && request.sessionEpoch != -1 {
+        if request.isIncremental { return continueSession(header, request, frame: frame) }
+        var request = request
+        let (opens, route) = (request.sessionEpoch == 0, route(of: request))
+        if opens || request.sessionId == fetchSession?.id { gateway.fetchSessions.close(fetchSession) }
+        (request.sessionId, request.forgottenTopics) = (0, [])
+        if opens, route.servesRecords, request.replicaId != KafkaGateway.debuggingReplica {
+            request.sessionId = gateway.fetchSessions.open(for: self, request, usesIDs: header.hasFetchTopicIDs)
+        }
+        // The follower must know that the records before the client's offsets are committed.
+        if case .toFollowers = route { replica.announceCommit() }
+        search(header, request, frame: frame)
+    }
+
+    private func continueSession(_ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice) {
+        if let session = fetchSession(of: request) {
+            guard session.begin(epoch: request.sessionEpoch) else {
+                return respond(header, FetchResponse(errorCode: .invalidFetchSessionEpoch))
+            }
+            gateway.metrics.incrementalFetches += 1
+            gateway.fetchSessions.update(session, request, usesIDs: header.hasFetchTopicIDs)
+            if session.entries.isEmpty {
+                gateway.fetchSessions.close(session)
+                return respond(header, FetchResponse())
+            }
+        }
+        guard let changes = sessionChanges(for: request) else {
             return respond(header, FetchResponse(errorCode: .fetchSessionIdNotFound))
         }
-        let mayWait = request.maxWaitMs > 0 && request.minBytes > 0 && !request.partitions.isEmpty
-        if mayWait, let watch = watches.spare, watch.isQuiet, replica.leader != nil,
+        search(header, changes, frame: frame)
+    }
+
+    func fetchSession(of request: FetchRequest) -> FetchSession? {
+        fetchSession?.id == request.sessionId ? fetchSession : nil
+    }
+
+    /// The request for all that an incremental fetch has to report now; nil if its session has ended.
+    func sessionChanges(for request: FetchRequest) -> FetchRequest? {
+        let session = fetchSession(of: request)
+        if let changes = session?.changes(for: request) { return changes }
+        gateway.fetchSessions.close(session)
+        return nil
+    }
+
+    func route(of request: FetchRequest) -> FetchRoute {
+        if request.replicaId == KafkaGateway.debuggingReplica { return .own }
+        return gateway.followerReads.route(rack: request.rackId, listener: link.client.listener)
+    }
+
+    /// Whether the last search on `watch` still holds for `request`, if that has the same query.
+    private func isQuiet(_ watch: PartitionWatch, _ request: FetchRequest) -> Bool {
+        watch.isQuiet && request.sessionId == 0 && route(of: request).servesRecords
+    }
+
+    private func search(_ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice) {
+        let hasPartitions = request.isIncremental || !request.partitions.isEmpty
+        let mayWait = request.maxWaitMs > 0 && request.minBytes > 0 && hasPartitions
+        if mayWait, let watch = watches.spare, isQuiet(watch, request),
             watch.query == PollQuery(header, request, gateway.broker)
         {
             return wait(on: watch, header, request, frame: frame)
@@ -24,16 +75,27 @@ extension KafkaSession {
         if !mayWait || reader.isSatisfied(by: request) {
             return send(reader, reserve(holding: 0), header, request, waitingWith: mayWait ? frame : nil)
         }
-        let watch = link.hub.longPolls.watch(PollQuery(header, request, gateway.broker), for: watches)
+        let watch = watch(header, request)
         watch.isQuiet = reader.ranges.isEmpty
         wait(on: watch, header, request, frame: frame)
+    }
+
+    /// An incremental fetch gets a watch without partitions, because its session wakes it.
+    private func watch(_ header: KafkaRequestHeader, _ request: FetchRequest) -> PartitionWatch {
+        let query = request.isIncremental ? PollQuery([]) : PollQuery(header, request, gateway.broker)
+        let watch = link.hub.longPolls.watch(query, for: watches)
+        if request.isIncremental { fetchSession(of: request)?.watch = watch }
+        return watch
     }
 
     private func wait(
         on watch: PartitionWatch, _ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice,
         ticket: ResponseQueue.Ticket? = nil
     ) {
-        let deadline = gateway.hub.now + .milliseconds(request.maxWaitMs)
+        var time = Duration.milliseconds(request.maxWaitMs)
+        // No event tells a waiting request that this follower has begun to lag.
+        if case .follower = route(of: request) { time = min(time, FollowerReads.lagLimit) }
+        let deadline = gateway.hub.now + time
         let held = frame.count + request.partitions.count * FetchWait.bytesPerPartition
         if let ticket { responses.hold(ticket, bytes: held) }
         let fetch = FetchWait(session: self, ticket: ticket ?? reserve(holding: held), header: header, request: request)
@@ -43,7 +105,7 @@ extension KafkaSession {
     /// Responds to a fetch whose wait has timed out. An idle consumer gets the cached empty response, with the new
     /// correlation id.
     func completeAtDeadline(_ fetch: FetchWait, _ watch: PartitionWatch) {
-        guard watch.isQuiet, replica.leader != nil, !link.hasFetchQuota else {
+        guard isQuiet(watch, fetch.request), !link.hasFetchQuota else {
             return complete(fetch, fetch.searchAgain())
         }
         if let empty = watch.emptyResponse {
@@ -101,10 +163,10 @@ extension KafkaSession {
                 if !reader.missing.isEmpty { return load(reader.missing, ticket, header, next) }
                 return send(reader, ticket, header, next, skipBytes: skipBytes)
             }
-            guard let frame, !reader.isCut, replica.appliedIndex == index, replica.leader != nil else {
+            guard let frame, !reader.isCut, replica.appliedIndex == index, route(of: request).servesRecords else {
                 return transmit(reader, ticket, header, request)
             }
-            let watch = link.hub.longPolls.watch(PollQuery(header, request, gateway.broker), for: watches)
+            let watch = watch(header, request)
             watch.isQuiet = false
             wait(on: watch, header, request, frame: frame, ticket: ticket)
         }
@@ -183,4 +245,8 @@ extension KafkaSession {
             send(reader, ticket, header, request)
         }
     }
+}
+
+extension KafkaRequestHeader {
+    fileprivate var hasFetchTopicIDs: Bool { apiVersion >= FetchRequest.firstWithIDs }
 }

@@ -64,6 +64,7 @@ package struct KafkaErrorCode: RawRepresentable, Hashable, Sendable {
     package static let nonEmptyGroup = KafkaErrorCode(rawValue: 68)
     package static let groupIdNotFound = KafkaErrorCode(rawValue: 69)
     package static let fetchSessionIdNotFound = KafkaErrorCode(rawValue: 70)
+    package static let invalidFetchSessionEpoch = KafkaErrorCode(rawValue: 71)
     package static let fencedLeaderEpoch = KafkaErrorCode(rawValue: 74)
     package static let unknownLeaderEpoch = KafkaErrorCode(rawValue: 75)
     package static let unsupportedCompressionType = KafkaErrorCode(rawValue: 76)

@@ -3,7 +3,7 @@ import HoldfastBytes
 /// Asks for record batches. Topics have names up to version 12, and ids from 13 on (KIP-516).
 package struct FetchRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.fetch
-    static let firstWithIDs: Int16 = 13
+    package static let firstWithIDs: Int16 = 13
 
     /// Id of the broker that sends the request; -1 for a consumer.
     package var replicaId: Int32 = -1

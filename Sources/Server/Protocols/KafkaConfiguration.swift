@@ -9,7 +9,7 @@ struct KafkaConfiguration: ProtocolConfiguration {
     static let listenerSettings = [
         Setting("kafka-listen", "HOST:PORT", "address for Kafka clients", "127.0.0.1:9092"),
         Setting("kafka-advertise", "HOST:PORT", "address that Kafka clients are told (default: kafka-listen)"),
-        Setting("rack", "NAME", "rack or zone of this machine, told to Kafka clients"),
+        Setting("rack", "NAME", "rack or zone of this machine; Kafka consumers with this client.rack read here"),
         Setting("first-broker-id", "N", "Kafka's broker id of node 1; node 2 has the next one", "1"),
         Setting("plain-listener", "true|false", "listen on kafka-listen itself, without TLS and logins", "true"),
         Setting("ssl-port-offset", "N", "also listen with TLS, on port kafka-listen + N"),
@@ -21,6 +21,7 @@ struct KafkaConfiguration: ProtocolConfiguration {
     static let featureSettings = [
         Setting("auto-create-topics", "true|false", "create a topic when a client first asks for it", "true"),
         Setting("default-partitions", "N", "partitions of a topic created without a count", "1"),
+        Setting("fetch-session-partitions", "N", "maximum partitions in all fetch sessions; 0: no sessions", "200000"),
         Setting("group-rebalance-delay-ms", "MS", "time that a new group waits for more members", "3000"),
         Setting("group-min-session-ms", "MS", "shortest session timeout that a group member may request", "6000"),
         Setting("group-max-session-ms", "MS", "longest session timeout that a group member may request", "1800000"),
@@ -60,6 +61,7 @@ struct KafkaConfiguration: ProtocolConfiguration {
                     + "sasl-ssl-port-offset")
         }
         settings.autoCreateTopics = try values.boolean("auto-create-topics")
+        settings.maximumSessionPartitions = try values.integer("fetch-session-partitions", in: 0...10_000_000)
         settings.groups = try GroupSettings(values)
         settings.transactions.maximumTimeoutMilliseconds =
             Int32(try values.integer("transaction-max-timeout-ms", in: 1...Int(Int32.max)))

@@ -38,7 +38,7 @@ final class ConsumerClient: KafkaClient {
         let request = FetchRequest.of(
             simulation.workload.topics[number], positions,
             maximumBytes: Int32(256 << random.below(10)), maxWaitMs: Int32(random.below(300)))
-        call(request, to: leader, extraTime: 300_000, as: FetchResponse.self) { [unowned self] response in
+        fetches.fetch(request, leader: leader, extraTime: 300_000) { [unowned self] response in
             guard let response, response.errorCode == .none else {
                 self.forgetLeader()
                 return self.step(after: self.random.between(10_000...100_000))

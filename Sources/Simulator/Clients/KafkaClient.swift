@@ -13,6 +13,7 @@ class KafkaClient {
     private var nextCorrelation: Int32 = 1
     private var isFetchingMetadata = false
     private var leaderWaiters: [() -> Void] = []
+    private(set) lazy var fetches = Fetcher(self)
     /// Request timeout, in microseconds.
     let timeout: UInt64
     var timeoutMs: Int32 { Int32(timeout.converted(from: .microseconds, to: .milliseconds)) }

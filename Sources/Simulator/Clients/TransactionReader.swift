@@ -36,6 +36,7 @@ final class TransactionReader: KafkaClient {
     /// Reads everything again and checks it. Called when no producer writes any more.
     func beginFinalAudit() {
         isFinal = true
+        fetches.leaveRack()
         restart()
         if !hasTopic { isAudited = true }
     }
@@ -57,7 +58,7 @@ final class TransactionReader: KafkaClient {
             })
         let requested = positions
         let wasFinal = isFinal
-        call(request, to: leader, extraTime: 200_000, as: FetchResponse.self) { [unowned self] response in
+        fetches.fetch(request, leader: leader, extraTime: 200_000) { [unowned self] response in
             guard let response, response.errorCode == .none, wasFinal == self.isFinal else {
                 self.forgetLeader()
                 return self.retryLater { [unowned self] in self.step() }

@@ -213,7 +213,9 @@ package final class Simulation {
         trace.event(now, 2, machine.number, machine.incarnation)
         nemesis.starting(machine, in: self)
         do throws(NodeError) {
-            let (node, findings) = try machine.start(plan.settings, over: self) { [unowned self, unowned machine] in
+            let advertisement = Advertisement.simulated(machine.id, rack: Fetcher.rack(ofMachine: machine.number))
+            let (node, findings) = try machine.start(plan.settings, over: self, advertisement: advertisement) {
+                [unowned self, unowned machine] in
                 self.scheduleDisk(machine, $0)
             }
             for finding in findings { logEvent("node \(machine.id)", "found", "\(finding)") }

@@ -134,14 +134,14 @@ struct FetchTests {
     }
 
     /// Epochs 0 and -1 request all partitions, whatever the session id is. Any other epoch continues a session.
-    @Test func fetchSessionsAreNotSupported() throws {
+    @Test func theEpochTellsAFullFetchFromAnIncrementalOne() throws {
         let (_, client) = try begin()
         _ = try client.produce(.batch(["a"]), to: "t")
         var request = FetchRequest.one("t", from: 0)
         for (id, epoch) in [(Int32(0), Int32(0)), (0, -1), (-1, -1), (5, 0), (5, -1)] {
             (request.sessionId, request.sessionEpoch) = (id, epoch)
             let full: FetchResponse = try client.call(request)
-            #expect(full.errorCode == .none && full.sessionId == 0, "session \(id), epoch \(epoch)")
+            #expect(full.errorCode == .none && (full.sessionId != 0) == (epoch == 0), "session \(id), epoch \(epoch)")
             #expect(try full.partitions.map { try $0.values() } == [["a"]])
         }
         for (id, epoch) in [(Int32(5), Int32(1)), (0, 1), (5, -2), (5, .max)] {

@@ -12,13 +12,17 @@ final class TestCluster {
     let gateways: [KafkaGateway]
 
     init(
-        nodes: Int = 1, seed: UInt64 = 7, node: (inout NodeSettings) -> Void = { _ in },
+        nodes: Int = 1, seed: UInt64 = 7, racks: [String] = [], node: (inout NodeSettings) -> Void = { _ in },
         kafka: (inout KafkaSettings) -> Void = { _ in }, clients: (inout GatewaySettings) -> Void = { _ in }
     ) throws {
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 << 10
         node(&settings)
         cluster = try SimulatedCluster(count: nodes, seed: seed, settings: settings)
+        for (member, rack) in zip(cluster.members, racks) {
+            cluster.crash(member, losesPower: false)
+            try cluster.start(member, advertisement: .simulated(member.id, rack: rack))
+        }
         var kafkaSettings = KafkaSettings()
         kafka(&kafkaSettings)
         var gatewaySettings = GatewaySettings()

@@ -105,6 +105,10 @@ SECTIONS = {
     "consumer": Section(
         "librdkafka consumer: throughput from the start of a topic", lambda arguments: stored(one_run(arguments, 2.05)),
         beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),)),
+    "fetch-sessions": Section(
+        "the leader's processor time for a consumer of 10,000 partitions, of which 10 get records", lambda _: stored(),
+        beside=tuple(Figure(f"a fetch of {label}: µs", "fetch-sessions", key, more_is_better=False) for label, key in (
+            ("10 partitions", "few_us"), ("10,000 partitions", "many_us"), ("10,000 without a session", "full_us")))),
     "memory": Section(
         "resident memory: idle, and after many records were written", lambda arguments: stored(arguments.gigabytes)),
     "transactions": Section(

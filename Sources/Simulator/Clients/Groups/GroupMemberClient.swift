@@ -280,7 +280,7 @@ class GroupMemberClient: KafkaClient {
             partitions: partitions.map {
                 .init(index: Int32($0), fetchOffset: partitionStates[$0]?.position ?? 0, maxBytes: maximum)
             })
-        fetcher.call(request, to: leader, extraTime: 200_000, as: FetchResponse.self) { [unowned self] response in
+        fetcher.fetches.fetch(request, leader: leader, extraTime: 200_000) { [unowned self] response in
             self.whenResumed { [unowned self] in
                 var isGood = response?.errorCode == KafkaErrorCode.none
                 for result in response?.partitions ?? [] {

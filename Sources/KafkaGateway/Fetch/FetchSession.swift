@@ -1,0 +1,205 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+
+/// Partitions and positions of one consumer, kept between its fetches (KIP-227). Requests and responses then have only
+/// the partitions that have changed.
+///
+/// A session has only partitions that exist and that its client may read, and it lasts for one term at most. Any other
+/// case ends the session. The client then sends a full fetch, which reports the error of each partition.
+final class FetchSession {
+    final class Entry {
+        unowned let session: FetchSession
+        let key: PartitionKey
+        fileprivate var wanted: FetchRequest.Partition
+        /// Offsets that the client was last told; nil before the first response, and after an error.
+        fileprivate var reported: Offsets?
+        /// Whether the entry is in `due`.
+        fileprivate var isDue = false
+        /// Whether the last response had records of this partition.
+        fileprivate var wasServed = false
+        /// Position in the partition's list in `FetchSessions`; nil once the entry is removed.
+        var slot: Int?
+
+        fileprivate init(_ session: FetchSession, _ key: PartitionKey, _ wanted: FetchRequest.Partition) {
+            self.session = session
+            self.key = key
+            self.wanted = wanted
+        }
+    }
+
+    fileprivate struct Offsets: Equatable {
+        let start: Int64
+        let stable: Int64
+        let end: Int64
+    }
+
+    let id: Int32
+    let principal: String
+    unowned let owner: KafkaSession
+    private let term: UInt64
+    private let isReadCommitted: Bool
+    /// Whether the last request has named topics by their ids.
+    private var usesIDs = false
+    private(set) var entries: [PartitionKey: Entry] = [:]
+    /// Number of entries for each topic, by its internal id.
+    private var topics: [UInt32: Int] = [:]
+    /// Entries that may have something to report, in the order in which they are served.
+    private var due: [Entry] = []
+    /// Whether partitions outside `due` may have changed, too.
+    private var needsScan = false
+    /// Whether topics or access rules have changed since the last check.
+    private var needsCheck = false
+    private var nextEpoch: Int32 = 1
+    /// Time of the last request or response.
+    private(set) var usedAt: Instant
+    /// Whether a request has no response yet.
+    private var isBusy = true
+    /// Watch on which a request of this session waits.
+    var watch: PartitionWatch?
+
+    init(id: Int32, owner: KafkaSession, isReadCommitted: Bool) {
+        self.id = id
+        self.owner = owner
+        self.isReadCommitted = isReadCommitted
+        principal = owner.link.client.principal
+        term = owner.replica.term
+        usedAt = owner.gateway.hub.now
+    }
+
+    private var gateway: KafkaGateway { owner.gateway }
+
+    // MARK: Requests
+
+    /// Begins the next request. Returns false if it is out of order.
+    func begin(epoch: Int32) -> Bool {
+        guard epoch == nextEpoch, !isBusy else { return false }
+        (nextEpoch, isBusy, usedAt) = (epoch == .max ? 1 : epoch + 1, true, gateway.hub.now)
+        return true
+    }
+
+    /// Adds, changes and removes the partitions that `request` names. Returns false if the session must end.
+    func update(_ request: FetchRequest, usesIDs: Bool) -> Bool {
+        self.usesIDs = usesIDs
+        let broker = gateway.broker
+        for topic in request.topics {
+            guard let number = broker.topicNumber(of: topic), mayRead(number),
+                let count = broker.partitionCount(ofTopic: number)
+            else { return false }
+            for wanted in request.partitions[topic.partitions] {
+                guard wanted.index >= 0, wanted.index < count else { return false }
+                let key = PartitionKey(topic: number, partition: UInt32(wanted.index))
+                let entry = entries[key] ?? add(key, wanted)
+                entry.wanted = wanted
+                markDue(entry)
+            }
+        }
+        for topic in request.forgottenTopics {
+            let named = KafkaTopicRange(name: topic.name, id: usesIDs ? topic.id : nil, partitions: 0..<0)
+            // Without the check of rights, the response would tell whether a topic exists.
+            guard let number = broker.topicNumber(of: named), mayRead(number) else { return false }
+            for index in topic.partitions { remove(PartitionKey(topic: number, partition: UInt32(bitPattern: index))) }
+        }
+        // A dictionary keeps its memory when it shrinks, but the node's limit counts only entries.
+        if entries.capacity > 4 * entries.count + 32 {
+            entries = Dictionary(uniqueKeysWithValues: entries.map { ($0.key, $0.value) })
+            topics = Dictionary(uniqueKeysWithValues: topics.map { ($0.key, $0.value) })
+        }
+        return true
+    }
+
+    private func add(_ key: PartitionKey, _ wanted: FetchRequest.Partition) -> Entry {
+        let entry = Entry(self, key, wanted)
+        entries[key] = entry
+        topics[key.topic, default: 0] += 1
+        gateway.fetchSessions.add(entry)
+        return entry
+    }
+
+    private func remove(_ key: PartitionKey) {
+        guard let entry = entries.removeValue(forKey: key) else { return }
+        topics[key.topic] = topics[key.topic].flatMap { $0 > 1 ? $0 - 1 : nil }
+        gateway.fetchSessions.remove(entry)
+    }
+
+    private func mayRead(_ topic: UInt32) -> Bool {
+        gateway.broker.name(ofTopic: topic).map { owner.rights.allow(.read, .topic, $0) } ?? false
+    }
+
+    /// Returns a request with the limits of `request`, for the partitions that have something to report. Returns nil if
+    /// the session must end.
+    func changes(for request: FetchRequest) -> FetchRequest? {
+        guard term == owner.replica.term, principal == owner.link.client.principal,
+            isReadCommitted == request.isReadCommitted, owner.route(of: request).servesRecords,
+            !needsCheck || topics.keys.allSatisfy(mayRead)
+        else { return nil }
+        let broker = gateway.broker
+        if needsScan {
+            entries.values.filter { !$0.isDue && hasNews($0, broker) }.sorted { $0.key < $1.key }.forEach(markDue)
+        }
+        (needsCheck, needsScan) = (false, false)
+        for entry in due { entry.isDue = entry.slot != nil && hasNews(entry, broker) }
+        due = due.filter(\.isDue)
+        var next = FetchRequest(
+            maxWaitMs: request.maxWaitMs, minBytes: request.minBytes, maxBytes: request.maxBytes,
+            isolationLevel: request.isolationLevel, sessionId: id, sessionEpoch: request.sessionEpoch,
+            rackId: request.rackId)
+        var rest = due[...]
+        while let topic = rest.first?.key.topic {
+            guard let name = broker.name(ofTopic: topic), let id = broker.topicID(ofTopic: topic) else { return nil }
+            let run = rest.prefix { $0.key.topic == topic }
+            next.append(
+                topic: ByteSlice(utf8: name), id: usesIDs ? KafkaUUID(id) : nil, partitions: run.map(\.wanted))
+            rest = rest.dropFirst(run.count)
+        }
+        return next
+    }
+
+    /// Whether the partition has records, an error, or offsets that the client does not know.
+    private func hasNews(_ entry: Entry, _ broker: Broker) -> Bool {
+        guard let state = broker.partition(entry.key) else { return true }
+        let now = Offsets(start: state.logStartOffset, stable: state.lastStableOffset, end: state.endOffset)
+        let offset = entry.wanted.fetchOffset
+        return now != entry.reported || offset < max(now.start, isReadCommitted ? now.stable : now.end)
+            || offset > now.end || gateway.check(leaderEpoch: entry.wanted.currentLeaderEpoch).isError
+    }
+
+    // MARK: Responses
+
+    /// Notes a partition's part of a response. Returns whether it tells the client anything new.
+    func record(_ partition: FetchResponse.Partition, topic: UInt32?) -> Bool {
+        let key = topic.map { PartitionKey(topic: $0, partition: UInt32(bitPattern: partition.index)) }
+        guard let key, let entry = entries[key] else { return true }
+        let offsets = Offsets(
+            start: partition.logStartOffset, stable: partition.lastStableOffset, end: partition.highWatermark)
+        let isRefused = partition.errorCode.isError || partition.preferredReadReplica >= 0
+        defer { entry.reported = isRefused ? nil : offsets }
+        entry.wasServed = partition.records.count ?? 0 > 0
+        return isRefused || entry.wasServed || offsets != entry.reported
+    }
+
+    /// Ends a request. Partitions that have returned records go last, so that a size limit starves none.
+    func finish() {
+        let served = due.filter(\.wasServed)
+        due.removeAll(where: \.wasServed)
+        due += served
+        for entry in served { entry.wasServed = false }
+        (isBusy, watch, usedAt) = (false, nil, gateway.hub.now)
+    }
+
+    // MARK: Events
+
+    func markDue(_ entry: Entry) {
+        if !entry.isDue { due.append(entry) }
+        entry.isDue = true
+    }
+
+    func onChanged(everyPartition: Bool, topicsOrRights: Bool) {
+        needsScan = needsScan || everyPartition
+        needsCheck = needsCheck || topicsOrRights
+        wake()
+    }
+
+    func wake() { if let watch { gateway.hub.longPolls.notify(watch) } }
+}

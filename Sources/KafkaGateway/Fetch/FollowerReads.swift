@@ -1,0 +1,120 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+
+/// Role of this node for one fetch. All numbers are broker ids.
+enum FetchRoute: Equatable {
+    /// This node serves the fetch, as the leader or for a tool that reads this node's copy.
+    case own
+    /// This leader sends the client to these followers in its rack. The list is not empty.
+    case toFollowers([Int32])
+    /// This follower serves what it has, and sends the client to the leader for anything else.
+    case follower(leader: Int32)
+    /// This follower is in the client's rack, but it lags or is cut off.
+    case toLeader(Int32)
+    case notLeader
+
+    var servesRecords: Bool {
+        switch self {
+        case .own, .follower: true
+        case .toFollowers, .toLeader, .notLeader: false
+        }
+    }
+}
+
+/// Decides whether a follower serves the consumers in its rack (KIP-392). A follower reads its applied state, which has
+/// only committed records. So the times here limit only how late a consumer sees a record.
+///
+/// A follower with a rack keeps asking the leader for its applied index. Once the follower has applied that index, it
+/// has all that the leader had at the time of the call. An older build makes no such calls, so it gets no consumers.
+final class FollowerReads {
+    /// Age of its state from which a follower sends consumers back. It exceeds twice `offerLimit`, so that the leader
+    /// has stopped sending them by then.
+    static let lagLimit = Duration.milliseconds(2500)
+    /// Age of its state up to which a follower offers to serve, and time for which an offer holds.
+    private static let offerLimit = Duration.seconds(1)
+    private static let callInterval = Duration.milliseconds(250)
+
+    private unowned let gateway: KafkaGateway
+    /// End of each follower's offer, on the leader.
+    private var offers: [NodeID: Instant] = [:]
+    /// Latest time at which the leader had no more than this node has now; nil if unknown.
+    private var currentAt: Instant?
+    /// Leader's index that this node has yet to apply, and the time of the call for it.
+    private var goal: (index: UInt64, time: Instant)?
+    private var nextCall = Instant.zero
+    /// Last leader that this node has known, which may be itself.
+    private var lastLeader: NodeID?
+    private var hasReadersUntil = Instant.zero
+
+    init(gateway: KafkaGateway) { self.gateway = gateway }
+
+    private var hub: GatewayHub { gateway.hub }
+    private var replica: Replica { gateway.replica }
+    private var rack: String { replica.settings.advertisement.rack }
+    var hasReaders: Bool { hub.now < hasReadersUntil }
+
+    func serveCalls() {
+        hub.proxy.serve(FollowerReadsCall.self) { [unowned self] call, session, respond in
+            offers[session.node] = call.offersToServe ? hub.now + Self.offerLimit : nil
+            respond(.success(replica.appliedIndex))
+        }
+    }
+
+    func onProxyClosed(_ session: ProxySession) { offers[session.node] = nil }
+
+    func onRoleChange() { lastLeader = replica.leaderID ?? lastLeader }
+
+    func tick(now: Instant) {
+        // Below this level, the leader may be a build without `LeaderProxy`.
+        guard !rack.isEmpty, !replica.isLeader, replica.leaderID != nil, replica.appliedIndex > 0,
+            gateway.broker.level >= .delayedMessages
+        else { return }
+        if let reached = goal, reached.index <= replica.appliedIndex { (currentAt, goal) = (reached.time, nil) }
+        guard goal == nil, now >= nextCall else { return }
+        nextCall = .distantFuture
+        let call = FollowerReadsCall(offersToServe: isCurrent(within: Self.offerLimit))
+        hub.proxy.call(call, deadline: now + Self.offerLimit) { [unowned self] result in
+            nextCall = now + Self.callInterval
+            if case .success(let index) = result { goal = (index, now) }
+        }
+    }
+
+    private func isCurrent(within limit: Duration) -> Bool {
+        !replica.lacksState && currentAt.map { hub.now - $0 < limit } ?? false
+    }
+
+    /// Route for a consumer in `clientRack`, which is empty if the consumer names no rack.
+    func route(rack clientRack: String, listener: ClientListener) -> FetchRoute {
+        if replica.leader != nil {
+            guard !clientRack.isEmpty, clientRack != rack else { return .own }
+            let offering = offers.filter { hub.now < $0.value }.keys.map(gateway.brokerID)
+            let near = gateway.brokers(by: listener).filter {
+                $0.rack == clientRack && $0.isOnline && offering.contains($0.id)
+            }
+            return near.isEmpty ? .own : .toFollowers(near.map(\.id))
+        }
+        guard !clientRack.isEmpty, clientRack == rack, !hub.isElecting,
+            let leader = replica.leaderID ?? lastLeader, leader != replica.node
+        else { return .notLeader }
+        guard replica.leaderID != nil, isCurrent(within: Self.lagLimit) else {
+            return .toLeader(gateway.brokerID(of: leader))
+        }
+        hasReadersUntil = hub.now + Self.lagLimit
+        return .follower(leader: gateway.brokerID(of: leader))
+    }
+}
+
+private struct FollowerReadsCall: HoldfastGatewayCore.LeaderCall {
+    /// The leader's applied index.
+    typealias Response = UInt64
+    static let id: CallID = 200
+
+    let offersToServe: Bool
+
+    init(offersToServe: Bool) { self.offersToServe = offersToServe }
+    init(from reader: inout ByteReader) throws(DecodeError) { offersToServe = try reader.read() }
+    func encode(into writer: inout ByteWriter) { writer.write(offersToServe) }
+}

@@ -1,0 +1,99 @@
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastKafkaGateway
+
+/// Fetches of a client in the rack of a follower (KIP-392).
+struct FollowerFetchTests {
+    private let cluster: TestCluster
+    private let leader: Int
+    private let follower: Int
+    private let producer: TestClient
+
+    init() throws {
+        cluster = try TestCluster(nodes: 3, racks: ["0", "1", "2"])
+        leader = try cluster.elect()
+        follower = (leader + 1) % 3
+        producer = try cluster.connect()
+        try producer.create("t")
+        _ = try producer.produce(.batch(["a"]), to: "t")
+        cluster.run(milliseconds: 1000)
+    }
+
+    private func fetch(
+        at node: Int, _ topic: String = "t", from offset: Int64 = 0, rack: Int? = nil,
+        meanwhile: (() throws -> Void)? = nil
+    ) throws -> FetchResponse.Partition {
+        var request = FetchRequest.one(topic, from: offset, maxWaitMs: meanwhile == nil ? 0 : 60_000)
+        (request.rackId, request.isolationLevel) = ("\(rack ?? follower)", 1)
+        let client = try cluster.connect(to: node)
+        try client.send(request)
+        if let meanwhile { try meanwhile() } else { cluster.settle() }
+        return try client.receive(FetchResponse.self).partitions[0]
+    }
+
+    private func redirects(_ result: FetchResponse.Partition, to node: Int) -> Bool {
+        result.errorCode == .none && result.bytes.isEmpty && result.preferredReadReplica == node + 1
+    }
+
+    @Test func onlyTheFollowerInTheRackServes() throws {
+        #expect(redirects(try fetch(at: leader), to: follower))
+        #expect(try fetch(at: follower).values() == ["a"])
+        for rack in [leader, 7] {
+            #expect(try fetch(at: leader, rack: rack).values() == ["a"])
+            #expect(try fetch(at: follower, rack: rack).errorCode == .notLeaderOrFollower)
+        }
+    }
+
+    @Test func onlyTheLeaderReportsErrors() throws {
+        #expect(redirects(try fetch(at: follower, from: 5), to: leader))
+        #expect(redirects(try fetch(at: follower, "missing"), to: leader))
+        #expect(try fetch(at: leader, from: 5).errorCode == .offsetOutOfRange)
+    }
+
+    @Test func aWaitingConsumerLearnsOfATransactionsEndWithoutAHeartbeat() throws {
+        let writer = try TransactionClient(cluster)
+        try writer.initialize()
+        _ = try (writer.add("t", [0]), writer.produce(["b"], to: "t"))
+        let woken = try fetch(at: follower, from: 1) {
+            cluster.run(milliseconds: 300)
+            _ = try writer.end(commits: false)
+        }
+        #expect(woken.abortedTransactions == [.init(producerId: writer.producer, firstOffset: 1)])
+        #expect(try fetch(at: follower, from: 3) { _ = try producer.produce(.batch(["c"]), to: "t") }.values() == ["c"])
+    }
+
+    @Test func aFollowerThatIsCutOffSendsConsumersBack() throws {
+        cluster.isolate(follower)
+        _ = try producer.produce(.batch(["b"]), to: "t")
+        for _ in 0..<40 {
+            let result = try fetch(at: follower, from: 2)
+            #expect(redirects(result, to: leader) || result.errorCode == .notLeaderOrFollower)
+            cluster.run(milliseconds: 100)
+        }
+        #expect(redirects(try fetch(at: follower), to: leader))
+        #expect(try fetch(at: leader).values() == ["a", "b"])
+        cluster.isolate(follower, false)
+        cluster.run(milliseconds: 3000)
+        #expect(redirects(try fetch(at: leader), to: follower))
+    }
+
+    @Test func aFollowerWhoseDiskHangsSendsConsumersBack() throws {
+        let nodes = cluster.cluster
+        func runWithoutItsDisk() {
+            for _ in 0..<3500 / nodes.settings.tickMilliseconds {
+                nodes.tick()
+                for member in nodes.members where member.number != follower { while member.queue.runNext() {} }
+                repeat { cluster.turn() } while nodes.network.deliverNext()
+            }
+        }
+        try producer.send(.one(.batch(["b"]), to: "t"))
+        runWithoutItsDisk()
+        #expect(redirects(try fetch(at: follower, meanwhile: cluster.turn), to: leader))
+        #expect(try fetch(at: leader, meanwhile: cluster.turn).values() == ["a", "b"])
+    }
+}
