@@ -51,10 +51,11 @@ import Testing
         let made = try configuration(Self.minimum + [
             "--transaction-max-timeout-ms", "3600000", "--producer-id-expiration-ms", "5000",
             "--transactional-id-expiration-ms", "6000", "--group-max-session-ms", "7200000",
+            "--fetch-session-partitions", "7",
         ])
         let (kafka, tasks) = (try section(KafkaConfiguration.self, of: made).settings, made.nodeSettings.tasks)
         #expect(kafka.transactions.maximumTimeoutMilliseconds == 3_600_000)
-        #expect(kafka.groups.maximumSessionMilliseconds == 7_200_000)
+        #expect(kafka.groups.maximumSessionMilliseconds == 7_200_000 && kafka.maximumSessionPartitions == 7)
         #expect(tasks.producerExpirationMilliseconds == 5000 && tasks.transactionExpirationMilliseconds == 6000)
         #expect(tasks.expirationCheckMilliseconds == 5000)
         #expect(complaint(Self.minimum + ["--group-max-session-ms", "100"]).contains("group-min-session-ms 6000"))

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastNode
 
 /// Partitions and positions of one consumer, kept between its fetches (KIP-227). Requests and responses then have only
 /// the partitions that have changed.

@@ -201,6 +201,8 @@ package struct SimulationPlan: Sendable {
         settings.snapshotChunkBytes = 256 << random.below(8)
         settings.spaceMilliseconds = 0
         kafka.autoCreateTopics = false
+        // So few that some consumers get no fetch session.
+        kafka.maximumSessionPartitions = 24
         settings.tasks.retentionCheckMilliseconds = 200 << random.below(4)
         settings.tasks.expirationCheckMilliseconds = 500
     }
