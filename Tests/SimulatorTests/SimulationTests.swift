@@ -1,9 +1,9 @@
 import HoldfastBytes
-import HoldfastKafkaGateway
 import HoldfastNode
 import HoldfastSimulatedIO
 import Testing
 
+@testable import HoldfastKafkaGateway
 @testable import HoldfastSimulator
 
 struct SimulationTests {
@@ -19,13 +19,26 @@ struct SimulationTests {
         return (lines.all, result)
     }
 
-    @Test(arguments: [UInt64(3), 21, 34, 1_000_001, 2_000_000]) func theSameSeedGivesTheSameRun(seed: UInt64) {
+    @Test(arguments: [UInt64(3), 21, 34, 1_000_001, 2_000_000, 2_000_002])
+    func theSameSeedGivesTheSameRun(seed: UInt64) {
         let first = transcript(seed)
         let second = transcript(seed)
         #expect(first.lines == second.lines)
         #expect(first.result.eventHash == second.result.eventHash)
         #expect(first.result.violation == nil)
         #expect(first.result.events > 300)
+    }
+
+    @Test func consumersUseFetchSessionsAndFollowers() {
+        var metrics: [KafkaMetrics] = []
+        for seed in stride(from: UInt64(2_000_002), to: 2_000_200, by: 10) {
+            let simulation = Simulation(plan: SimulationPlan(seed: seed))
+            simulation.after(4_000_000) { [unowned simulation] in
+                metrics += simulation.machines.compactMap { $0.kafka?.metrics }
+            }
+            #expect(simulation.run().violation == nil, "seed \(seed)")
+        }
+        #expect(metrics.contains { $0.incrementalFetches > 0 && $0.followerFetchedBytes > 0 })
     }
 
     /// Members join, leave and lose their disks. At the end they are what the operator was told.

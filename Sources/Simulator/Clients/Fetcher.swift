@@ -22,8 +22,9 @@ final class Fetcher {
 
     init(_ client: KafkaClient) {
         self.client = client
-        usesSessions = client.random.chance(perMille: 750)
-        rack = client.random.chance(perMille: 500) ? Self.rack(ofMachine: client.random.below(3)) : ""
+        let isOn = client.simulation.plan.hasSessionsAndRacks
+        usesSessions = isOn && client.random.chance(perMille: 750)
+        rack = isOn && client.random.chance(perMille: 500) ? Self.rack(ofMachine: client.random.below(3)) : ""
     }
 
     static func rack(ofMachine number: Int) -> String { "rack-\(number % 3)" }

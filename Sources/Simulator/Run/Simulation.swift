@@ -213,7 +213,8 @@ package final class Simulation {
         trace.event(now, 2, machine.number, machine.incarnation)
         nemesis.starting(machine, in: self)
         do throws(NodeError) {
-            let advertisement = Advertisement.simulated(machine.id, rack: Fetcher.rack(ofMachine: machine.number))
+            let rack = plan.hasSessionsAndRacks ? Fetcher.rack(ofMachine: machine.number) : ""
+            let advertisement = Advertisement.simulated(machine.id, rack: rack)
             let (node, findings) = try machine.start(plan.settings, over: self, advertisement: advertisement) {
                 [unowned self, unowned machine] in
                 self.scheduleDisk(machine, $0)

@@ -49,6 +49,9 @@ package struct SimulationPlan: Sendable {
     /// Lowest seed whose commit window can be so small that clients wait for their turn to write.
     package static let firstSeedWithSmallWindow: UInt64 = 4_500_000
 
+    /// Whether nodes have racks, and consumers use them and fetch sessions. Lower seeds keep their runs.
+    var hasSessionsAndRacks: Bool { seed >= Self.firstSeedWithRocketMQ && consumers > 0 }
+
     /// Creates the plan of a seed. `withQueues` and `withRocketMQ` add these clients even if the seed has none.
     package init(seed: UInt64, withQueues: Bool = false, withRocketMQ: Bool = false) {
         self.init(drawing: seed)
@@ -202,7 +205,7 @@ package struct SimulationPlan: Sendable {
         settings.spaceMilliseconds = 0
         kafka.autoCreateTopics = false
         // So few that some consumers get no fetch session.
-        kafka.maximumSessionPartitions = 24
+        kafka.maximumSessionPartitions = 8
         settings.tasks.retentionCheckMilliseconds = 200 << random.below(4)
         settings.tasks.expirationCheckMilliseconds = 500
     }

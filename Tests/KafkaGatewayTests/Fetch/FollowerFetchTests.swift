@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastNode
+import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
 import Testing
