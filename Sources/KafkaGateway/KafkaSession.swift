@@ -19,6 +19,7 @@ package final class KafkaSession: ClientSession {
     var recordCheck: RecordCheck?
     let watches = WatchSet()
     var fetchSession: FetchSession?
+    var redirects = RedirectHistory()
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
     /// Parts of the state that a held request needs, and that earlier requests may still change. Empty if none is held.

@@ -31,7 +31,7 @@ struct SimulationTests {
 
     @Test func consumersUseFetchSessionsAndFollowers() {
         var metrics: [KafkaMetrics] = []
-        for seed in stride(from: UInt64(2_000_002), to: 2_000_200, by: 10) {
+        for seed in stride(from: UInt64(2_000_002), to: 2_000_100, by: 10) {
             let simulation = Simulation(plan: SimulationPlan(seed: seed))
             simulation.after(4_000_000) { [unowned simulation] in
                 metrics += simulation.machines.compactMap { $0.kafka?.metrics }

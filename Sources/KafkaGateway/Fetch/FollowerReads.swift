@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastPorts
 
@@ -104,6 +105,41 @@ final class FollowerReads {
         }
         hasReadersUntil = hub.now + Self.lagLimit
         return .follower(leader: gateway.brokerID(of: leader))
+    }
+}
+
+/// Notices a consumer that keeps returning to the leader without progress. It may not know or reach its follower, or
+/// the follower's copy may be damaged. The leader then serves it for a while.
+struct RedirectHistory {
+    private static let maximumReturns = 3
+    private static let pause = Duration.seconds(10)
+    /// Time within which a consumer that returns cannot have waited for records at the follower.
+    private static let quickReturn = Duration.milliseconds(100)
+
+    /// Sum of the offsets in the last redirected fetch, and its time.
+    private var last: (offsets: Int64, time: Instant)?
+    private var returns = 0
+    private(set) var pausedUntil = Instant.zero
+
+    /// Notes a fetch that the leader is about to redirect.
+    mutating func add(_ request: FetchRequest, _ broker: Broker, now: Instant) {
+        let offsets = request.partitions.reduce(0) { $0 &+ $1.fetchOffset }
+        defer { self.last = (offsets, now) }
+        guard let last, last.offsets == offsets, now - last.time < Self.quickReturn || hasRecords(request, broker)
+        else { return returns = 0 }
+        returns += 1
+        if returns == Self.maximumReturns { (returns, pausedUntil) = (0, now + Self.pause) }
+    }
+
+    private func hasRecords(_ request: FetchRequest, _ broker: Broker) -> Bool {
+        request.topics.contains { topic in
+            guard let number = broker.topicNumber(of: topic) else { return false }
+            return request.partitions[topic.partitions].contains { wanted in
+                let key = PartitionKey(topic: number, partition: UInt32(bitPattern: wanted.index))
+                guard let state = broker.partition(key) else { return false }
+                return wanted.fetchOffset < (request.isReadCommitted ? state.lastStableOffset : state.endOffset)
+            }
+        }
     }
 }
 

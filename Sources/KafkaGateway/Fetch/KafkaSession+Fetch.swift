@@ -15,8 +15,11 @@ extension KafkaSession {
         if opens, route.servesRecords, request.replicaId != KafkaGateway.debuggingReplica {
             request.sessionId = gateway.fetchSessions.open(for: self, request, usesIDs: header.hasFetchTopicIDs)
         }
-        // The follower must know that the records before the client's offsets are committed.
-        if case .toFollowers = route { replica.announceCommit() }
+        if case .toFollowers = route {
+            redirects.add(request, gateway.broker, now: gateway.hub.now)
+            // The follower must know that the records before the client's offsets are committed.
+            replica.announceCommit()
+        }
         search(header, request, frame: frame)
     }
 
@@ -52,6 +55,7 @@ extension KafkaSession {
 
     func route(of request: FetchRequest) -> FetchRoute {
         if request.replicaId == KafkaGateway.debuggingReplica { return .own }
+        if replica.leader != nil, gateway.hub.now < redirects.pausedUntil { return .own }
         return gateway.followerReads.route(rack: request.rackId, listener: link.client.listener)
     }
 

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastNode
+import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
@@ -50,6 +51,16 @@ struct FollowerFetchTests {
         }
     }
 
+    @Test func theLeaderServesAConsumerThatKeepsReturning() throws {
+        var request = FetchRequest.one("t", from: 0)
+        request.rackId = "\(follower)"
+        let served = try [0, 500, 500, 500, 500, 10_000].map { (pause: Int) -> Bool in
+            cluster.run(milliseconds: pause)
+            return try !producer.call(request, as: FetchResponse.self).partitions[0].bytes.isEmpty
+        }
+        #expect(served == [false, false, false, true, true, false])
+    }
+
     @Test func onlyTheLeaderReportsErrors() throws {
         #expect(redirects(try fetch(at: follower, from: 5), to: leader))
         #expect(redirects(try fetch(at: follower, "missing"), to: leader))
@@ -85,16 +96,15 @@ struct FollowerFetchTests {
 
     @Test func aFollowerWhoseDiskHangsSendsConsumersBack() throws {
         let nodes = cluster.cluster
-        func runWithoutItsDisk() {
-            for _ in 0..<3500 / nodes.settings.tickMilliseconds {
-                nodes.tick()
-                for member in nodes.members where member.number != follower { while member.queue.runNext() {} }
-                repeat { cluster.turn() } while nodes.network.deliverNext()
-            }
+        // The follower applies entries from memory, until the leader stops sending more.
+        let entries = nodes.settings.raft.maximumInflightAppends + 10
+        for tick in 0..<entries + 3500 / nodes.settings.tickMilliseconds {
+            if tick < entries { try producer.send(.one(.batch(["b"]), to: "t")) }
+            nodes.tick()
+            for member in nodes.members where member.number != follower { while member.queue.runNext() {} }
+            repeat { cluster.turn() } while nodes.network.deliverNext()
         }
-        try producer.send(.one(.batch(["b"]), to: "t"))
-        runWithoutItsDisk()
         #expect(redirects(try fetch(at: follower, meanwhile: cluster.turn), to: leader))
-        #expect(try fetch(at: leader, meanwhile: cluster.turn).values() == ["a", "b"])
+        #expect(try fetch(at: leader, meanwhile: cluster.settle).values().count == entries + 1)
     }
 }
