@@ -105,6 +105,9 @@ struct FollowerFetchTests {
             repeat { cluster.turn() } while nodes.network.deliverNext()
         }
         #expect(redirects(try fetch(at: follower, meanwhile: cluster.turn), to: leader))
-        #expect(try fetch(at: leader, meanwhile: cluster.settle).values().count == entries + 1)
+        let last = try fetch(at: leader, from: Int64(entries))
+        #expect(last.preferredReadReplica == -1)
+        #expect(last.highWatermark == entries + 1)
+        #expect(!last.bytes.isEmpty)
     }
 }
