@@ -68,7 +68,8 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, Dedup, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage, Remedies, RocketMQ, TLS):
+class Bench(Costs, Dedup, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage, Remedies,
+            RocketMQ, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
