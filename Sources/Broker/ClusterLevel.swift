@@ -18,9 +18,11 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let delayedMessages = ClusterLevel(rawValue: 5)
     /// Adds the sessions of queue clients, exclusive queues in the log, and deduplication by message id.
     package static let sessions = ClusterLevel(rawValue: 6)
+    /// Adds batches that several queues share.
+    package static let sharedBatches = ClusterLevel(rawValue: 7)
 
     /// Levels that this build reads and writes.
-    package static let supported = first...sessions
+    package static let supported = first...sharedBatches
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { "\(rawValue)" }
@@ -38,6 +40,8 @@ extension Command {
     package func refusal(at level: ClusterLevel) -> BrokerError? {
         let needed: ClusterLevel =
             switch self {
+            case .queues(.update(let update)) where update.table.hasSharedBatches: .sharedBatches
+            case .records(.replace(let replacement)) where replacement.table.hasSharedBatches: .sharedBatches
             case .queues(.declareExclusive): .sessions
             case .queues(.update(let update)) where !update.sessions.isEmpty: .sessions
             case .records(.expireIDs): .sessions

@@ -34,7 +34,7 @@ extension QueueManager {
         guard isOpen else { return false }
         log.ensureCapacity(for: publication.byteCount)
         var full: [LeaderQueue] = []
-        var headers: [RecordHeader] = []
+        var copies = MessageWriter.Copies()
         var filter = RepeatFilter()
         for id in publication.queues {
             guard let queue = registry.queue(id) else { continue }
@@ -43,11 +43,12 @@ extension QueueManager {
                 continue
             }
             if writer.hasCapacity(in: queue, for: publication.message) {
-                writer.store(publication, &headers, in: queue, id: messageID)
+                writer.store(publication, &copies, in: queue, id: messageID)
             } else {
                 full.append(queue)
             }
         }
+        writer.finish(publication, copies)
         log.record(operation, full.isEmpty ? nil : .refused)
         // The dead letters come last, because they get only the space that is left in the entry.
         for queue in full where queue.settings.overflow == .rejectAndDeadLetter {

@@ -130,6 +130,8 @@ package struct BindingRequest: Equatable, Sendable {
 package struct Publication: Sendable {
     /// Approximate storage overhead of one message, in bytes: record fields, batch header and `ProduceTable` row.
     private static let overhead = 192
+    /// Size in bytes below which a copy costs about as much as a reference to a shared batch.
+    private static let smallBytes = 512
 
     /// Target queues; empty if the message is unroutable.
     package var queues: [QueueID]
@@ -141,6 +143,8 @@ package struct Publication: Sendable {
     /// The message's own time to live, in milliseconds.
     let lifetime: Int64?
     let priority: UInt8?
+    /// Whether the cluster level allows the queues to share one stored copy.
+    var mayShare = false
 
     init(_ message: QueueMessage, _ attributes: MessageAttributes, key: ByteSlice?, to queues: [QueueID]) {
         self.queues = queues
@@ -159,6 +163,15 @@ package struct Publication: Sendable {
             + (key?.count ?? 0) + (history?.count ?? 0) + Self.overhead
     }
 
-    /// Approximate size of all copies, in bytes.
-    package var byteCount: Int { size * queues.count }
+    /// Size that counts for quotas, in bytes. Each queue counts in full: it reads and delivers the message by itself.
+    package var chargedBytes: Int { size * queues.count }
+
+    var isShared: Bool { mayShare && queues.count > 1 }
+    /// Whether the message may be copied even if `isShared`, to keep the batches of its queues whole.
+    var isSmall: Bool { size < Self.smallBytes }
+
+    /// Approximate size in the log for all queues together, in bytes. A small message may need less.
+    package var byteCount: Int {
+        isShared && !isSmall ? size + Self.overhead * (queues.count - 1) : size * queues.count
+    }
 }

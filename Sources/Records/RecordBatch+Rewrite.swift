@@ -9,6 +9,10 @@ extension RecordBatch {
         store(leaderEpoch, at: FieldPosition.partitionLeaderEpoch, in: batch)
     }
 
+    package static func assign(baseOffset: Int64, in batch: ByteSlice) {
+        store(baseOffset, at: FieldPosition.baseOffset, in: batch)
+    }
+
     /// Sets log-append time (KIP-32): attribute bit 3 and the maximum timestamp, which then applies to every record.
     /// `isFromClient` also sets `clientBit`.
     package static func stampAppendTime(_ milliseconds: Int64, in batch: ByteSlice, isFromClient: Bool = false) {

@@ -38,6 +38,7 @@ struct CampaignReport {
     /// `minimum` runs with only Kafka clients. Events of other clients need a tenth as many runs with those clients.
     func missing(afterRuns minimum: Int) -> [FaultClass] {
         coverage.missing.filter {
+            if $0 == .sharedRepaired { return queueRuns >= minimum }
             if FaultClass.rocketMQEvents.contains($0) { return rocketMQRuns >= minimum / 10 }
             return FaultClass.queueEvents.contains($0) ? queueRuns >= minimum / 10 : kafkaRuns >= minimum
         }

@@ -117,6 +117,7 @@ struct CommandCodingTests {
         .queues(.declareExclusive(
             QueueDeclaration(name: Self.name, isDurable: false, isAutoDelete: true, arguments: [:]), .max)),
         .queues(.update(withSessions)),
+        .queues(.update(withSharedBatches)),
         .records(.expireIDs(ids.stamp)),
         .records(.produce(ProduceTable(items: [], ids: ids))),
         .queues(.declareInternal("é")),
@@ -126,7 +127,7 @@ struct CommandCodingTests {
         .access(.setAccessKey(user: "", secret: nil)),
     ]
 
-    @Test(arguments: [2, 3, 4, 5, 6]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
+    @Test(arguments: [2, 3, 4, 5, 6, 7]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
         for released in try FormatFiles.samples("level-\(level)/commands", present: commands.map { $0.encode() }) {
             let command = try Command.decode(released)
             #expect(commands.contains(command) && command.encode() == released)
@@ -195,6 +196,29 @@ struct CommandCodingTests {
         delivery.table.assignPositions(after: delivery.tail.count)
         return delivery
     }()
+
+    /// Queues 5 and 6 share one batch. Queue 5 also has a batch of its own.
+    private static let withSharedBatches: QueueUpdate = {
+        var update = delivery
+        for queue in [5, 6] as [UInt32] {
+            update.table.items.append(
+                ProduceItem(
+                    key: PartitionKey(queue: queue), baseOffset: 3, recordCount: 1, position: 0, length: 80,
+                    maxTimestamp: 8, flags: ProduceItem.logAppendTimeFlag | ProduceItem.sharedFlag))
+        }
+        update.table.assignPositions(after: update.tail.count)
+        return update
+    }()
+
+    @Test func theRowsOfASharedBatchMustAgree() {
+        let changes: [(inout ProduceItem) -> Void] = [{ $0.position += 1 }, { $0.length += 1 }, { $0.recordCount += 1 }]
+        for change in changes {
+            var update = Self.withSharedBatches
+            change(&update.table.items[2])
+            #expect(throws: DecodeError.self) { try Command.decode(update.encode()) }
+        }
+        #expect(Command.queues(.update(Self.withSharedBatches)).refusal(at: .sessions) != nil)
+    }
 
     private static let markedEnd: TransactionEnd = {
         var end = TransactionEnd(name: "t", producer: ProducerIdentity(id: 9, epoch: 4), commits: false, next: .fence)

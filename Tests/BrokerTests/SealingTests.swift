@@ -180,7 +180,7 @@ struct SealingTests {
             #expect(leader.broker.indexSize.rows <= 300)
         }
         #expect(leader.broker.indexSize.checkpoints == 30)
-        #expect(MemoryLayout<IndexCheckpoint>.stride == 40)
+        #expect(MemoryLayout<IndexCheckpoint>.stride == 48)
         #expect(leader.broker.directory.unsealed.isEmpty && leader.broker.lowestUnsealedIndex == nil)
         #expect(leader.broker.lowestLiveIndex.map { $0 < 10 } == true)
         // Deletes whole fences.

@@ -52,10 +52,11 @@ import Testing
         #expect(try writer.readAll(at: member, cluster) == (0..<600).map(value))
         if !isSparse { #expect(try replica.metrics.indexLookUps <= 4 * offsetIndexFiles(member).count) }
         let segments = replica.log.sealedSegments(through: replica.appliedIndex).map(\.last)
-        var live = [Int64](repeating: 0, count: segments.count)
+        var bytes = LiveBytes(lastIndexes: segments)
         for topic in replica.broker.topicNumbers {
-            _ = replica.broker.addLiveBytes(ofTopic: topic, 0..<1, by: segments, to: &live)
+            _ = replica.broker.addLiveBytes(ofTopic: topic, 0..<1, to: &bytes)
         }
+        let live = bytes.bySegment
         if !isSparse { #expect(live.allSatisfy { $0 > 6_000 }, "a full segment must not look empty: \(live)") }
     }
 

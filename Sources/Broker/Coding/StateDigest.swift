@@ -11,6 +11,7 @@ struct StateDigest: Sendable {
         add(UInt64(bitPattern: row.baseOffset))
         add(UInt64(bitPattern: row.maxTimestamp))
         add(UInt64(row.position) << 32 | UInt64(row.length))
+        if row.isShared { add(UInt64(row.shareCount)) }
     }
 
     mutating func add(_ slice: ByteSlice) {

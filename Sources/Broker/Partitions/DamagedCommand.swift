@@ -29,7 +29,18 @@ package enum DamagedCommand {
         else { return nil }
         var (table, batches, lost) = (stored, ByteWriter(capacity: payload.count), [PartitionOffsets]())
         var sum = CRC32C.checksum(payload.slice(0, table.prefixLength + tail.count))
+        guard let shared = SharedBatches(of: stored, in: payload) else { return nil }
         for (row, item) in stored.items.enumerated() {
+            if item.isShared {
+                if shared.intact[item.position] != nil { continue }
+                // An empty batch has its own offsets, so each queue gets one.
+                let empty = RecordBatch.empty(before: item.offsets.upperBound)
+                batches.bytes(empty)
+                lost.append(PartitionOffsets(item.key, item.offsets))
+                table.items[row].flags &= ~ProduceItem.sharedFlag
+                table.items[row].length = UInt32(empty.count)
+                continue
+            }
             guard Int(item.position) + Int(item.length) <= payload.count else { return nil }
             var rest = payload.slice(Int(item.position), Int(item.length))
             let start = batches.count
@@ -54,9 +65,34 @@ package enum DamagedCommand {
             }
             table.items[row].length = UInt32(batches.count - start)
         }
+        for (batch, difference) in shared.all { sum = CRC32C.checksum(batch, continuing: sum) ^ difference }
         guard sum == checksum else { return nil }
         table.assignPositions(after: tail.count)
+        for batch in table.stampPositions(in: shared.intact) { batches.bytes(batch) }
         return (joined(table.encode(kind, tail: tail), batches.finish()), lost)
+    }
+
+    /// Shared batches of a damaged payload.
+    private struct SharedBatches {
+        /// The batches in the order of the payload, each with the bits that damage has flipped in its checksum.
+        var all: [(batch: ByteSlice, difference: UInt32)] = []
+        /// Copies of the undamaged batches, by position.
+        var intact: [UInt32: ByteSlice] = [:]
+
+        /// Fails if the length or format of a batch is damaged.
+        init?(of table: ProduceTable, in payload: ByteSlice) {
+            for rows in table.sharedRows {
+                let item = table.items[rows[rows.startIndex]]
+                guard Int(item.position) + Int(item.length) <= payload.count else { return nil }
+                let batch = payload.slice(Int(item.position), Int(item.length))
+                guard case .success(let header) = Result(catching: { try RecordBatch.framedHeader(batch) }) else {
+                    return nil
+                }
+                let difference = RecordBatch.checksum(of: batch, header) ^ header.crc
+                all.append((batch, difference))
+                if difference == 0 { intact[item.position] = batch.detached() }
+            }
+        }
     }
 
     /// Returns a payload that fills `gaps` with empty batches. Each gap must have fewer than 2^32 offsets.

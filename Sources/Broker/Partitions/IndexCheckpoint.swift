@@ -10,6 +10,8 @@ struct IndexCheckpoint: Hashable, Sendable {
     var maxTimestamp: Int64
     /// Total size of the batches, in bytes.
     var byteCount: Int64
+    /// Part of `byteCount` that counts for other queues, which share batches with this one.
+    var savedBytes: Int64 = 0
 
     init(baseOffset: Int64, index: UInt64, lastIndex: UInt64, maxTimestamp: Int64 = .min, byteCount: Int64 = 0) {
         self.baseOffset = baseOffset
@@ -28,6 +30,7 @@ struct IndexCheckpoint: Hashable, Sendable {
         lastIndex = next.lastIndex
         maxTimestamp = max(maxTimestamp, next.maxTimestamp)
         byteCount += next.byteCount
+        savedBytes += next.savedBytes
     }
 
     mutating func add(_ items: some Collection<PartitionIndex.Item>) {
@@ -35,6 +38,7 @@ struct IndexCheckpoint: Hashable, Sendable {
             lastIndex = max(lastIndex, item.index)
             maxTimestamp = max(maxTimestamp, item.maxTimestamp)
             byteCount += Int64(item.length)
+            savedBytes += item.savedBytes
         }
     }
 }

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastRecords
 
 /// File with the offset index of a log segment (`SegmentOffsetIndex`). Numbers are big-endian:
 ///
@@ -22,6 +23,8 @@ package enum OffsetIndexFile {
     package static let headerSize = 40
     static let slotSize = 32
     static let rowSize = 32
+    /// Bit in the length of a row which marks a shared batch.
+    private static let sharedBit: UInt32 = 1 << 31
 
     package static func encode(_ segment: SegmentOffsetIndex) -> [ByteSlice] {
         let slices = segment.sorted
@@ -60,7 +63,7 @@ package enum OffsetIndexFile {
                 writer.int64(row.baseOffset)
                 writer.int64(row.maxTimestamp)
                 writer.uint32(row.position)
-                writer.uint32(row.length)
+                writer.uint32(row.length | (row.isShared ? sharedBit : 0))
             }
         }
         return writer.finish()
@@ -128,10 +131,12 @@ package enum OffsetIndexFile {
         var offsetIndex = OffsetIndex()
         var last: PartitionIndex.Item?
         for start in stride(from: 0, to: bytes.count, by: rowSize) {
+            let length = bytes.uint32(at: start + 28)
             let row = PartitionIndex.Item(
                 index: bytes.uint64(at: start), baseOffset: bytes.int64(at: start + 8),
                 maxTimestamp: bytes.int64(at: start + 16), position: bytes.uint32(at: start + 24),
-                length: bytes.uint32(at: start + 28))
+                length: length & ~sharedBit, shareCount: length & sharedBit == 0 ? 0 : 1)
+            if row.isShared, row.length < RecordBatchHeader.size { return nil }
             if let last, last.baseOffset >= row.baseOffset || last.index > row.index { return nil }
             offsetIndex.index.restore(row)
             last = row

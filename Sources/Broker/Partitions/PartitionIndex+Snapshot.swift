@@ -1,6 +1,10 @@
 import HoldfastBytes
+import HoldfastRecords
 
 extension PartitionIndex {
+    /// Bit in the encoded size of a checkpoint which says that `IndexCheckpoint.savedBytes` follows.
+    private static let savedBytesBit: UInt64 = 1 << 48
+
     func encode(into snapshot: inout SnapshotWriter) {
         encodeCheckpoints(into: &snapshot)
         snapshot.writer.unsignedVarint(UInt64(itemCount))
@@ -11,7 +15,7 @@ extension PartitionIndex {
                 snapshot.writer.unsignedVarint(UInt64(item.baseOffset - last.baseOffset))
                 snapshot.writer.varint(item.maxTimestamp &- last.maxTimestamp)
                 snapshot.writer.unsignedVarint(UInt64(item.position))
-                snapshot.writer.unsignedVarint(UInt64(item.length))
+                snapshot.writer.unsignedVarint(UInt64(item.shareCount) << 32 | UInt64(item.length))
                 last = item
             }
             snapshot.endChunkIfFull()
@@ -26,7 +30,9 @@ extension PartitionIndex {
             snapshot.writer.unsignedVarint(UInt64(checkpoint.baseOffset - last.baseOffset))
             snapshot.writer.unsignedVarint(checkpoint.lastIndex - checkpoint.index)
             snapshot.writer.varint(checkpoint.maxTimestamp)
-            snapshot.writer.unsignedVarint(UInt64(checkpoint.byteCount))
+            let hasSavedBytes = checkpoint.savedBytes > 0
+            snapshot.writer.unsignedVarint(UInt64(checkpoint.byteCount) | (hasSavedBytes ? Self.savedBytesBit : 0))
+            if hasSavedBytes { snapshot.writer.unsignedVarint(UInt64(checkpoint.savedBytes)) }
             snapshot.endChunkIfFull()
             last = checkpoint
         }
@@ -57,16 +63,18 @@ extension PartitionIndex {
             let (lastIndex, isTooFar) = start.index.addingReportingOverflow(try reader.unsignedVarint())
             if isTooFar || start.index < last.lastIndex { throw .badValue("fence index", -1) }
             let maxTimestamp = try reader.varint()
-            let byteCount = try reader.unsignedVarint()
-            guard let byteCount = Int64(exactly: byteCount), byteCount <= Int64.max >> 16 else {
-                throw .badValue("fence bytes", -1)
-            }
+            let size = try reader.unsignedVarint()
+            let savedBytes = size & Self.savedBytesBit == 0 ? 0 : try reader.unsignedVarint()
+            guard let byteCount = Int64(exactly: size & ~Self.savedBytesBit), byteCount <= Int64.max >> 16,
+                savedBytes <= byteCount
+            else { throw .badValue("fence bytes", -1) }
             if start.offset <= last.baseOffset || start.offset >= end {
                 throw .badValue("fence offset", start.offset)
             }
-            let checkpoint = IndexCheckpoint(
+            var checkpoint = IndexCheckpoint(
                 baseOffset: start.offset, index: start.index, lastIndex: lastIndex, maxTimestamp: maxTimestamp,
                 byteCount: byteCount)
+            checkpoint.savedBytes = Int64(savedBytes)
             let (_, overflow) = self.byteCount.addingReportingOverflow(byteCount)
             if overflow { throw .badValue("fence bytes", byteCount) }
             restore(checkpoint)
@@ -102,12 +110,13 @@ extension PartitionIndex {
         let start = try rowStart(afterIndex: last.index, offset: last.baseOffset, &reader)
         let maxTimestamp = last.maxTimestamp &+ (try reader.varint())
         let position = try reader.unsignedVarint()
-        let length = try reader.unsignedVarint()
-        guard let position = UInt32(exactly: position), let length = UInt32(exactly: length) else {
-            throw .badValue("position", -1)
-        }
+        let size = try reader.unsignedVarint()
+        let length = UInt32(truncatingIfNeeded: size)
+        guard let position = UInt32(exactly: position), let shareCount = UInt16(exactly: size >> 32),
+            shareCount == 0 || length >= RecordBatchHeader.size
+        else { throw .badValue("position", -1) }
         return Item(
             index: start.index, baseOffset: start.offset, maxTimestamp: maxTimestamp, position: position,
-            length: length)
+            length: length, shareCount: shareCount)
     }
 }

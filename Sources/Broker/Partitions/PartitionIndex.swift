@@ -11,6 +11,17 @@ package struct PartitionIndex: Sendable {
         var maxTimestamp: Int64
         var position: UInt32
         var length: UInt32
+        /// See `ProduceItem.shareCount`. Index files keep only whether it is above 0.
+        var shareCount: UInt16 = 0
+
+        var isShared: Bool { shareCount > 0 }
+
+        /// Part of `length` that counts for the other queues of a shared batch; at least 1 if there are any. The
+        /// queue's own share includes its table row: the rows of a small batch may be most of the entry.
+        var savedBytes: Int64 {
+            guard shareCount > 1 else { return 0 }
+            return max(Int64(length) - Int64(length) / Int64(shareCount) - Int64(ProduceItem.encodedSize), 1)
+        }
     }
 
     struct Chunk: Sendable {
@@ -47,7 +58,7 @@ package struct PartitionIndex: Sendable {
         }
         let length = Int(last.length) + Int(item.length)
         if merges, last.index == item.index, Int(last.position) + Int(last.length) == Int(item.position),
-            length <= Self.mergedBytes
+            length <= Self.mergedBytes, !last.isShared, !item.isShared
         {
             chunks[lastChunk].items[lastItem].length = UInt32(length)
             chunks[lastChunk].items[lastItem].maxTimestamp = max(last.maxTimestamp, item.maxTimestamp)
@@ -109,7 +120,7 @@ package struct PartitionIndex: Sendable {
             advance(&cursor)
             let next = self.item(at: cursor)?.baseOffset ?? end
             if ranges.count > firstNew, let last = ranges.last, last.index == item.index,
-                last.position + last.length == Int(item.position)
+                last.position + last.length == Int(item.position), !last.isShared, !item.isShared
             {
                 ranges[ranges.count - 1].length += Int(item.length)
                 ranges[ranges.count - 1].nextOffset = next
@@ -159,6 +170,6 @@ package struct PartitionIndex: Sendable {
     private func range(_ item: Item, next: Int64) -> StoredRange {
         StoredRange(
             index: item.index, position: Int(item.position), length: Int(item.length), baseOffset: item.baseOffset,
-            nextOffset: next, maxTimestamp: item.maxTimestamp)
+            nextOffset: next, maxTimestamp: item.maxTimestamp, isShared: item.isShared)
     }
 }

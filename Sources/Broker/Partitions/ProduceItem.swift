@@ -14,6 +14,8 @@ package struct ProduceItem: Hashable, Sendable {
     package static let markerFlag: UInt8 = 8
     /// Flag: the batch adds its partition to its producer's transaction, and may begin that transaction (KIP-890).
     package static let joinsTransactionFlag: UInt8 = 16
+    /// Flag: the row describes one shared batch. See `ProduceTable+Sharing.swift`.
+    package static let sharedFlag: UInt8 = 32
 
     package var key: PartitionKey
     package var baseOffset: Int64
@@ -27,7 +29,10 @@ package struct ProduceItem: Hashable, Sendable {
     package var producerEpoch: Int16
     package var baseSequence: Int32
     package var flags: UInt8
+    /// Number of the table's rows for the same shared batch; 0 if the batches are not shared. It is not encoded.
+    var shareCount: UInt16 = 0
 
+    package var isShared: Bool { flags & Self.sharedFlag != 0 }
     package var isIdempotent: Bool { producerId >= 0 }
     package var isTransactional: Bool { flags & Self.transactionalFlag != 0 }
 

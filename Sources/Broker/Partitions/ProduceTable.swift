@@ -41,10 +41,11 @@ package struct ProduceTable: Equatable, Sendable {
     /// Sets the position in each row. The batches are contiguous, and begin `tailLength` bytes after the table.
     mutating func assignPositions(after tailLength: Int) {
         var position = prefixLength + tailLength
-        for row in items.indices {
+        for row in items.indices where !items[row].isShared {
             items[row].position = UInt32(position)
             position += Int(items[row].length)
         }
+        assignSharedPositions(from: position)
     }
 
     func encode() -> ByteSlice { encode(.produce, tail: .empty) }
@@ -87,14 +88,19 @@ package struct ProduceTable: Equatable, Sendable {
         let ids = flaggedCount & idsBit == 0 ? nil : try LoggedIDs(from: &tail)
         var items: [ProduceItem] = []
         items.reserveCapacity(count)
+        let allowsSharing = payload[0] == Kind.queueUpdate.rawValue || payload[0] == Kind.replacement.rawValue
         var position = prefixLength
         for row in 0..<count {
             let item = try ProduceItem(payload, at: headerSize + row * ProduceItem.encodedSize)
+            items.append(item)
+            if item.isShared, allowsSharing { continue }
+            if item.isShared { throw .badValue("flags", Int64(item.flags)) }
             if Int(item.position) != position { throw .badValue("position", Int64(item.position)) }
             position += Int(item.length)
             if item.length == 0 || position > Int(UInt32.max) { throw .badValue("length", Int64(item.length)) }
-            items.append(item)
         }
-        return (ProduceTable(items: items, ids: ids), try tail.bytes(tail.remaining))
+        var table = ProduceTable(items: items, ids: ids)
+        if allowsSharing { try table.countShares(from: position) }
+        return (table, try tail.bytes(tail.remaining))
     }
 }

@@ -1,3 +1,6 @@
+import HoldfastBytes
+import HoldfastRecords
+
 /// Batches of one partition that directly follow each other in one log entry.
 package struct StoredRange: Hashable, Sendable {
     package var index: UInt64
@@ -8,4 +11,14 @@ package struct StoredRange: Hashable, Sendable {
     package var baseOffset: Int64
     package var nextOffset: Int64
     package var maxTimestamp: Int64
+    /// Whether the range is one shared batch. Its stored bytes lack the base offset, which differs between its queues.
+    package var isShared = false
+
+    /// Returns the batches as consumers get them. `stored` has the range's bytes from the log.
+    package func batches(in stored: ByteSlice) -> ByteSlice {
+        guard isShared else { return stored }
+        let batch = stored.detached()
+        RecordBatch.assign(baseOffset: baseOffset, in: batch)
+        return batch
+    }
 }

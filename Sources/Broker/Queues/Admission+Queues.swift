@@ -5,14 +5,17 @@ import HoldfastRecords
 /// with log-append time, so they are not validated.
 package struct QueueBatch: Sendable {
     package let key: PartitionKey
-    let bytes: ByteSlice
+    package var bytes: ByteSlice
     /// Ids that the records have reserved (`PendingIDs.reserve`).
     let ids: [RecordID]
+    /// Number of the shared batch within its entry; nil if the batch is not shared. A queue's numbers must ascend.
+    package let sharedNumber: UInt32?
 
-    package init(_ key: PartitionKey, bytes: ByteSlice, ids: [RecordID] = []) {
+    package init(_ key: PartitionKey, bytes: ByteSlice, ids: [RecordID] = [], sharedNumber: UInt32? = nil) {
         self.key = key
         self.bytes = bytes
         self.ids = ids
+        self.sharedNumber = sharedNumber
     }
 }
 
@@ -30,6 +33,7 @@ extension Admission {
         update.sessions = sessions
         var payload: [ByteSlice] = [.empty]
         var touched: [Int] = []
+        var shared: [UInt32: ByteSlice] = [:]
         for batch in batches {
             let key = batch.key
             let base = endOffset(of: key, broker)
@@ -40,9 +44,10 @@ extension Admission {
             RecordBatch.assign(baseOffset: base, leaderEpoch: leaderEpoch, in: batch.bytes)
             update.table.items.append(
                 ProduceItem(
-                    key: key, baseOffset: base, recordCount: count, position: 0, length: UInt32(batch.bytes.count),
-                    maxTimestamp: RecordBatchFields(batch.bytes).maxTimestamp, flags: ProduceItem.logAppendTimeFlag))
-            payload.append(batch.bytes)
+                    key: key, baseOffset: base, recordCount: count, position: batch.sharedNumber ?? 0,
+                    length: UInt32(batch.bytes.count), maxTimestamp: RecordBatchFields(batch.bytes).maxTimestamp,
+                    flags: ProduceItem.logAppendTimeFlag | (batch.sharedNumber == nil ? 0 : ProduceItem.sharedFlag)))
+            if let number = batch.sharedNumber { shared[number] = batch.bytes } else { payload.append(batch.bytes) }
             pending[pendingIndex].isCurrent = true
             pending[pendingIndex].endOffset = base + Int64(count)
             if touched.last != pendingIndex { touched.append(pendingIndex) }
@@ -50,6 +55,7 @@ extension Admission {
         update.table.ids = ids.seal(index: index)
         let fields = update.tail
         update.table.assignPositions(after: fields.count)
+        payload += update.table.stampPositions(in: shared)
         payload[0] = update.table.encode(.queueUpdate, tail: fields)
         for pendingIndex in touched { pending[pendingIndex].onSealed(index) }
         sealed.append(Sealed(index: index, pendingIndexes: touched))

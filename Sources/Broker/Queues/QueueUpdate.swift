@@ -56,7 +56,8 @@ package struct QueueUpdate: Equatable, Sendable {
     /// Decodes the command. Reads only the part of `payload` before the first batch.
     init(payload: ByteSlice) throws(DecodeError) {
         let (table, tail) = try ProduceTable.decode(payload)
-        for item in table.items where item.isIdempotent || item.flags != ProduceItem.logAppendTimeFlag {
+        for item in table.items
+        where item.isIdempotent || item.flags & ~ProduceItem.sharedFlag != ProduceItem.logAppendTimeFlag {
             throw .badValue("flags", Int64(item.flags))
         }
         var reader = ByteReader(tail)

@@ -11,19 +11,17 @@ extension Broker {
         package let generation: UInt64
     }
 
-    /// Adds to `bytes`, for each log segment, the number of bytes that these partitions still need. `lastIndexes` has
-    /// the last log index of each segment, ascending. Returns the number of `BatchGroup`s scanned, as a measure of the
-    /// cost.
-    package func addLiveBytes(
-        ofTopic number: UInt32, _ partitions: Range<Int>, by lastIndexes: [UInt64], to bytes: inout [Int64]
-    ) -> Int {
+    /// Adds the bytes that these partitions still need. Returns the number of `BatchGroup`s scanned, as a measure of
+    /// the cost.
+    package func addLiveBytes(ofTopic number: UInt32, _ partitions: Range<Int>, to bytes: inout LiveBytes) -> Int {
         guard let slot = directory.slot(number) else { return 0 }
         var groupCount = 0
         let settled = directory.topics[slot].queue?.settled
         for position in directory.topics[slot].partitions.indices.clamped(to: partitions) {
+            let key = PartitionKey(topic: number, partition: UInt32(position))
             directory.topics[slot].partitions[position].forEachBatchGroup { group in
                 groupCount += 1
-                group.spread(group.bytes(but: settled), by: lastIndexes, over: &bytes)
+                bytes.add(group.bytes(but: settled), of: group, in: key)
                 return true
             }
         }
@@ -41,16 +39,31 @@ extension Broker {
 
     /// Finds records of the partition that are in log entries up to `index`, and can be copied; nil if there are none.
     package func movable(_ key: PartitionKey, within index: UInt64) -> RelocationRange? {
-        guard let state = partition(key) else { return nil }
-        let numbers = (0..<state.runCount).reversed()
-        for number in numbers {
+        movableRuns(key, within: index).last
+    }
+
+    /// Like `movable`, but returns the records of all runs (`MovedRun`), by ascending offsets.
+    package func movableRuns(_ key: PartitionKey, within index: UInt64) -> [RelocationRange] {
+        guard let state = partition(key) else { return [] }
+        return (0..<state.runCount).compactMap { number in
             let start = number == 0 ? state.logStartOffset : state.moved[number - 1].endOffset
             let end = min(state.run(number).end(within: index, end: state.runEnd(number)), state.lastStableOffset)
             if end > start, number > 0 || state.canAddMovedRun {
                 return RelocationRange(key: key, from: start, end: end, generation: state.generation)
             }
+            return nil
         }
-        return nil
+    }
+
+    /// Last log entry whose batches must move before the partition needs no entry up to `index`. It may be a later one,
+    /// because an `IndexCheckpoint` keeps its first entry until all its batches have moved.
+    package func lastIndexToMove(_ key: PartitionKey, within index: UInt64) -> UInt64 {
+        guard let state = partition(key) else { return index }
+        return (0..<state.runCount).reduce(index) { last, number in
+            let checkpoints = state.run(number).checkpoints
+            let count = checkpoints.lowerBound { $0.index <= index }
+            return count == 0 ? last : max(last, checkpoints[count - 1].lastIndex)
+        }
     }
 
     /// Returns those of the topic's `partitions` that are fragmented into too many runs (`MovedRun`).
@@ -71,18 +84,6 @@ extension Broker {
 }
 
 extension PartitionState.BatchGroup {
-    /// Distributes `count` bytes over the log segments, in proportion to this group's log entries in each. Rounds up.
-    fileprivate func spread(_ count: Int64, by lastIndexes: [UInt64], over bytes: inout [Int64]) {
-        let entries = Int128(lastIndex - firstIndex + 1)
-        var (segment, added) = (lastIndexes.lowerBound { $0 < firstIndex }, Int64(0))
-        while segment < bytes.count, added < count {
-            let covered = Int128(min(lastIndexes[segment], lastIndex) - firstIndex + 1)
-            let due = Int64((Int128(count) * covered + entries - 1) / entries)
-            bytes[segment] = bytes[segment].saturatingAdding(due - added)
-            (segment, added) = (segment + 1, due)
-        }
-    }
-
     /// Estimates the bytes of the records that are not `settled`. The result is at least 1: even a fully settled group
     /// must be moved before its segment can be deleted.
     fileprivate func bytes(but settled: OffsetRanges?) -> Int64 {

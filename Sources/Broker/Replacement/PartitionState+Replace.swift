@@ -75,6 +75,8 @@ extension PartitionState {
         var lastIndex: UInt64
         var maxTimestamp: Int64
         var byteCount: Int64
+        /// Part of `byteCount` that counts for other queues, which share batches with this one.
+        var savedBytes: Int64
     }
 
     func forEachBatchGroup(_ body: (BatchGroup) -> Bool) {
@@ -89,8 +91,8 @@ extension PartitionIndex {
             let next = number + 1 < checkpoints.count ? checkpoints[number + 1].baseOffset : firstRow
             let group = PartitionState.BatchGroup(
                 baseOffset: checkpoint.baseOffset, endOffset: next, firstIndex: checkpoint.index,
-                lastIndex: checkpoint.lastIndex,
-                maxTimestamp: checkpoint.maxTimestamp, byteCount: checkpoint.byteCount)
+                lastIndex: checkpoint.lastIndex, maxTimestamp: checkpoint.maxTimestamp, byteCount: checkpoint.byteCount,
+                savedBytes: checkpoint.savedBytes)
             if !body(group) { return false }
         }
         var before: Item?
@@ -108,6 +110,6 @@ extension PartitionState.BatchGroup {
     fileprivate init(_ item: PartitionIndex.Item, endOffset: Int64) {
         self.init(
             baseOffset: item.baseOffset, endOffset: endOffset, firstIndex: item.index, lastIndex: item.index,
-            maxTimestamp: item.maxTimestamp, byteCount: Int64(item.length))
+            maxTimestamp: item.maxTimestamp, byteCount: Int64(item.length), savedBytes: item.savedBytes)
     }
 }

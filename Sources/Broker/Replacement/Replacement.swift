@@ -65,13 +65,13 @@ package struct Replacement: Equatable, Sendable {
     package let parts: [Part]
     package let table: ProduceTable
 
-    /// Creates the command. `rows` has the table rows of all parts, in order, with positions from the first batch on.
+    /// Creates the command. `rows` has the table rows of all parts, in order. The position in the row of a shared
+    /// batch is a number that orders the shared batches. Other positions are ignored.
     package init(parts: [Part], rows: [ProduceItem]) {
         self.parts = parts
         let tail = Self.encode(parts).count
         var table = ProduceTable(items: rows)
-        let first = UInt32(table.prefixLength + tail)
-        for row in table.items.indices { table.items[row].position += first }
+        table.assignPositions(after: tail)
         self.table = table
     }
 

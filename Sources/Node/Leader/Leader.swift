@@ -169,6 +169,11 @@ package final class Leader {
     ) -> AppendResult {
         abortReplacedTransactions()
         stampIDs()
+        var stored: Set<UInt32> = []
+        for batch in batches {
+            guard let number = batch.sharedNumber, !stored.insert(number).inserted else { continue }
+            context.metrics.sharedBytes += UInt64(batch.bytes.count)
+        }
         return appendInOrder(waiter, 0) {
             admission.updateQueues(batches, steps, sessions: sessions, index: $0, broker: machine.broker)
         }

@@ -113,6 +113,19 @@ final class LogReader {
         withPositions(of: uncached([range])) { [unowned self] _ in readLocated(range, respond) }
     }
 
+    /// Like `read`, but reads the whole payload of the entry that has `range`, as it is stored.
+    func readPayload(around range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) {
+        withPositions(of: uncached([range])) { [unowned self] _ in
+            let cached = storage.cache.entry(range.index)?.payload.reduce(0) { $0 + $1.count }
+            guard let length = cached ?? storage.log.location(of: range.index)?.payloadLength,
+                range.position + range.length <= length
+            else { return respond(nil) }
+            var whole = range
+            (whole.position, whole.length, whole.isShared) = (0, length, false)
+            readLocated(whole, respond)
+        }
+    }
+
     /// Reads the timestamp of entry `index`, in milliseconds since 1970. `respond` gets nil if the entry is deleted or
     /// unreadable.
     func readTime(ofEntry index: UInt64, _ respond: @escaping (Int64?) -> Void) {
@@ -136,25 +149,28 @@ final class LogReader {
                 guard let bytes, storage.log.holds(location), Self.isIntact(bytes, range) else {
                     return read(range, respond)
                 }
-                respond(bytes)
+                respond(range.batches(in: bytes))
             }
         }
     }
 
     /// Whether `bytes` are batches with right checksums that have all offsets of `range`, one after the other.
     private static func isIntact(_ bytes: ByteSlice, _ range: StoredRange) -> Bool {
-        var (rest, next) = (bytes, range.baseOffset)
+        // A shared batch has its position in place of the base offset. Its timestamp tells it from an older entry's.
+        let base = range.isShared ? Int64(range.position) : range.baseOffset
+        var (rest, next) = (bytes, base)
         do throws(RecordError) {
             while !rest.isEmpty {
                 let header = try RecordBatch.framedHeader(rest)
                 try RecordBatch.validateStored(rest)
                 guard header.baseOffset == next else { return false }
+                if range.isShared, header.maxTimestamp != range.maxTimestamp { return false }
                 (rest, next) = (rest.dropFirst(header.totalLength), header.lastOffset &+ 1)
             }
         } catch {
             return false
         }
-        return next == range.nextOffset
+        return next &- base == range.nextOffset - range.baseOffset
     }
 
     private func readLocated(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) {
@@ -167,7 +183,7 @@ final class LogReader {
                     suspect(location.index)
                     return respond(nil)
                 }
-                respond(payload.slice(range.position, range.length))
+                respond(range.batches(in: payload.slice(range.position, range.length)))
             }
         }
         guard let pieces = read.pieces(of: 0..<1) else { return respond(nil) }

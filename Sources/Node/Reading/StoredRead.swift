@@ -31,7 +31,18 @@ package final class StoredRead {
 
     init(_ ranges: [StoredRange]) { self.ranges = ranges }
 
+    /// Adds the base offset of a shared batch, which is its first field. Returns the part of the range that remains.
+    private func appendBaseOffset(of range: StoredRange) -> StoredRange {
+        guard range.isShared else { return range }
+        var (writer, rest) = (ByteWriter(capacity: 8), range)
+        writer.int64(range.baseOffset)
+        (rest.position, rest.length) = (range.position + writer.count, range.length - writer.count)
+        found.append(.memory(writer.finish()))
+        return rest
+    }
+
     func append(_ payload: [ByteSlice], of range: StoredRange) {
+        let range = appendBaseOffset(of: range)
         var skip = range.position
         var wanted = range.length
         for piece in payload {
@@ -50,6 +61,7 @@ package final class StoredRead {
     }
 
     func append(_ location: EntryLocation, of range: StoredRange) {
+        let range = appendBaseOffset(of: range)
         let offset = location.payloadOffset + UInt64(range.position)
         found.append(.file(location.file, offset: offset, length: range.length))
         ends.append(found.count)

@@ -22,11 +22,13 @@ final class Relocation: RewriteTask {
     private var movedBytes = 0
 
     /// Creates a task that moves all live batches out of the entries up to `end`, so that their segments can be
-    /// deleted.
-    static func emptyingSegments(through end: UInt64, _ rewriter: Rewriter, _ replica: Replica) -> Relocation {
+    /// deleted. It leaves the queues in `sharing` to `SharedRelocation`.
+    static func emptyingSegments(
+        through end: UInt64, except sharing: Set<PartitionKey>, _ rewriter: Rewriter, _ replica: Replica
+    ) -> Relocation {
         let broker = replica.broker
         let keys = broker.storedTopicNumbers.flatMap { broker.partitions(ofTopic: $0, within: end) }
-        return Relocation(rewriter, replica, keys) { $0.movable($1, within: end) }
+        return Relocation(rewriter, replica, keys.filter { !sharing.contains($0) }) { $0.movable($1, within: end) }
     }
 
     /// Creates a task that defragments partitions: it moves their scattered runs of batches together.
@@ -135,7 +137,7 @@ final class Relocation: RewriteTask {
 extension RangeReader.Stretch {
     /// Rows for the batches that end at or after `start`, without the batches that have only `disposable` offsets. If
     /// the last batch is dropped, an empty batch replaces it. Nil if a batch is malformed.
-    fileprivate func rows(from start: Int64, without disposable: OffsetRanges) -> [RewrittenRow]? {
+    func rows(from start: Int64, without disposable: OffsetRanges) -> [RewrittenRow]? {
         var isLastLeftOut = false
         var rows: [RewrittenRow] = []
         let isReadable = forEachBatch { batch, header in
@@ -153,7 +155,7 @@ extension RangeReader.Stretch {
 }
 
 extension RewrittenRow {
-    fileprivate init(emptyBefore nextOffset: Int64) {
+    init(emptyBefore nextOffset: Int64) {
         let batch = RecordBatch.empty(before: nextOffset)
         self.init(pieces: [batch], byteCount: batch.count, nextOffset: nextOffset, maxTimestamp: -1)
     }

@@ -29,6 +29,20 @@ struct ReplacementStep {
             byteCount += row.byteCount
             rows.add(row)
         }
+
+        /// Adds the shared batch of `range`. Its row must not cover any other offsets.
+        mutating func append(shared batch: ByteSlice, of range: StoredRange, number: UInt32) {
+            fill(upTo: range.baseOffset)
+            append(
+                RewrittenRow(
+                    pieces: [batch], byteCount: batch.count, nextOffset: range.nextOffset,
+                    maxTimestamp: range.maxTimestamp, sharedNumber: number))
+        }
+
+        /// Adds an empty batch if the rows end before `offset`.
+        mutating func fill(upTo offset: Int64) {
+            if rows.last?.nextOffset ?? baseOffset < offset { append(RewrittenRow(emptyBefore: offset)) }
+        }
     }
 
     private static let maximumParts = 1_000
@@ -36,6 +50,7 @@ struct ReplacementStep {
     private(set) var parts: [Replacement.Part] = []
     private var rows: [ProduceItem] = []
     private var batches: [ByteSlice] = []
+    private var sharedBatches: [UInt32: ByteSlice] = [:]
     private(set) var byteCount = 0
 
     var isEmpty: Bool { parts.isEmpty }
@@ -55,9 +70,14 @@ struct ReplacementStep {
             rows.append(
                 ProduceItem(
                     key: part.key, baseOffset: base, recordCount: UInt32(row.nextOffset - base),
-                    position: UInt32(byteCount), length: UInt32(row.byteCount), maxTimestamp: row.maxTimestamp))
-            byteCount += row.byteCount
-            batches += row.pieces
+                    position: row.sharedNumber ?? 0, length: UInt32(row.byteCount), maxTimestamp: row.maxTimestamp,
+                    flags: row.sharedNumber == nil ? 0 : ProduceItem.sharedFlag))
+            if let number = row.sharedNumber {
+                if sharedBatches.updateValue(row.pieces[0], forKey: number) == nil { byteCount += row.byteCount }
+            } else {
+                byteCount += row.byteCount
+                batches += row.pieces
+            }
             base = row.nextOffset
         }
     }
@@ -65,6 +85,7 @@ struct ReplacementStep {
     /// Returns the contents of the log entry, and begins a new step.
     mutating func take() -> (replacement: Replacement, batches: [ByteSlice]) {
         defer { self = ReplacementStep() }
-        return (Replacement(parts: parts, rows: rows), batches)
+        let replacement = Replacement(parts: parts, rows: rows)
+        return (replacement, batches + replacement.table.stampPositions(in: sharedBatches))
     }
 }

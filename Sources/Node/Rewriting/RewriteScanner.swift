@@ -10,8 +10,7 @@ struct RewriteScanner {
 
     /// Last entry and size of each sealed segment, oldest first.
     private let segments: [(last: UInt64, bytes: UInt64)]
-    private let lastIndexes: [UInt64]
-    private var liveBytes: [Int64]
+    private(set) var liveBytes: LiveBytes
     private let topics: [UInt32]
     private var topic = 0
     private var partition = 0
@@ -24,8 +23,7 @@ struct RewriteScanner {
 
     init(_ replica: Replica) {
         segments = replica.log.sealedSegments(through: replica.appliedIndex)
-        lastIndexes = segments.map(\.last)
-        liveBytes = Array(repeating: 0, count: segments.count)
+        liveBytes = LiveBytes(lastIndexes: segments.map(\.last))
         topics = replica.broker.storedTopicNumbers
         time = replica.settings.isSpool ? nil : replica.clusterClock.agreedMilliseconds
     }
@@ -47,7 +45,7 @@ struct RewriteScanner {
 
     private mutating func scan(_ broker: Broker, _ partitions: Range<Int>) -> Int {
         let number = topics[topic]
-        let pieces = broker.addLiveBytes(ofTopic: number, partitions, by: lastIndexes, to: &liveBytes)
+        let pieces = broker.addLiveBytes(ofTopic: number, partitions, to: &liveBytes)
         if let time { cleanings += broker.cleanings(ofTopic: number, partitions, at: time) }
         fragmented += broker.fragmented(ofTopic: number, partitions)
         return pieces
@@ -59,7 +57,7 @@ struct RewriteScanner {
         var live: Int64 = 0
         var total: UInt64 = 0
         var end: UInt64?
-        for (segment, bytes) in zip(segments.prefix(maximum), liveBytes) {
+        for (segment, bytes) in zip(segments.prefix(maximum), liveBytes.bySegment) {
             live = live.saturatingAdding(bytes)
             total += segment.bytes
             if live > 0, UInt64(live) <= total / 100 * UInt64(replica.settings.rewriteLivePercent) {

@@ -22,7 +22,9 @@ final class Rewriter: CommitWaiter {
     private enum Plan {
         case merge([PartitionKey])
         case clean(Broker.CleaningPlan)
-        case empty(through: UInt64)
+        case empty(through: UInt64, except: Set<PartitionKey>)
+        case mergeShared([PartitionKey])
+        case emptyShared([PartitionKey], through: UInt64)
     }
 
     init(_ leader: Leader, _ replica: Replica, _ schedule: TaskSchedule) {
@@ -65,12 +67,18 @@ final class Rewriter: CommitWaiter {
         guard scanner?.step(replica) == true, let finished = scanner else { return }
         scanner = nil
         schedule.rewrite = now + .milliseconds(replica.settings.rewriteCheckMilliseconds)
+        let sharing = Set(finished.liveBytes.sharingQueues)
         if !isDiskLow {
-            if !finished.fragmented.isEmpty { plans.append(.merge(finished.fragmented)) }
+            let shared = finished.fragmented.filter(sharing.contains)
+            let unshared = finished.fragmented.filter { !sharing.contains($0) }
+            if !unshared.isEmpty { plans.append(.merge(unshared)) }
+            if !shared.isEmpty { plans.append(.mergeShared(shared)) }
             plans += finished.cleanings.sorted { $0.dirtyBytes > $1.dirtyBytes }.map { .clean($0) }
         }
         let sparseEnd = finished.sparseEnd(replica, segments: isDiskLow ? 1 : .max)
-        if let sparseEnd { plans.append(.empty(through: sparseEnd)) }
+        guard let sparseEnd else { return }
+        plans.append(.empty(through: sparseEnd, except: sharing))
+        if !sharing.isEmpty { plans.append(.emptyShared(finished.liveBytes.sharingQueues, through: sparseEnd)) }
     }
 
     private func beginNext() {
@@ -83,7 +91,11 @@ final class Rewriter: CommitWaiter {
                 let plan = replica.broker.cleaning(of: plan.key, at: time)
             else { return }
             task = Cleaning(self, replica, plan)
-        case .empty(let end): task = Relocation.emptyingSegments(through: end, self, replica)
+        case .empty(let end, let sharing):
+            task = Relocation.emptyingSegments(through: end, except: sharing, self, replica)
+        case .mergeShared(let keys): task = SharedRelocation.merging(keys, self, replica)
+        case .emptyShared(let keys, let end):
+            task = SharedRelocation.emptyingSegments(through: end, of: keys, self, replica)
         }
         current = task
         task.proceed()

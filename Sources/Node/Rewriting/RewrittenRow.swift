@@ -8,9 +8,12 @@ struct RewrittenRow: Sendable {
     var byteCount: Int
     var nextOffset: Int64
     var maxTimestamp: Int64
+    /// Number of the shared batch that is the row's only piece; nil if the batches are not shared.
+    var sharedNumber: UInt32?
 
     /// Adds the batches of `next` to this row if the row stays small. Otherwise changes nothing, and returns false.
     mutating func join(_ next: RewrittenRow) -> Bool {
+        guard sharedNumber == nil, next.sharedNumber == nil else { return false }
         guard byteCount + next.byteCount <= PartitionIndex.mergedBytes else { return false }
         pieces += next.pieces
         byteCount += next.byteCount

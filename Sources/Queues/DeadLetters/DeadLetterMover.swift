@@ -109,7 +109,7 @@ final class DeadLetterMover {
         let letter = DeadLetter(publication.message, history: publication.history, format: context.environment.format)
         guard !context.isBudgetSpent || publication.queues.count == 1,
             case .store(let letter, let targets, nil) = decide(letter, of: queue, .maximumLength, isConverted: true),
-            log.pendingBytes + targets.count * letter.size <= context.settings.maximumQueueEntryBytes
+            log.pendingBytes + address(letter, to: targets).byteCount <= context.settings.maximumQueueEntryBytes
         else { return monitor.countDrop(.maximumLength, in: queue) }
         writer.store(accept(letter, of: queue, for: targets, nil))
     }
@@ -169,8 +169,11 @@ final class DeadLetterMover {
         let visited = Set(letter.history.visited)
         let unvisited = found.queues.compactMap(registry.queue).filter { !visited.contains($0.name.name) }
         let copies = Int(letter.history.copies) * unvisited.count
-        let fitting = context.settings.maximumQueueEntryBytes / letter.size
-        if unvisited.count > 1, copies > min(context.settings.maximumQueuesPerMessage, fitting) {
+        let publication = address(letter, to: unvisited)
+        let fitting = context.settings.maximumQueueEntryBytes / publication.size
+        let isTooLarge =
+            publication.isShared ? publication.byteCount > context.settings.maximumQueueEntryBytes : copies > fitting
+        if unvisited.count > 1, copies > context.settings.maximumQueuesPerMessage || isTooLarge {
             return ([], .tooCostly)
         }
         if fitting == 0 { return ([], .tooCostly) }
@@ -178,6 +181,12 @@ final class DeadLetterMover {
         let available = unvisited.filter { writer.hasCapacity(in: $0, for: letter.message) }
         let needsAll = reason.isLimit && queue.settings.isAtLeastOnce
         return (needsAll && available.count < unvisited.count ? [] : available, .targetFull)
+    }
+
+    private func address(_ letter: DeadLetter, to targets: [LeaderQueue]) -> Publication {
+        var publication = letter.publication(to: targets.map(\.id))
+        publication.mayShare = context.broker.level >= .sharedBatches
+        return publication
     }
 
     /// Checks a dead letter like a client's publish: its size, the free disk space and the quota.
@@ -196,8 +205,8 @@ final class DeadLetterMover {
     ) -> Publication {
         var letter = letter
         letter.history.copies *= UInt32(targets.count)
-        let publication = letter.publication(to: targets.map(\.id))
-        _ = chargeQuota(bytes: publication.byteCount, for: letter, of: queue)
+        let publication = address(letter, to: targets)
+        _ = chargeQuota(bytes: publication.chargedBytes, for: letter, of: queue)
         queue.traffic.counters.deadLettered += 1
         if let unrouted { monitor.onDiverted(from: queue, to: targets[0], unrouted) }
         return publication

@@ -16,14 +16,27 @@ struct PendingQueueUpdate {
         var priority: UInt8?
         fileprivate var batches: [QueueBatch] = []
         fileprivate var builder: RecordBatchBuilder?
-        /// Message ids of the records in `builder`.
+        /// Number of the shared batch that has the queue's latest messages, in place of `builder`.
+        fileprivate var sharedNumber: Int?
+        /// Message ids of the records in `builder` or in that shared batch.
         fileprivate var ids: [RecordID] = []
+
+        fileprivate mutating func count(_ publication: Publication) {
+            let own = queue.settings.priority(of: publication.priority)
+            priority = added.count == 0 || priority == own ? own : nil
+            added.add(bytes: publication.message.body.count)
+        }
     }
+
+    /// A queue that gets a message, and the message's id in that queue.
+    typealias Target = (queue: LeaderQueue, id: NewID?)
 
     /// Maximum size of a settled range or a move in the entry, in bytes.
     static let settleBytes = 32
 
     private(set) var parts: [Part] = []
+    /// Batches that several queues share, by number. Each of these queues gets all messages of the batch.
+    private var sharedBatches: [(builder: RecordBatchBuilder, queueCount: Int)] = []
     /// Batches for partitions of ordinary topics.
     private var topicBatches: [QueueBatch] = []
     /// Batches that are being filled with the records that leave internal queues.
@@ -61,11 +74,13 @@ struct PendingQueueUpdate {
     ) {
         let (index, size) = (index(of: queue), publication.size)
         self.timestamp = timestamp
+        if parts[index].sharedNumber != nil { finishBatch(index) }
         if let filled = parts[index].builder?.byteCount, filled + size > PartitionIndex.mergedBytes {
             finishBatch(index)
         }
         if parts[index].builder == nil {
-            let capacity = parts[index].batches.isEmpty ? size : max(size, PartitionIndex.mergedBytes)
+            let followsFullBatch = parts[index].batches.last.map { $0.sharedNumber == nil } ?? false
+            let capacity = followsFullBatch ? max(size, PartitionIndex.mergedBytes) : size
             parts[index].builder = RecordBatchBuilder(capacity: capacity, attributes: RecordBatch.logAppendTimeBit)
         }
         if let id, let position = parts[index].builder?.recordCount {
@@ -73,11 +88,55 @@ struct PendingQueueUpdate {
         }
         let body = publication.message.body
         parts[index].builder?.append(key: publication.key, value: body, headers: headers, timestamp: timestamp)
-        let priority = queue.settings.priority(of: publication.priority)
-        parts[index].priority = parts[index].added.count == 0 || parts[index].priority == priority ? priority : nil
-        parts[index].added.add(bytes: body.count)
+        parts[index].count(publication)
         byteCount += size
         isUrgent = true
+    }
+
+    /// Adds a message for several queues. Consecutive messages for the same queues go into one shared batch. A small
+    /// message is copied instead if it would end other batches: many tiny batches are slow to read.
+    mutating func append(_ publication: Publication, headers: [RecordHeader], timestamp: Int64, to targets: [Target]) {
+        let (indexes, size) = (targets.map { index(of: $0.queue) }, publication.size)
+        let open = sharedBatch(of: indexes)
+        if targets.count == 1 || publication.isSmall && open == nil && indexes.contains(where: hasMessages) {
+            for (queue, id) in targets {
+                append(publication, headers: headers, id: id?.digest, timestamp: timestamp, to: queue)
+            }
+            return
+        }
+        let room = PartitionIndex.mergedBytes - size
+        let fitting = open.flatMap { sharedBatches[$0].builder.byteCount <= room ? $0 : nil }
+        let number = fitting ?? beginSharedBatch(of: indexes, capacity: size)
+        let position = UInt32(sharedBatches[number].builder.recordCount)
+        sharedBatches[number].builder.append(
+            key: publication.key, value: publication.message.body, headers: headers, timestamp: timestamp)
+        for (index, target) in zip(indexes, targets) {
+            parts[index].count(publication)
+            guard let id = target.id else { continue }
+            parts[index].ids.append(RecordID(id.digest, position: position))
+            byteCount += 2 * Self.settleBytes
+        }
+        (self.timestamp, byteCount, isUrgent) = (timestamp, byteCount + size, true)
+    }
+
+    private func hasMessages(_ index: Int) -> Bool { parts[index].added.count > 0 }
+
+    /// Number of the shared batch that has the latest messages of these parts, and belongs to no other part.
+    private func sharedBatch(of indexes: [Int]) -> Int? {
+        guard let number = parts[indexes[0]].sharedNumber else { return nil }
+        guard sharedBatches[number].queueCount == indexes.count else { return nil }
+        return indexes.allSatisfy { parts[$0].sharedNumber == number } ? number : nil
+    }
+
+    private mutating func beginSharedBatch(of indexes: [Int], capacity: Int) -> Int {
+        for index in indexes {
+            finishBatch(index)
+            parts[index].sharedNumber = sharedBatches.count
+        }
+        let builder = RecordBatchBuilder(capacity: capacity, attributes: RecordBatch.logAppendTimeBit)
+        sharedBatches.append((builder, indexes.count))
+        byteCount += indexes.count * ProduceItem.encodedSize
+        return sharedBatches.count - 1
     }
 
     mutating func addRepeat() {
@@ -193,8 +252,10 @@ struct PendingQueueUpdate {
     }
 
     private mutating func finishBatch(_ index: Int) {
-        guard let bytes = parts[index].builder?.finish() else { return }
-        let batch = QueueBatch(PartitionKey(queue: parts[index].step.queue), bytes: bytes, ids: parts[index].ids)
+        let (key, number) = (PartitionKey(queue: parts[index].step.queue), parts[index].sharedNumber.take())
+        // A shared batch gets its bytes in `finish`.
+        guard let bytes = number == nil ? parts[index].builder?.finish() : ByteSlice.empty else { return }
+        let batch = QueueBatch(key, bytes: bytes, ids: parts[index].ids, sharedNumber: number.map { UInt32($0) })
         parts[index].batches.append(batch)
         (parts[index].builder, parts[index].ids) = (nil, [])
     }
@@ -210,6 +271,10 @@ struct PendingQueueUpdate {
             batches += parts[index].batches
             if step != QueueUpdate.Step(queue: step.queue) { steps.append(step) }
             parts[index].queue.pendingPart = nil
+        }
+        let shared = sharedBatches.indices.map { sharedBatches[$0].builder.finish() }
+        for index in batches.indices {
+            if let number = batches[index].sharedNumber { batches[index].bytes = shared[Int(number)] }
         }
         for key in openBatches.keys.sorted() { finishOpenBatch(of: key) }
         // The sort is stable, so the batches of a partition keep their order.

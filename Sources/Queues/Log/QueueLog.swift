@@ -96,6 +96,18 @@ final class QueueLog: CommitWaiter {
         queue.uncommitted.add(bytes: publication.message.body.count)
     }
 
+    /// Adds a message to several queues, which share one copy if that is cheaper.
+    func append(
+        _ publication: Publication, headers: [RecordHeader], to targets: [PendingQueueUpdate.Target], time: () -> Int64
+    ) {
+        let timestamp = pending.timestamp ?? time()
+        for (queue, id) in targets {
+            if let id { context.leader.reserve(id) }
+            queue.uncommitted.add(bytes: publication.message.body.count)
+        }
+        pending.append(publication, headers: headers, timestamp: timestamp, to: targets)
+    }
+
     /// Adds a batch for a partition of an ordinary topic.
     func append(_ batch: ByteSlice, to key: PartitionKey) { pending.append(batch, to: key) }
 

@@ -24,6 +24,7 @@ final class MessageRouter {
         guard let found else { throw .tooCostlyToRoute(maximumQueues: context.settings.maximumQueuesPerMessage) }
         var publication = Publication(given.message, given.attributes, key: given.recordKey, to: found.queues)
         publication.history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host, for: found.queues)
+        publication.mayShare = context.broker.level >= .sharedBatches
         let limit = context.settings.maximumQueueEntryBytes
         if publication.byteCount > limit { throw .copiesTooLarge(bytes: publication.byteCount, limit: limit) }
         return publication

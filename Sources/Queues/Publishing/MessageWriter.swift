@@ -66,33 +66,49 @@ final class MessageWriter {
 
     // MARK: Storing
 
-    /// Adds a message to all its queues, without checking their limits. `ids` is empty, or has the id for each queue.
-    func store(_ publication: Publication, ids: [NewID?] = []) {
-        var headers: [RecordHeader] = []
-        for case (let number, let queue?) in publication.queues.map(registry.queue).enumerated() {
-            store(publication, &headers, in: queue, id: ids.isEmpty ? nil : ids[number])
-        }
+    /// State of one message while it is added to its queues.
+    struct Copies {
+        /// Record headers. The first copy builds them, and later copies reuse them.
+        fileprivate var headers: [RecordHeader] = []
+        /// Queues that get the message in `finish`.
+        fileprivate var targets: [PendingQueueUpdate.Target] = []
     }
 
-    /// Adds one copy of a message. `headers` caches the record headers: the first copy fills it, and later copies reuse
-    /// it.
-    func store(_ publication: Publication, _ headers: inout [RecordHeader], in queue: LeaderQueue, id: NewID?) {
+    /// Adds a message to all its queues, without checking their limits. `ids` is empty, or has the id for each queue.
+    func store(_ publication: Publication, ids: [NewID?] = []) {
+        var copies = Copies()
+        for case (let number, let queue?) in publication.queues.map(registry.queue).enumerated() {
+            store(publication, &copies, in: queue, id: ids.isEmpty ? nil : ids[number])
+        }
+        finish(publication, copies)
+    }
+
+    /// Adds a message to one queue. Call `finish` after the last queue.
+    func store(_ publication: Publication, _ copies: inout Copies, in queue: LeaderQueue, id: NewID?) {
         queue.traffic.onPublished(now: context.now)
         let newPart = queue.pendingPart == nil ? 2 * Steps.queue : 0
-        context.charge(Steps.message + Steps.copying(publication.size) + newPart)
+        let copied = copies.targets.isEmpty || publication.isSmall ? publication.size : 0
+        context.charge(Steps.message + Steps.copying(copied) + newPart)
         if publication.lifetime != nil { log.add(.hasExpiry, to: queue) }
         if publication.lifetime == 0 || queue.settings.messageLifetime == 0,
             queue.messages.ready.count + queue.uncommitted.count == queue.expiringAtOnce.count
         {
             queue.expiringAtOnce.add(bytes: publication.message.body.count)
         }
-        if headers.isEmpty {
-            headers = [RecordHeader(name: QueueMessage.envelopeHeader, value: publication.message.envelope)]
+        if copies.headers.isEmpty {
+            copies.headers = [RecordHeader(name: QueueMessage.envelopeHeader, value: publication.message.envelope)]
             if let history = publication.history {
-                headers.append(RecordHeader(name: QueueMessage.historyHeader, value: history))
+                copies.headers.append(RecordHeader(name: QueueMessage.historyHeader, value: history))
             }
         }
-        log.append(publication, headers: headers, id: id, to: queue) { arrivalTime }
+        if publication.isShared { return copies.targets.append((queue, id)) }
+        log.append(publication, headers: copies.headers, id: id, to: queue) { arrivalTime }
+    }
+
+    /// Stores the copy that the message's queues share.
+    func finish(_ publication: Publication, _ copies: Copies) {
+        if copies.targets.isEmpty { return }
+        log.append(publication, headers: copies.headers, to: copies.targets) { arrivalTime }
     }
 
     // MARK: Moving

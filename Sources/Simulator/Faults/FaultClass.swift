@@ -125,6 +125,10 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case deadDiverted = "dead-diverted"
     // Queues: the work budget of a turn was used up, so work was left for the next turn.
     case budgetSpent = "budget-spent"
+    // Queues: messages that several queues share were moved, sent with a snapshot, or repaired from a peer.
+    case sharedMoved = "shared-moved"
+    case sharedInSnapshot = "shared-in-snapshot"
+    case sharedRepaired = "shared-repaired"
     // Sessions: a client's node loses the leader just after the client has sent something.
     case cutAtRequest = "cut-at-request"
     // Sessions: an open connection has got a leader again, or is blocked or closed because it has none.

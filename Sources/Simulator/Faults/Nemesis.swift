@@ -458,12 +458,15 @@ extension Nemesis {
         return (offset, [UInt8](repeating: 0, count: min(512, size - offset)))
     }
 
-    /// Flips a bit in each sealed log segment of a running victim, preferably the leader.
+    /// Flips a bit in each sealed log segment of a running victim, preferably the leader, and in a shared batch.
     private func flipBits(in simulation: Simulation) {
         let running = victims.map { simulation.machines[$0] }.filter { $0.isUp && !$0.isPaused }
         guard let machine = running.first(where: \.isLeader) ?? running.first else { return }
+        let shared = simulation.workload.queues?.oldestSharedByte(at: machine)
         for path in machine.disk.paths.filter({ $0.hasSuffix(".log") }).dropLast() {
-            let byte = random.below(machine.disk.contents(path)?.count ?? 1)
+            let size = machine.disk.contents(path)?.count ?? 1
+            var byte = random.below(size)
+            if let shared, shared.path == path, shared.byte < size { byte = shared.byte }
             machine.recordDamage()
             recordFault(.bitRot, in: simulation, "node \(machine.id), \(path), byte \(byte)")
             machine.disk.flip(path, byte: byte, mask: UInt8(1) << UInt8(random.below(8)))

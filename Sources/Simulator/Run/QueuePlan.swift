@@ -55,6 +55,8 @@ struct QueuePlan: Sendable {
         case wait
         /// An auto-delete queue and an exclusive queue.
         case passing, own
+        /// Queues that only some runs have. Nobody consumes them before the end, so their shared batches grow old.
+        case archive, audit
     }
 
     static let deadQueue = "dead"
@@ -69,6 +71,8 @@ struct QueuePlan: Sendable {
 
     let seed: UInt64
     var queues: [QueueRules] = []
+    /// Queues that are bound to `amq.fanout`. `passing` and `own` exist only while they have a consumer.
+    var fanOut: [Queue] = [.work, .more, .passing, .own]
     var publishers: [QueuePublisher.Style] = [.confirming]
     var receivers: [(style: QueueConsumer.Style, queue: String)] = [(.worker, "work")]
     /// Mean time between two bursts of a publisher.
@@ -125,6 +129,10 @@ struct QueuePlan: Sendable {
         if publishers.count < 3, random.chance(perMille: 300) { publishers.append(.unconfirmed) }
         if self[.more].hasSingleActiveConsumer, receivers.contains(where: { $0 == (.worker, "more") }) {
             receivers.append((.worker, "more"))
+        }
+        if random.chance(perMille: 500) {
+            queues += [QueueRules(name: "archive"), QueueRules(name: "audit")]
+            fanOut += [.archive, .audit]
         }
     }
 

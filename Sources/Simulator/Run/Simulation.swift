@@ -268,6 +268,7 @@ package final class Simulation {
             case .snapshotReceived(let index, _): self.observer.received(snapshot: index, machine)
             default: break
             }
+            self.workload.queues?.countCoverage(of: event)
             self.logEvent("node \(machine.id)", "event", "\(event)")
         }
         node.replica.queueEnvironment.onNotice = { [unowned self, unowned machine] notice in

@@ -73,6 +73,9 @@ package struct SimulationPlan: Sendable {
         self.queues = queues
         (settings.stepsPerTurn, settings.maximumRoutingSteps) = (queues.stepsPerTurn, queues.routingSteps)
         makeRoom(adding: queues.fault)
+        if queues.fanOut.contains(.archive), faults.contains(.bitRot) {
+            faults += Array(repeating: .bitRot, count: faults.count / 3)
+        }
         if queues.sessions.hasOnlyMildFaults { (faults, faultInterval) = (SessionPlan.mildFaults, 500_000) }
         if queues.sessions.hasCuts { faults += Array(repeating: .cutAtRequest, count: 1 + faults.count / 2) }
     }
@@ -242,7 +245,7 @@ extension FaultClass {
         .redelivered, .publishRefused, .publishReturned, .queueTransaction, .queueReadByKafka, .queueWrittenByKafka,
         .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit, .crashAtAnswer, .leaderFrozen, .deadDiverted,
         .budgetSpent, .cutAtRequest, .sessionResumed, .sessionBlocked, .sessionLost, .publishAbandoned, .publishFailed,
-        .directReply, .repeatDropped,
+        .directReply, .repeatDropped, .sharedMoved, .sharedInSnapshot, .sharedRepaired,
     ]
 
     package static let rocketMQEvents = Array(allCases.drop { $0 != .sendRetried })

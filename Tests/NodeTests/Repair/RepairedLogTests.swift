@@ -227,6 +227,21 @@ import Testing
         #expect(try rig.drain("jobs") == ["body held", "body last"])
     }
 
+    @Test(arguments: [false, true]) func aDamagedSharedBatchIsLostInEachOfItsQueues(isMoved: Bool) throws {
+        try rig.declare("copy")
+        for queue in ["jobs", "copy"] as [ByteString] { try rig.bind(queue, to: "amq.fanout") }
+        let (first, second) = ("first" + String(repeating: "-", count: 500), String(repeating: "=", count: 500))
+        for (body, exchange) in [(first, "amq.fanout"), ("own", ""), (second, "amq.fanout")] as [(String, ByteString)] {
+            #expect(try rig.manager.publish(try rig.route(body, to: "copy", by: exchange)))
+        }
+        rig.cluster.settle()
+        if isMoved { try move() }
+        let losses = try recover(damaging: "first-").losses
+        #expect(losses == ["lost: offset 4 of queue jobs", "lost: offset 0 of queue copy"])
+        #expect(try rig.drain("jobs") == ["body held", "body ready", "body last", second])
+        #expect(try rig.drain("copy") == ["own", second])
+    }
+
     /// The damaged byte is in the header of a batch, so the whole entry is lost.
     @Test func aLostMoveOfAllRecordsIsGivenUp() throws {
         try move()

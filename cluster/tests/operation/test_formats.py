@@ -16,7 +16,7 @@ from remoting import Connection
 from test_backup import begin, ports, read, transactional, write
 from wire import create_topic
 
-LEVELS = (1, 2, 3, 4, 5, 6)
+LEVELS = (1, 2, 3, 4, 5, 6, 7)
 # Nothing may expire, however old the files become.
 SERVE = (*SMALL["serve_options"], "--offset-retention-minutes", "52560000", "--authorization", "true",
          "--super-users", "User:ANONYMOUS", "--amqp-login", "false", "--rocketmq-login", "false")
@@ -45,6 +45,18 @@ def add_state(cluster, name, level):
         add_rocketmq_state(cluster, name)
     if level >= 6:
         publish_with_ids(cluster, name)
+    if level >= 7:
+        add_shared_message(cluster, name)
+
+
+def add_shared_message(cluster, name):
+    """Leaves a message that two queues share, at different offsets."""
+    with Client(cluster.leader().amqp_port) as client:
+        for queue in ("left", "right"):
+            client.channel.queue_declare(queue, durable=True)
+            client.channel.queue_bind(queue, "amq.direct", "both")
+        client.publish("right", b"own")
+        client.publish("both", name.encode(), exchange="amq.direct")
 
 
 def publish_with_ids(cluster, *ids):
@@ -177,6 +189,10 @@ def test_released_files_are_read(new_cluster, scratch, level, source):
         check_rocketmq_state(cluster)
     if level >= 6:
         assert publish_with_ids(cluster, "early", "late", "new") == 3
+    if level >= 7:
+        assert read(cluster, "left") == [b"early", b"late"]
+        with Client(cluster.leader().amqp_port) as client:
+            assert bodies(client.drain("right")) == [b"own", b"early", b"own", b"late"]
     if level == 1:
         quota = ("quota", "set", "--user", "ann", "producer_byte_rate=1000", "--bootstrap", cluster.bootstrap)
         assert "needs cluster level 2" in holdfast(cluster, *quota, code=1)

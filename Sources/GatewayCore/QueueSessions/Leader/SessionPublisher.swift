@@ -39,7 +39,7 @@ final class SessionPublisher: Publisher {
         let isLimited = !options.contains(.reply) && (!rights.areUnlimited || quota != nil)
         let publication = try manager.route(given, host: host, by: isLimited ? self : nil)
         guard let quota else { return publication }
-        let furtherCopies = max(publication.byteCount - publication.size, 0)
+        let furtherCopies = max(publication.chargedBytes - publication.size, 0)
         let bytes = given.message.body.count + given.message.properties.count + furtherCopies
         let wait = quota.charge(Double(bytes), now: hub.now)
         if wait > 0 {

@@ -10,7 +10,7 @@ final class QueueDeclarer: AMQPClient {
         for rules in queues.plan.queues where rules.isLossless {
             call(.queueDeclare(name: ByteString(rules.name), options: .durable, arguments: rules.arguments))
         }
-        for rules in SimulatedQueues.fanOut.map({ queues.plan[$0] }) where rules.isLossless {
+        for rules in queues.plan.fanOut.map({ queues.plan[$0] }) where rules.isLossless {
             call(.queueBind(queue: ByteString(rules.name), exchange: "amq.fanout", key: ""))
         }
         declareDeadQueue { [unowned self] _ in

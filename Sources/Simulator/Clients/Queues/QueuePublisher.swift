@@ -79,7 +79,7 @@ final class QueuePublisher: AMQPClient {
     private func publishSomewhere(in transaction: Int?) -> Int {
         if random.chance(perMille: 300) {
             if transaction == nil { notifyNemesis(.storing) }
-            return publish(exchange: "amq.fanout", key: "", to: SimulatedQueues.fanOut, in: transaction)
+            return publish(exchange: "amq.fanout", key: "", to: queues.plan.fanOut, in: transaction)
         }
         // A transaction must not publish to a full queue: its commit would fail. Without confirms, a refusal is silent.
         let queue: QueuePlan.Queue = random.pick([.work, .work, .more, .wait] + (style == .confirming ? [.line] : []))

@@ -7,8 +7,6 @@ import HoldfastSimulatedIO
 
 /// The queues of a run, with their clients.
 final class SimulatedQueues {
-    /// Queues that are bound to `amq.fanout`. `passing` and `own` exist only while they have a consumer.
-    static let fanOut: [QueuePlan.Queue] = [.work, .more, .passing, .own]
     /// Size of the bodies that `fillLog` publishes, in bytes.
     private static let fillingBytes = 4_000
     /// Size of a log segment without entries, in bytes. This is half of the smallest simulated segment.
@@ -31,6 +29,8 @@ final class SimulatedQueues {
     private(set) var isClosing = false
     /// Id of the first message that `fillLog` publishes.
     private var firstFilling = Int.max
+    /// `PartitionState.generation` of `archive` at its last counted move.
+    private var archiveGeneration: UInt64 = 0
 
     init(simulation: Simulation, plan: QueuePlan) {
         self.simulation = simulation
@@ -85,6 +85,36 @@ final class SimulatedQueues {
     /// Whether every publisher has got a confirm or committed a transaction since `time`.
     func hasConfirms(since time: UInt64) -> Bool {
         !publishers.isEmpty && publishers.allSatisfy { $0.lastConfirmTime >= time }
+    }
+
+    /// Place of the last byte of the oldest entry that `archive` needs. Shared batches are at the end of their entry.
+    func oldestSharedByte(at machine: Machine) -> (path: String, byte: Int)? {
+        guard plan.fanOut.contains(.archive), let replica = machine.node?.replica,
+            let topic = replica.broker.topicNumber(named: plan[.archive].name),
+            let index = replica.broker.partition(PartitionKey(queue: topic))?.lowestLiveIndex,
+            let location = replica.log.location(of: index)
+        else { return nil }
+        let segments = machine.disk.paths.filter { $0.hasSuffix(".log") }
+        let path = segments.last { (UInt64(String($0.dropLast(4).suffix(20))) ?? UInt64.max) <= index }
+        return path.map { ($0, Int(location.payloadOffset) + location.payloadLength - 1) }
+    }
+
+    /// Counts the events that meet the batches of `archive`, which shares them with other queues.
+    func countCoverage(of event: ReplicaEvent) {
+        guard plan.fanOut.contains(.archive), let broker = leader?.broker,
+            let topic = broker.topicNumber(named: plan[.archive].name),
+            let partition = broker.partition(PartitionKey(queue: topic)), let oldest = partition.lowestLiveIndex
+        else { return }
+        switch event {
+        case .rewritten where partition.generation > archiveGeneration:
+            archiveGeneration = partition.generation
+            simulation.coverage[.sharedMoved] += 1
+        case .snapshotReceived(let index, _) where oldest <= index: simulation.coverage[.sharedInSnapshot] += 1
+        case .repaired(let first, let last, _):
+            let stored = broker.records(near: Array(first...last))
+            if stored.contains(where: { $0.records.key.topic == topic }) { simulation.coverage[.sharedRepaired] += 1 }
+        default: break
+        }
     }
 
     // MARK: Bodies
@@ -178,12 +208,12 @@ final class SimulatedQueues {
     private func checkLogSize(held: Int) -> String? {
         guard let leader else { return "I17: no node leads" }
         let (broker, settings) = (leader.broker, simulation.plan.settings)
-        var topicBytes: [Int64] = [0]
+        var topicBytes = LiveBytes(lastIndexes: [.max])
         // Parked half messages stay for ever. The other internal queues are empty by now.
         let parked = broker.internalQueue(named: "parked").map { [$0.topic] } ?? []
         for topic in broker.topicNumbers.filter({ broker.queue(ofTopic: $0) == nil }) + parked {
             let partitions = 0..<(broker.partitionCount(ofTopic: topic) ?? 0)
-            _ = broker.addLiveBytes(ofTopic: topic, partitions, by: [.max], to: &topicBytes)
+            _ = broker.addLiveBytes(ofTopic: topic, partitions, to: &topicBytes)
         }
         // A held message keeps its whole batch, and a burst of `fillLog` can be one batch.
         let holdsFilling = receivers.contains { $0.style == .holder && $0.heldMessage ?? -1 >= firstFilling }
@@ -192,7 +222,7 @@ final class SimulatedQueues {
         let needed = leader.log.sealedSegments(through: leader.appliedIndex).filter { $0.last >= first }
         return QueueHistory.checkSpace(
             needed: needed.reduce(0) { $0 + Int($1.bytes) - Self.segmentHeaderBytes },
-            left: Int(topicBytes[0]) + kept * (max(plan.maximumBodyBytes, Self.fillingBytes) + 200),
+            left: Int(topicBytes.bySegment[0]) + kept * (max(plan.maximumBodyBytes, Self.fillingBytes) + 200),
             livePercent: min(settings.rewriteLivePercent, Self.densestPercent),
             segmentBytes: Int(settings.log.segmentBytes))
     }
