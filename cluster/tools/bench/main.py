@@ -19,6 +19,7 @@ from bench.against import Against
 from bench.comparison import compare
 from bench.costs import Costs, resident_megabytes
 from bench.dedup import Dedup
+from bench.fan_out import FanOut
 from bench.fetch_sessions import FetchSessions
 from bench.limits import Limits
 from bench.long_log import LongLog
@@ -68,7 +69,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, Dedup, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage, Remedies,
+class Bench(Costs, Dedup, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage, Remedies,
             RocketMQ, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments

@@ -1,6 +1,8 @@
 // The AMQP client of cluster/bench. It runs unchanged against Holdfast and RabbitMQ.
 // Usage: queues declare PORT PREFIX COUNT MILLISECONDS
 //        queues publish PORT QUEUE COUNT MILLISECONDS BYTES UNCONFIRMED
+//        queues bind PORT PREFIX COUNT
+//        queues fan-out PORT KEY COUNT MILLISECONDS BYTES UNCONFIRMED
 //        queues send PORT QUEUE COUNT BYTES
 //        queues transact PORT QUEUE COUNT BYTES COMMIT_EVERY
 //        queues consume PORT QUEUE COUNT ACK_EVERY
@@ -47,6 +49,24 @@ static void declare(const char *port, const char *prefix, uint64_t count, uint64
     report(done, began, "");
 }
 
+/// Binds the queues PREFIX-1, PREFIX-2, ... to amq.fanout.
+static void bind_queues(const char *port, const char *prefix, uint64_t count) {
+    struct client *client = open_client(port);
+    uint64_t began = now_nanoseconds();
+    for (uint64_t number = 1; number <= count; number++) {
+        char name[256];
+        snprintf(name, sizeof name, "%s-%lu", prefix, (unsigned long)number);
+        begin_method(client, QUEUE_BIND);
+        put_number(client, 0, 2);
+        put_text(client, name, 1);
+        put_text(client, "amq.fanout", 1);
+        put_number(client, 0, 6);  // No key, flags or arguments
+        end_frame(client);
+        await(client, QUEUE_BIND + 1);
+    }
+    report(count, began, "");
+}
+
 /// Publishes with a window of unconfirmed messages. With a window of 1 it also measures the latency.
 static void publish(const char *port, const char *queue, uint64_t count, uint64_t nanoseconds, size_t size,
                     uint64_t window) {
@@ -75,7 +95,9 @@ static void publish(const char *port, const char *queue, uint64_t count, uint64_
         if (window == 1) samples[(confirmed - 1) % LATENCY_SAMPLES] = now_nanoseconds() - now;
     }
     char latency[128] = "";
-    if (window == 1) {
+    if (*exchange) {
+        snprintf(latency, sizeof latency, ", \"sent_bytes\": %lu", (unsigned long)(count * size));
+    } else if (window == 1) {
         size_t kept = count < LATENCY_SAMPLES ? count : LATENCY_SAMPLES;
         double median = percentile_microseconds(samples, kept, 0.5);
         snprintf(latency, sizeof latency, ", \"median_us\": %.1f, \"p99_us\": %.1f", median,
@@ -159,6 +181,11 @@ int main(int count, char **words) {
         declare(words[2], words[3], numbers[0], numbers[1] * 1000000);
     } else if (count == 8 && !strcmp(words[1], "publish")) {
         publish(words[2], words[3], numbers[0], numbers[1] * 1000000, numbers[2], numbers[3]);
+    } else if (count == 5 && !strcmp(words[1], "bind")) {
+        bind_queues(words[2], words[3], numbers[0]);
+    } else if (count == 8 && !strcmp(words[1], "fan-out")) {
+        exchange = "amq.fanout";
+        publish(words[2], words[3], numbers[0], numbers[1] * 1000000, numbers[2], numbers[3]);
     } else if ((count == 6 && !strcmp(words[1], "send")) || (count == 7 && !strcmp(words[1], "transact"))) {
         publish_unconfirmed(words[2], words[3], numbers[0], numbers[1], numbers[2]);
     } else if ((count == 6 && !strcmp(words[1], "consume")) || (count == 5 && !strcmp(words[1], "take"))) {
@@ -166,7 +193,7 @@ int main(int count, char **words) {
     } else if (count == 5 && !strcmp(words[1], "hold")) {
         hold(words[2], words[3], numbers[0]);
     } else {
-        fail("usage: queues declare|publish|send|transact|consume|take|hold PORT QUEUE COUNT ...; see queues.c");
+        fail("usage: queues COMMAND PORT QUEUE COUNT ...; see queues.c");
     }
     return 0;
 }

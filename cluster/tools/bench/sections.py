@@ -102,6 +102,11 @@ SECTIONS = {
     "dedup": Section(
         "rates with and without deduplication by message id, in all three protocols; memory of a million ids",
         lambda arguments: stored(one_run(arguments, 0.35))),
+    "fan-out": Section(
+        "AMQP messages of 10 KB to 1, 10 and 100 queues: rate, and bytes written",
+        lambda arguments: stored(one_run(arguments, 2 if arguments.beside else 0.45)),
+        beside=tuple(Figure(f"10 KB, fan-out to {queues}: publishes/s", f"fan-out-{queues}", "per_s")
+                     for queues in (1, 10, 100))),
     "consumer": Section(
         "librdkafka consumer: throughput from the start of a topic", lambda arguments: stored(one_run(arguments, 2.05)),
         beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),)),
