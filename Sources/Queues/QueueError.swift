@@ -56,6 +56,7 @@ package enum QueueError: Error, Equatable, Sendable {
     case tooManyExclusiveQueues(limit: Int)
     case tooCostlyToRoute(maximumQueues: Int)
     case copiesTooLarge(bytes: Int, limit: Int)
+    case tooCostlyToKeep(bytes: Int, limit: Int)
     case transactionTooLarge(bytes: Int, limit: Int)
     case tooManyMessagesInTransaction(limit: Int)
     case tooManyQueuesInTransaction(limit: Int)
@@ -107,6 +108,9 @@ package enum QueueError: Error, Equatable, Sendable {
         case .tooCostlyToRoute(let limit):
             "the message is too costly to route: it meets too many bindings, or over \(limit) queues"
         case .copiesTooLarge(let bytes, let limit): "the copies of this message take \(bytes) bytes, more than \(limit)"
+        case .tooCostlyToKeep(let bytes, let limit):
+            "the copies of this message with a TTL, a byte limit or a dead-letter exchange take \(bytes) bytes, "
+                + "more than \(limit)"
         case .transactionTooLarge(let bytes, let limit):
             "the messages of this transaction take \(bytes) bytes, more than \(limit)"
         case .tooManyMessagesInTransaction(let limit): "a transaction may add at most \(limit) messages to queues"

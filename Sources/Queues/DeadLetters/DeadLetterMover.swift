@@ -173,7 +173,8 @@ final class DeadLetterMover {
         let fitting = context.settings.maximumQueueEntryBytes / publication.size
         let isTooLarge =
             publication.isShared ? publication.byteCount > context.settings.maximumQueueEntryBytes : copies > fitting
-        if unvisited.count > 1, copies > context.settings.maximumQueuesPerMessage || isTooLarge {
+        let isExcessive = router.excessiveWork(for: publication, copies: Int(letter.history.copies)) != nil
+        if unvisited.count > 1, copies > context.settings.maximumQueuesPerMessage || isTooLarge || isExcessive {
             return ([], .tooCostly)
         }
         if fitting == 0 { return ([], .tooCostly) }

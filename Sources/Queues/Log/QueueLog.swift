@@ -230,6 +230,10 @@ final class QueueLog: CommitWaiter {
         for part in update.parts {
             let queue = part.queue
             queue.uncommitted = queue.uncommitted - part.added
+            if queue.settings.maximumBytes != nil, part.added.count > 0 {
+                let (start, bytes) = queue.unmeasured ?? (queue.messages.end, 0)
+                queue.unmeasured = (start, bytes + part.added.bytes)
+            }
             let left = queue.expiringAtOnce - part.added
             queue.expiringAtOnce = left.count > 0 ? left : MessageCount()
             if !part.moved.isEmpty { finishMoves(of: part) }

@@ -64,9 +64,15 @@ final class QueueScanner {
             switch reader.lookUp(offset, in: queue) {
             case .pending: return isFarEnough
             case .gap(let offsets): log.skip(offsets, in: queue)
-            case .message(let stored): queue.messages.measure(queue.summary(of: stored))
+            case .message(let stored):
+                let message = queue.summary(of: stored)
+                queue.messages.measure(message)
+                if let (start, bytes) = queue.unmeasured, offset >= start {
+                    queue.unmeasured = (offset + 1, max(bytes - Int64(message.size), 0))
+                }
             }
         }
+        queue.unmeasured = nil
         return true
     }
 

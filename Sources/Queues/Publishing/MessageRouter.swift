@@ -5,6 +5,9 @@ import HoldfastRecords
 
 /// Finds the queues for a message, and checks the access rights and routing limits. It does not store the message.
 final class MessageRouter {
+    /// Limit of `excessiveWork`, in entries of the maximum size.
+    private static let entriesOfOwnWork = 8
+
     private let context: QueueContext
     private let registry: QueueRegistry
 
@@ -27,7 +30,20 @@ final class MessageRouter {
         publication.mayShare = context.broker.level >= .sharedBatches
         let limit = context.settings.maximumQueueEntryBytes
         if publication.byteCount > limit { throw .copiesTooLarge(bytes: publication.byteCount, limit: limit) }
+        if let error = excessiveWork(for: publication) { throw error }
         return publication
+    }
+
+    /// Error for a message that would make the leader read or write too much by itself; otherwise nil. Each queue
+    /// measures, expires and dead-letters a shared message separately. `copies` counts those that exist already.
+    func excessiveWork(for publication: Publication, copies: Int = 1) -> QueueError? {
+        let limit = context.settings.maximumQueueEntryBytes * Self.entriesOfOwnWork
+        guard publication.chargedBytes * copies > limit else { return nil }
+        let queues = publication.queues.count {
+            publication.lifetime != nil || registry.queue($0)?.readsByItself == true
+        }
+        let bytes = publication.size * copies * queues
+        return bytes > limit ? .tooCostlyToKeep(bytes: bytes, limit: limit) : nil
     }
 
     /// Decodes the headers for a headers exchange. Invalid properties, which no gateway accepts, have no headers.

@@ -45,6 +45,7 @@ final class MessageWriter {
         scanner.scanSizes(of: queue)
         var more = queue.uncommitted - queue.expiringAtOnce
         (more.count, more.bytes) = (more.count + Int64(count) + queue.unstable, more.bytes + Int64(bytes))
+        more.bytes += queue.unmeasured?.bytes ?? 0
         if registry.sessions.withholds(queue), case let held = queue.messages.inheritedCount, held > 0 {
             // Clients may hold these messages, and then they do not count.
             more = more - MessageCount(count: held, bytes: queue.messages.measured.bytes)

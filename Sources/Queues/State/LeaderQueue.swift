@@ -37,6 +37,9 @@ final class LeaderQueue {
     var backlogs: [DeadLetterBacklog] = []
     /// Published messages that are not applied yet.
     var uncommitted = MessageCount()
+    /// Size of the bodies that this leader has committed from offset `start` on, and that `messages.measured` lacks.
+    /// Nil without a byte limit, and if all are measured.
+    var unmeasured: (start: Int64, bytes: Int64)?
     /// Messages with a time to live of 0 at the head of the queue. They expire before a length limit applies.
     var expiringAtOnce = MessageCount()
     /// Number of messages that an open Kafka transaction holds back: its own, and all later ones.
@@ -107,6 +110,11 @@ final class LeaderQueue {
     func exceedsLimit(adding count: Int64 = 0, bytes: Int64 = 0) -> Bool {
         messages.ready.count + count > settings.maximumLength ?? .max
             || messages.measured.bytes + bytes > settings.maximumBytes ?? .max
+    }
+
+    /// Whether the leader reads or copies this queue's messages even if no client consumes them.
+    var readsByItself: Bool {
+        settings.deadLetterExchange != nil || settings.messageLifetime != nil || settings.maximumBytes != nil
     }
 
     /// Whether the oldest ready message must be removed because of a length limit.

@@ -1,8 +1,11 @@
 """A message for many queues is stored once."""
 
-import pytest
+from contextlib import suppress
 
-from amqp_client import bodies
+import pytest
+from pika.exceptions import NackError
+
+from amqp_client import bodies, refused
 from clusters import kafka_ports, metric
 from test_amqp_and_kafka import read
 from wire import leader_port
@@ -17,6 +20,25 @@ def test_the_size_limit_is_for_the_message_not_for_its_copies(amqp, cluster, cou
     assert metric(cluster.leader(), "holdfast_shared_bytes_total") - before >= (count - 1) * size
     for queue in (queues[0], queues[-1]):
         assert bodies(amqp.drain(queue)) == [bytes(size)]
+
+
+def test_byte_limits_count_messages_that_the_queues_have_not_read_yet(amqp):
+    exchange = amqp.exchange("fanout")
+    queues = [amqp.bound_queue(exchange, exclusive=True, max_length_bytes=2_500_000, overflow="reject-publish")
+              for _ in range(250)]
+    for _ in range(8):
+        with suppress(NackError):
+            amqp.publish("", bytes(1_000_000), exchange=exchange)
+    assert set(map(amqp.ready, queues)) == {2}
+
+
+def test_the_leaders_own_work_for_a_message_is_limited(amqp):
+    exchange = amqp.exchange("fanout")
+    for _ in range(40):
+        amqp.bound_queue(exchange, exclusive=True, dead_letter_exchange="")
+    amqp.publish("", bytes(1 << 20), exchange=exchange)
+    with refused(406, "dead-letter exchange take"):
+        amqp.publish("", bytes(8 << 20), exchange=exchange)
 
 
 def test_kafka_clients_see_the_offsets_of_each_queue(amqp, cluster):
