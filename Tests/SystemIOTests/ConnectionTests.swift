@@ -167,6 +167,25 @@ import Testing
         #expect(server.listener?.connectionCount == 0)
     }
 
+    @Test(arguments: [true, false]) func requestsOfAPausedClientOutliveItsResetForAWhile(resumes: Bool) throws {
+        let loop = try EventLoop()
+        var settings = frames()
+        settings.yieldsWhenBusy = true
+        let server = try TestServer(loop: loop, settings) { if $1[0] == 1 { $0.pauseReading() } }
+        defer { server.close() }
+        let client = try RawClient(port: server.port)
+        client.send(framed([1]) + framed([2]), loop)
+        #expect(turn(loop) { server.recorders.first?.frames.count == 1 })
+        var abort = linger(l_onoff: 1, l_linger: 0)
+        #expect(setsockopt(client.descriptor, SOL_SOCKET, SO_LINGER, &abort, UInt32(MemoryLayout<linger>.size)) == 0)
+        client.close()
+        let recorder = server.recorders[0]
+        #expect(turn(loop) { recorder.connection?.interest == .edges })
+        if resumes { recorder.connection?.resumeReading() }
+        #expect(turn(loop) { recorder.closed != nil })
+        #expect(recorder.frames == (resumes ? [[1], [2]] : [[1]]))
+    }
+
     @Test func aSlowReaderBlocksOnlyItself() throws {
         let loop = try EventLoop()
         let server = try TestServer(loop: loop, frames()) { connection, frame in

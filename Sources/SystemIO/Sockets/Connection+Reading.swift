@@ -8,30 +8,19 @@ extension Connection {
         case .frames: readFrames()
         case .raw: readRaw()
         }
-        guard tls != nil, state == .open else { return }
-        updateLowWatermark()
+        guard let tls, state == .open else { return }
+        let error = tls.expect((assembler.largeFrame ?? 0) - assembler.bufferedBytes)
+        if error != 0 { return close(.failed(SystemError("configuring the socket", peer, errno: error))) }
         queueBufferedRead()
-    }
-
-    /// Lets the kernel collect a large frame before it wakes the loop. TLS clients send each record separately, and a
-    /// turn for each record would cost more than its decryption.
-    private func updateLowWatermark() {
-        // TLS may already hold a part of the next record, so fewer bytes than those missing may still arrive.
-        let certain = (assembler.largeFrame ?? 0) - assembler.bufferedBytes - (20 << 10)
-        var bytes = Int32(min(max(certain, 1), 256 << 10))
-        guard bytes != lowWatermark else { return }
-        lowWatermark = bytes
-        if setsockopt(descriptor, SOL_SOCKET, SO_RCVLOWAT, &bytes, 4) == 0 { return }
-        close(.failed(SystemError("configuring the socket", peer, errno: errno)))
     }
 
     /// Continues reading soon if TLS has taken more input from the socket than it has delivered.
     func queueBufferedRead() {
-        guard tls?.hasBufferedInput == true, state == .open, interest.contains(.readable), !isBufferedReadQueued
+        guard let tls, tls.hasBufferedInput, state == .open, interest.contains(.readable), !tls.isReadQueued
         else { return }
-        isBufferedReadQueued = true
+        tls.isReadQueued = true
         loop.soon {
-            self.isBufferedReadQueued = false
+            tls.isReadQueued = false
             self.ready(.readable)
         }
     }

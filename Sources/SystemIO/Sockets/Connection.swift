@@ -14,7 +14,7 @@ package final class Connection {
     package let peer: String
     package private(set) var bytesReceived: UInt64 = 0
     package private(set) var bytesSent: UInt64 = 0
-    @exclusivity(unchecked) package private(set) var isReadingPaused = false
+    package private(set) var isReadingPaused = false
     /// Memory for large frames, shared with other connections; nil if unlimited. Set it before anything is received.
     package var receiveMemory: ReceiveMemory?
 
@@ -34,17 +34,19 @@ package final class Connection {
     var isDelivering = false
     /// Whether the connection waits in the loop's queue for `takeTurn`.
     var isPostponed = false
-    /// Whether the loop will read the input that `tls` has buffered.
-    var isBufferedReadQueued = false
-    /// Number of bytes from which the socket counts as readable (SO_RCVLOWAT).
-    var lowWatermark: Int32 = 1
     var largeFrame = LargeFrame.none
     var output = OutputQueue()
     var isFlushQueued = false
     var isBlocked = false
     var readerOwnsSocket = false
-    private var closeTimer: TimerID?
-    private var lingerBudget = 1 << 20
+    private var closing = Closing()
+
+    private struct Closing {
+        var timer: TimerID?
+        var lingerBudget = 1 << 20
+        /// Whether the client has reset the connection while its input was blocked.
+        var isReset = false
+    }
 
     enum State {
         case open, flushing, lingering, closed
@@ -134,7 +136,7 @@ extension Connection {
         guard state != .closed else { return }
         if state != .lingering, !readerOwnsSocket { tls?.sendCloseNotify() }
         state = .closed
-        if let closeTimer { loop.cancel(closeTimer) }
+        if let timer = closing.timer { loop.cancel(timer) }
         output.removeAll()
         endLargeFrame()
         loop.unregister(descriptor)
@@ -175,11 +177,9 @@ extension Connection {
         updateInterest()
     }
 
-    private func closeLater(_ delay: Duration) {
-        if let closeTimer { loop.cancel(closeTimer) }
-        closeTimer = loop.schedule(after: delay) { [weak self] in
-            self?.close(.closedLocally("closed"))
-        }
+    private func closeLater(_ delay: Duration, _ reason: CloseReason = .closedLocally("closed")) {
+        if let timer = closing.timer { loop.cancel(timer) }
+        closing.timer = loop.schedule(after: delay) { [weak self] in self?.close(reason) }
     }
 
     private func drainLingering() {
@@ -187,8 +187,8 @@ extension Connection {
             while true {
                 let count = holdfast_receive(descriptor, scratch.baseAddress, scratch.count)
                 if count == -Int(EAGAIN) { return }
-                lingerBudget -= max(count, 0)
-                if count <= 0 || lingerBudget < 0 { return close(.closedLocally("closed")) }
+                closing.lingerBudget -= max(count, 0)
+                if count <= 0 || closing.lingerBudget < 0 { return close(.closedLocally("closed")) }
             }
         }
     }
@@ -200,6 +200,8 @@ extension Connection {
         var wanted: Readiness = []
         if state == .lingering || (state == .open && !isInputBlocked && !isPostponed) { wanted.insert(.readable) }
         if isBlocked { wanted.insert(.writable) }
+        // A reset is reported whatever the interest is. With edges it is reported only once.
+        if closing.isReset, wanted.isEmpty { wanted = .edges }
         guard wanted != interest else { return }
         interest = wanted
         loop.setInterest(descriptor, wanted)
@@ -217,6 +219,11 @@ extension Connection: EventHandler {
         }
         guard state == .open || state == .flushing else { return }
         if events.contains(.broken) && (isInputBlocked || state == .flushing) {
+            if state == .open, settings.yieldsWhenBusy, output.isEmpty {
+                // A client that closes with unread input sends a reset. Its last requests may just wait for their turn.
+                if !exchange(&closing.isReset, with: true) { closeLater(Self.lingerTime, .closedByPeer) }
+                return updateInterest()
+            }
             let error = holdfast_socket_error(descriptor)
             return close(error == 0 ? .closedByPeer : .failed(SystemError("connection", peer, errno: -error)))
         }

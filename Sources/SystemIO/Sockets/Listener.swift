@@ -68,7 +68,8 @@ package final class Listener {
 
     /// Serves a connected, non-blocking socket, and takes over its descriptor. `peer` is the other side's address:port.
     package func adopt(
-        _ descriptor: Int32, tls: TLSStream? = nil, peer: String, _ makeHandler: (Connection) -> (any ConnectionHandler)?
+        _ descriptor: Int32, tls: TLSStream? = nil, peer: String,
+        _ makeHandler: (Connection) -> (any ConnectionHandler)?
     ) {
         let count = connections.count + otherConnectionCount()
         guard count < settings.maximumConnections, settings.hosts?.admit(peer) ?? true else {

@@ -38,7 +38,7 @@ final class TLSSession {
     func becomeClient() { SSL_set_connect_state(session) }
 
     func handshake() -> Progress {
-        ERR_clear_error()
+        clearErrors()
         return progress(SSL_do_handshake(session))
     }
 
@@ -46,12 +46,12 @@ final class TLSSession {
     func replaceSocket(_ descriptor: Int32) -> TLSSocket { TLSSocket(descriptor, of: session) }
 
     func read(into buffer: UnsafeMutableRawBufferPointer) -> Progress {
-        ERR_clear_error()
+        clearErrors()
         return progress(SSL_read(session, buffer.baseAddress, Int32(clamping: buffer.count)))
     }
 
     func write(_ bytes: UnsafeRawBufferPointer) -> Progress {
-        ERR_clear_error()
+        clearErrors()
         return progress(SSL_write(session, bytes.baseAddress, Int32(clamping: bytes.count)))
     }
 
@@ -65,7 +65,7 @@ final class TLSSession {
 
     /// Sends TLS's close_notify alert, unless the socket is full.
     func sendCloseNotify() {
-        ERR_clear_error()
+        clearErrors()
         _ = SSL_shutdown(session)
     }
 
@@ -86,6 +86,9 @@ final class TLSSession {
         guard code != Int(X509_V_OK), SSL_get_verify_mode(session) != SSL_VERIFY_NONE else { return nil }
         return String(cString: X509_verify_cert_error_string(code))
     }
+
+    /// Empties the thread's queue of errors. Looking first is much faster, and this runs for each record.
+    private func clearErrors() { if ERR_peek_error() != 0 { ERR_clear_error() } }
 
     private func progress(_ result: Int32) -> Progress {
         if result > 0 { return .done(Int(result)) }

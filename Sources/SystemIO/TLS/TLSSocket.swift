@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastCOpenSSL
 import HoldfastCSystem
 
-/// OpenSSL's access to a socket after the handshake (a BIO). It collects records and sends them together, because a
+/// OpenSSL's access to a socket after the handshake (a BIO). It sends and receives many records together, because a
 /// system call for each record would cost more than its encryption. It also bounds the work of one read.
 final class TLSSocket {
     private static let readAheadBytes = 128 << 10
@@ -17,6 +17,8 @@ final class TLSSocket {
     private var records = ByteWriter(capacity: 0)
     /// Number of bytes of `records` that the kernel has taken.
     private var sent = 0
+    /// Received bytes that OpenSSL has not read yet. Its own read-ahead would move all of them for each record.
+    private var input = ByteSlice.empty
     private var remainingReads = 0
     private var handshakeMessages = 0
     /// Result of the last read if it has ended the connection: 0, or a negative errno. Otherwise nil.
@@ -30,8 +32,6 @@ final class TLSSocket {
         BIO_set_init(bio, 1)
         SSL_set_bio(session, bio, bio)
         SSL_set_options(session, Self.noRenegotiation)
-        SSL_set_read_ahead(session, 1)
-        SSL_set_default_read_buffer_len(session, Self.readAheadBytes)
         SSL_set_msg_callback(session) { isWritten, _, type, _, _, session, _ in
             guard isWritten == 0, type == SSL3_RT_HANDSHAKE else { return }
             let socket = TLSSocket.of(SSL_get_rbio(session))
@@ -64,10 +64,20 @@ final class TLSSocket {
     }
 
     private func read(into buffer: UnsafeMutableRawPointer?, capacity: Int) -> Int {
+        if input.isEmpty, case let result = receive(), result <= 0 { return result }
+        let count = min(capacity, input.count)
+        buffer?.copyMemory(from: input.storage.base + input.lower, byteCount: count)
+        input = count < input.count ? input.dropFirst(count) : .empty
+        return count
+    }
+
+    private func receive() -> Int {
         guard remainingReads > 0 else { return -Int(EAGAIN) }
-        let count = holdfast_receive(descriptor, buffer, capacity)
+        let storage = ByteStorage(capacity: Self.readAheadBytes)
+        let count = holdfast_receive(descriptor, storage.base, storage.capacity)
         // A short read means that the socket is empty.
-        remainingReads = count < capacity ? 0 : remainingReads - 1
+        remainingReads = count < storage.capacity ? 0 : remainingReads - 1
+        if count > 0 { input = ByteSlice(storage: storage, lower: 0, count: count) }
         if count <= 0, count != -Int(EAGAIN) { end = count }
         return count
     }

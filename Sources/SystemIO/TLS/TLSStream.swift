@@ -20,6 +20,10 @@ package final class TLSStream: @unchecked Sendable {
     let peerCommonName: String
     /// Whether `receive` has more to return, which no event of the socket will report. For the event loop only.
     private(set) var hasBufferedInput = false
+    /// Whether the loop will read the buffered input. For the event loop only.
+    var isReadQueued = false
+    /// Value of SO_RCVLOWAT. For the event loop only.
+    private var lowWatermark: Int32 = 1
 
     private let lock = Mutex(())
     private let session: TLSSession
@@ -58,6 +62,15 @@ package final class TLSStream: @unchecked Sendable {
             if socket.unsentBytes > 2 * Self.batchBytes { (end, hasBufferedInput) = (-Int(EPROTO), true) }
             return count > 0 ? count : end ?? -Int(EAGAIN)
         }
+    }
+
+    /// Lets the kernel collect up to `count` bytes of plaintext before it reports input. Clients send each record
+    /// separately, and a turn of the loop for each would cost more than its decryption. Returns 0 or an errno.
+    func expect(_ count: Int) -> Int32 {
+        // The session may already hold a part of the next record.
+        var bytes = Int32(min(max(count - 2 * Self.recordBytes, 1), 256 << 10))
+        guard exchange(&lowWatermark, with: bytes) != bytes else { return 0 }
+        return setsockopt(descriptor, SOL_SOCKET, SO_RCVLOWAT, &bytes, 4) == 0 ? 0 : errno
     }
 
     /// Sends `pieces`, which have `count` bytes, at most `batchBytes`. After EAGAIN, the next call must begin with the
