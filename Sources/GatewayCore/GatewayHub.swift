@@ -8,7 +8,6 @@ import HoldfastQueues
 /// `NodeRuntime` calls `tick` about 20 times a second, and `endTurn` after each turn of the event loop.
 package final class GatewayHub {
     package let node: Node
-    package let replica: Replica
     package let settings: GatewaySettings
     package internal(set) var metrics = GatewayMetrics()
     package private(set) var gateways: [any Gateway] = []
@@ -17,7 +16,7 @@ package final class GatewayHub {
     private(set) var openedLinks: UInt64 = 0
     private var limits = ClientLimits()
     /// Size of the responses that clients have not read yet, in bytes. Requests that wait for a response count, too.
-    @exclusivity(unchecked) package internal(set) var unreadBytes = 0
+    package internal(set) var unreadBytes = 0
     let waiting = LinkQueues()
     /// Links whose clients have not logged in yet.
     var awaitingLogin = FairConnectionLimiter<ClientLink>(limit: .max)
@@ -55,7 +54,6 @@ package final class GatewayHub {
 
     package init(node: Node, settings: GatewaySettings) {
         self.node = node
-        replica = node.replica
         self.settings = settings
         node.relay = relay
         node.replica.queueEnvironment.policy = self
@@ -63,6 +61,7 @@ package final class GatewayHub {
 
     deinit { node.replica.queueEnvironment.policy = nil }
 
+    package var replica: Replica { node.replica }
     package var broker: Broker { replica.broker }
     package var now: Instant { node.clock.now }
     package var connectionCount: Int { links.count }

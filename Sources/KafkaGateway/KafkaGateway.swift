@@ -29,7 +29,7 @@ package final class KafkaGateway: Gateway {
 
     /// Empty request whose memory the next Produce request uses.
     var spareProduce = ProduceRequest()
-    @exclusivity(unchecked) package internal(set) var metrics = KafkaMetrics()
+    package internal(set) var metrics = KafkaMetrics()
     package let traffic = TopicTraffic()
 
     package init(_ hub: GatewayHub, settings: KafkaSettings) {

@@ -12,6 +12,7 @@ package final class KafkaSession: ClientSession {
     let replica: Replica
     var responses = ResponseQueue()
     let writes: WriteTracker
+    private let flow = WriteFlow()
     /// Name and internal id of the last topic produced to. Comparing the name is cheaper than a lookup.
     var topicCache: (name: ByteSlice, number: UInt32)?
     var gaps = SequenceGaps()
@@ -63,7 +64,7 @@ package final class KafkaSession: ClientSession {
     private func receive(_ header: KafkaRequestHeader, _ body: inout ProduceRequest, frame: ByteSlice) {
         if holdForEarlierRequests(header, frame: frame) { return }
         complete(&body)
-        if holdForRecordCheck(body, frame: frame) || link.holdForTurn(frame) { return }
+        if holdForRecordCheck(body, frame: frame) || link.holdForTurn(frame, of: flow) { return }
         if begin(header) { produce(header, body, frame: frame) }
         recordCheck = nil
         link.endQuotas()

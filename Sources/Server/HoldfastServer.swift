@@ -98,6 +98,7 @@ package final class HoldfastServer {
         }
         let clients = hub.gateways.map { ($0.descriptor.name, address(of: $0)?.description ?? "off") }
         let others = [("peers", "\(configuration.peerListen)"), ("admin", "\(configuration.adminListen)")]
+            + (configuration.rack.isEmpty ? [] : [("rack", configuration.rack)])
         logger.audit("serving", list: Array(clients.prefix(1)) + others + clients.dropFirst())
         loop.run()
         queue.shutDown()

@@ -26,7 +26,7 @@ package protocol WriteTrackerDelegate: AnyObject {
 package final class WriteTracker: CommitWaiter {
     /// Whether the latest write belongs to a transaction. A spool cannot forward the records of an open transaction. So
     /// it acknowledges such writes without delay, and holds only the acknowledgement of the transaction's end.
-    @exclusivity(unchecked) package var isTransactional = false
+    package var isTransactional = false
 
     private(set) var delegate: (any WriteTrackerDelegate)?
     /// Whether the tracker is in `Acknowledgements.trackers`.

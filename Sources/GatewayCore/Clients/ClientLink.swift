@@ -7,7 +7,6 @@ import HoldfastPorts
 /// and the node can take more requests, and no quota is exceeded. While leadership changes, received frames wait.
 package final class ClientLink {
     package let hub: GatewayHub
-    package let replica: Replica
     package let protocolID: ProtocolID
     /// Sequence number of the link. The hub numbers its links in the order in which it opens them.
     let number: UInt64
@@ -19,16 +18,16 @@ package final class ClientLink {
     var login: Login?
     var usage = QuotaUsage()
     /// Time until which a quota keeps the link from reading; `zero` if the link is not throttled.
-    @exclusivity(unchecked) var mutedUntil = Instant.zero
-    @exclusivity(unchecked) package private(set) var isClosed = false
-    @exclusivity(unchecked) var activity: ClientActivity
+    var mutedUntil = Instant.zero
+    package private(set) var isClosed = false
+    var activity: ClientActivity
     package var summary: ClientSummary
     /// Size of the responses that the session and the connection hold, in bytes, when they were last counted.
-    @exclusivity(unchecked) private(set) var unreadBytes = 0
+    private(set) var unreadBytes = 0
 
     /// Whether the link stops reading while the log is congested. Sessions with their own backpressure set this to
     /// false.
-    @exclusivity(unchecked) package var pausesWhenCongested = true
+    package var pausesWhenCongested = true
     /// Whether the idle timeout is off, because the protocol has its own way to find dead clients.
     package var mayBeSilent = false
     /// Whether the session wants an `onSent` call once the connection's queue is empty, because it has more to send.
@@ -44,19 +43,17 @@ package final class ClientLink {
     /// Whether the connection was told to close. Frames that it still delivers are dropped.
     private var isClosing = false
     private var isDirty = false
-    @exclusivity(unchecked) package private(set) var isPaused = false
+    package private(set) var isPaused = false
     /// Frames that wait until a leader is known, or until earlier requests of this client have completed.
     private var held: [ByteSlice] = []
     /// Size of the frame that waits for another thread or for its turn to write, in bytes; 0 if none does.
     private var offloadedBytes = 0 { didSet { hub.offloadedBytes += offloadedBytes - oldValue } }
-    private let flow = WriteFlow()
 
     init(
         _ hub: GatewayHub, _ protocolID: ProtocolID, _ connection: any ClientConnection, _ client: ClientIdentity,
         isForwarded: Bool
     ) {
         self.hub = hub
-        replica = hub.replica
         self.protocolID = protocolID
         number = hub.openedLinks
         activity = ClientActivity(lastSeen: hub.now)
@@ -67,6 +64,7 @@ package final class ClientLink {
         rights = Rights(hub, of: client)
     }
 
+    package var replica: Replica { hub.node.replica }
     package var isOpen: Bool { !isClosed && !isClosing }
     package var mustLogIn: Bool { login != nil }
     package var isMuted: Bool { mutedUntil > .zero }
@@ -151,7 +149,7 @@ package final class ClientLink {
     }
 
     /// Holds a frame with records until it is this client's turn to write. Returns false if the client may write now.
-    package func holdForTurn(_ frame: ByteSlice) -> Bool {
+    package func holdForTurn(_ frame: ByteSlice, of flow: WriteFlow) -> Bool {
         guard login == nil, replica.leader?.mayWrite(frame.count, flow) == false else { return false }
         hold(frame)
         offloadedBytes = frame.count

@@ -3,7 +3,7 @@ import HoldfastBroker
 /// `Traffic` of one gateway's clients, for each topic and for all together. Only the event loop uses it.
 package final class TopicTraffic {
     /// Sum over all topics, including deleted ones.
-    @exclusivity(unchecked) package private(set) var total = Traffic()
+    package private(set) var total = Traffic()
     private var topics: [UInt32: Traffic] = [:]
 
     package init() {}

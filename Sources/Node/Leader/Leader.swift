@@ -21,12 +21,12 @@ package enum AppendResult {
 package final class Leader {
     package let term: UInt64
     /// False once the term is over.
-    @exclusivity(unchecked) package private(set) var isActive = true
+    package private(set) var isActive = true
     /// Assigns offsets to records, and tracks the changes that are not applied yet.
     package private(set) var admission: Admission
     /// Service that runs the queues. Nil if the cluster level has no queues yet (`ClusterLevel.queues`), and until a
     /// majority of the voters has reported its clocks.
-    @exclusivity(unchecked) package private(set) var queueService: (any QueueService)?
+    package private(set) var queueService: (any QueueService)?
 
     let dedupClock: DedupClock
     private var waiters = WaiterQueue()

@@ -42,6 +42,9 @@ struct WriteScheduler {
         case appended(index: UInt64)
     }
 
+    /// Number of windows by which the leader's disk may lag behind the commit.
+    private static let maximumLagWindows = 4
+
     private var window: CommitWindow
     private let term: UInt64
     /// Allowance of each round, in bytes.
@@ -63,8 +66,8 @@ struct WriteScheduler {
 
     var waitingCount: Int { waiting.count }
 
-    /// Number of uncommitted bytes from which bulk writes wait. Two large writes always fit, so that the disks can write
-    /// one while the network carries the other.
+    /// Number of uncommitted bytes from which bulk writes wait. Two large writes always fit, so that the disks can
+    /// write one while the network carries the other.
     var windowBytes: Int { max(window.bytes, quantum * 3 / 2) }
 
     /// Whether `flow` may write `bytes` now. If not, it is queued for a turn. Most calls do not evaluate `log`.
@@ -91,7 +94,8 @@ struct WriteScheduler {
     /// Free bytes in the window. One bulk write fits if no other is uncommitted, so small writes cannot starve it.
     private func room(_ log: Log) -> Int {
         // Two followers can commit without the leader. Its disk must keep up, or load would look like a slow disk.
-        guard probe == .none, log.unflushedBytes - log.uncommittedBytes <= windowBytes else { return 0 }
+        let lag = log.unflushedBytes - log.uncommittedBytes
+        guard probe == .none, lag <= Self.maximumLagWindows * windowBytes else { return 0 }
         return max(windowBytes - log.uncommittedBytes, bulkIndex <= log.appliedIndex ? 1 : 0)
     }
 

@@ -12,7 +12,7 @@ package final class Replica {
     package static let bindingsSweptPerTick = 1_000
 
     /// This node's leadership. Nil unless this node leads and has applied the first entry of its term.
-    @exclusivity(unchecked) package private(set) var leader: Leader?
+    package private(set) var leader: Leader?
     /// Reads the records of partitions.
     package let reader: PartitionReader
     package let membership: MembershipManager

@@ -113,7 +113,8 @@ package struct SettingValues: Sendable {
     }
 
     package func optionalText(_ name: String) throws(ConfigurationError) -> String? {
-        value(name) == nil ? nil : try text(name)
+        if value(name) == "" { throw ConfigurationError("--\(name) must not be empty") }
+        return value(name)
     }
 
     package func integer(_ name: String, in range: ClosedRange<Int>) throws(ConfigurationError) -> Int {

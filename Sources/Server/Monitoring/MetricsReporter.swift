@@ -139,7 +139,7 @@ final class MetricsReporter: AdminHandler {
         page.counter(
             "holdfast_verified_bytes_total", "bytes of entries checked before they were sent", counts.verifiedBytes)
         page.counter("holdfast_rewritten_files_total", "damaged files written again", counts.rewrittenFiles)
-        page.counter("holdfast_shared_bytes_total", "bytes saved because queues share messages", counts.sharedBytes)
+        page.counter("holdfast_shared_bytes_total", "bytes saved as leader by shared messages", counts.sharedBytes)
         page.counter("holdfast_indexes_written_total", "indexes of sealed segments written", counts.indexesWritten)
         page.counter("holdfast_index_lookups_total", "reads of an index file", counts.indexLookUps)
         page.counter("holdfast_snapshots_written_total", "state snapshots written", counts.snapshotsWritten)

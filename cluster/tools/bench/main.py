@@ -372,16 +372,16 @@ def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/bench", allow_abbrev=False, formatter_class=argparse.RawDescriptionHelpFormatter,
         description="Measures a new three-node cluster and the bare disk. Sections:" + listed(PLAIN)
-                    + "\nSections with --against:" + listed(AGAINST))
+                    + "\nSections with --against (all but the first two need rabbitmq or nothing):" + listed(AGAINST))
     parser.add_argument("--quick", action="store_true", help="short runs, only to check that everything works")
     parser.add_argument("--sections", metavar="NAME,…", help="sections to measure, with commas (default all)")
-    parser.add_argument("--runs", type=whole, help="runs per figure; their median counts (default 3, quick 1)")
+    parser.add_argument("--runs", type=at_least_one, help="runs per figure; their median counts (default 3, quick 1)")
     other = parser.add_mutually_exclusive_group()
     other.add_argument("--beside", type=program, metavar="PROGRAM",
                        help="compare this build of holdfast with another one, run by run, in the sections "
                             + ", ".join(BESIDE))
     other.add_argument("--against", type=parse_brokers, metavar="BROKER,…",
-                       help=f"compare with other brokers: {CHOICES}; or nothing. Those with an address must run "
+                       help=f"compare with other brokers: {CHOICES}; or 'nothing'. Those with an address must run "
                             "already; the others are installed into .build/ and started")
     parser.add_argument("--load-seconds", type=positive,
                         help="time for each load of the sections loads and curve (default 3, quick 0.3)")

@@ -82,7 +82,8 @@ class Loads:
 
         brokers = self.arguments.against
         self.tables.append([
-            (f"{self.bench.section} (in brackets: Holdfast ÷ this broker)", *(broker.title for broker in brokers)),
+            (f"{self.bench.section} (in brackets: Holdfast ÷ this broker; for times, below 1 is better)",
+             *(broker.title for broker in brokers)),
             ("before it acknowledges", *(SYNC_WORDS[broker.syncs] for broker in brokers)),
             *((label, *(cell(broker, values) for broker in brokers)) for label, values in rows if values)])
 
