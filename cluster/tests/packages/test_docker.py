@@ -69,7 +69,7 @@ def test_the_image_is_a_static_binary_and_runs_as_a_user(static_binary):
     # A dynamically linked program would have these two program headers.
     kinds = subprocess.run(["readelf", "-lW", static_binary], capture_output=True, text=True, check=True).stdout
     assert "INTERP" not in kinds and "DYNAMIC" not in kinds
-    assert static_binary.stat().st_size < 25 << 20
+    assert static_binary.stat().st_size < 24 << 20
 
 
 def test_compose_and_image_agree():
