@@ -6,10 +6,12 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import threading
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from kafka.protocol.schemas import StructField
 
 from amqp_client import Client
 from clusters import follower, kafka_ports
@@ -25,7 +27,22 @@ RABBITMQ = int(os.environ.get("CLUSTER_TEST_RABBITMQ") or 0)
 _numbers = itertools.count(1)
 
 
+def lock_decoder_cache_of_kafka_python():
+    """Works around a race in kafka-python 3.0.12 and 3.0.13, which compile each decoder at its first use.
+
+    Two threads that do so at once can cache a broken decoder. Then no client of this process can connect any more.
+    """
+    unlocked, lock = StructField.compiled_decode_from, threading.RLock()
+
+    def locked(*arguments, **options):
+        with lock:
+            return unlocked(*arguments, **options)
+
+    StructField.compiled_decode_from = locked
+
+
 def pytest_configure(config):
+    lock_decoder_cache_of_kafka_python()
     # SIGTERM and SIGHUP interrupt the run as Ctrl-C does, so that the fixtures stop their nodes.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
