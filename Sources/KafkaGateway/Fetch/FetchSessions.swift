@@ -28,7 +28,8 @@ final class FetchSessions {
     /// Opens a session with the partitions of a full fetch. Returns its id; 0 if the client gets no session.
     func open(for owner: KafkaSession, _ request: FetchRequest, usesIDs: Bool) -> Int32 {
         guard !request.partitions.isEmpty else { return 0 }
-        guard makeRoom(for: request.partitions.count, of: owner.link.client.principal) else {
+        let count = request.partitions.count
+        guard partitionCount + count <= limit || count <= limit && gateway.hub.now >= nextEviction else {
             gateway.metrics.declinedFetchSessions += 1
             return 0
         }
@@ -36,7 +37,11 @@ final class FetchSessions {
         let session = FetchSession(id: lastID, owner: owner, isReadCommitted: request.isReadCommitted)
         sessions[session.id] = session
         owner.fetchSession = session
-        if session.update(request, usesIDs: usesIDs) { return session.id }
+        // The update checks the rights. So a client evicts no session for partitions that it may not read.
+        if session.update(request, usesIDs: usesIDs) {
+            if makeRoom(for: session.principal) { return session.id }
+            gateway.metrics.declinedFetchSessions += 1
+        }
         close(session)
         return 0
     }
@@ -44,7 +49,7 @@ final class FetchSessions {
     /// Applies an incremental fetch to its session. Closes the session if it cannot hold the partitions.
     func update(_ session: FetchSession, _ request: FetchRequest, usesIDs: Bool) {
         guard request.partitions.count <= limit, session.update(request, usesIDs: usesIDs),
-            makeRoom(for: 0, of: session.principal)
+            makeRoom(for: session.principal)
         else { return close(session) }
     }
 
@@ -89,15 +94,15 @@ final class FetchSessions {
         }
     }
 
-    /// Returns whether `count` more partitions fit. If necessary, evicts idle sessions, and those of users who have
-    /// more partitions than `principal` will have. Active sessions of equal users never displace each other.
-    private func makeRoom(for count: Int, of principal: String) -> Bool {
-        var excess = partitionCount + count - limit
+    /// Returns whether all partitions fit. If necessary, evicts idle sessions, and those of users who have
+    /// more partitions than `principal`. Active sessions of equal users never displace each other.
+    private func makeRoom(for principal: String) -> Bool {
+        var excess = partitionCount - limit
         if excess <= 0 { return true }
         let now = gateway.hub.now
-        guard count <= limit, now >= nextEviction else { return false }
+        guard now >= nextEviction else { return false }
         nextEviction = now + Self.evictionInterval
-        var shares = [principal: count]
+        var shares: [String: Int] = [:]
         for session in sessions.values { shares[session.principal, default: 0] += session.entries.count }
         var evicted: [FetchSession] = []
         for session in sessions.values.sorted(by: { ($0.usedAt, $0.id) < ($1.usedAt, $1.id) }) where excess > 0 {

@@ -96,9 +96,9 @@ package final class PartitionReader {
         }
         offsetIndex.isIndexing = true
         let build = OffsetIndexBuilder(segment: segment)
-        storage.run(build.makeFile) { [unowned self] result in
+        storage.run(build.makeFile, reportsFailure: false) { [unowned self] result in
             offsetIndex.isIndexing = false
-            if result.failure != nil { return buildFailed(build) }
+            if let failure = result.failure { return buildFailed(build, failure) }
             context.metrics.indexesWritten += 1
             storage.log.onOffsetIndexWritten(segment)
             offsetIndex.indexWritten(storage.log)
@@ -109,7 +109,9 @@ package final class PartitionReader {
     /// Permits another attempt for the segments whose index file could not be made.
     func forgetFailures() { offsetIndex.forgetFailures() }
 
-    private func buildFailed(_ build: OffsetIndexBuilder) {
+    private func buildFailed(_ build: OffsetIndexBuilder, _ failure: DiskError) {
+        // The failure is expected if the segment was deleted meanwhile.
+        if build.segment.last >= storage.log.firstIndex { context.report(.jobFailed(failure)) }
         offsetIndex.noteFailure(of: build)
         if let index = build.damage.value { entries.suspect(index) }
     }
@@ -235,10 +237,7 @@ package final class PartitionReader {
         guard offsetIndex.add(waiter, for: range) else { return }
         let build = OffsetIndexBuilder(segment: segment)
         storage.lookUp(build.make) { [unowned self] result in
-            if let failure = result.failure {
-                context.report(.jobFailed(failure))
-                buildFailed(build)
-            }
+            if let failure = result.failure { buildFailed(build, failure) }
             for waiter in offsetIndex.takeWaiters(for: range) {
                 let found = build.offsetIndex.value?.slices(of: waiter.partition)
                 if let found, segment.isSealed { offsetIndex.cache.insert(found, .init(segment, waiter.partition)) }

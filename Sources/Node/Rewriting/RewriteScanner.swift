@@ -51,17 +51,18 @@ struct RewriteScanner {
         return pieces
     }
 
-    /// Log index up to which the oldest segments have so few live bytes that they should be emptied; nil if there are
-    /// none.
-    func sparseEnd(_ replica: Replica, segments maximum: Int) -> UInt64? {
+    /// Log index up to which the oldest segments have so few live bytes that they should be emptied, and the estimate
+    /// of these bytes; nil if there are no such segments.
+    func sparseEnd(_ replica: Replica, segments maximum: Int, after move: MoveRecord?) -> (UInt64, Int64)? {
         var live: Int64 = 0
         var total: UInt64 = 0
-        var end: UInt64?
+        var end: (UInt64, Int64)?
         for (segment, bytes) in zip(segments.prefix(maximum), liveBytes.bySegment) {
             live = live.saturatingAdding(bytes)
             total += segment.bytes
-            if live > 0, UInt64(live) <= total / 100 * UInt64(replica.settings.rewriteLivePercent) {
-                end = segment.last
+            let expected = move?.corrected(live) ?? live
+            if live > 0, UInt64(expected) <= total / 100 * UInt64(replica.settings.rewriteLivePercent) {
+                end = (segment.last, live)
             }
         }
         return end

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastLogStore
 import HoldfastPorts
 
 /// Rewrites parts of the log while this node leads: moves needed batches out of old segments, so that these can be
@@ -18,6 +19,9 @@ final class Rewriter: CommitWaiter {
     private(set) var epoch: UInt64 = 0
     /// Whether the current task is throttled: it has exceeded its rate, or producers are under backpressure.
     private var isThrottled = false
+    private var lastMove: MoveRecord?
+    /// Whether the current task empties segments.
+    private var isEmptying = false
 
     private enum Plan {
         case merge([PartitionKey])
@@ -75,14 +79,17 @@ final class Rewriter: CommitWaiter {
             if !shared.isEmpty { plans.append(.mergeShared(shared)) }
             plans += finished.cleanings.sorted { $0.dirtyBytes > $1.dirtyBytes }.map { .clean($0) }
         }
-        let sparseEnd = finished.sparseEnd(replica, segments: isDiskLow ? 1 : .max)
-        guard let sparseEnd else { return }
+        if isDiskLow || lastMove?.lastIndex ?? 0 < replica.log.firstIndex { lastMove = nil }
+        let found = finished.sparseEnd(replica, segments: isDiskLow ? 1 : .max, after: lastMove)
+        guard let (sparseEnd, estimate) = found else { return }
+        lastMove = MoveRecord(estimatedBytes: estimate)
         plans.append(.empty(through: sparseEnd, except: sharing))
         if !sharing.isEmpty { plans.append(.emptyShared(finished.liveBytes.sharingQueues, through: sparseEnd)) }
     }
 
     private func beginNext() {
         let task: any RewriteTask
+        isEmptying = false
         switch plans.removeFirst() {
         case .merge(let keys): task = Relocation.merging(keys, self, replica)
         case .clean(let plan):
@@ -93,9 +100,11 @@ final class Rewriter: CommitWaiter {
             task = Cleaning(self, replica, plan)
         case .empty(let end, let sharing):
             task = Relocation.emptyingSegments(through: end, except: sharing, self, replica)
+            isEmptying = true
         case .mergeShared(let keys): task = SharedRelocation.merging(keys, self, replica)
         case .emptyShared(let keys, let end):
             task = SharedRelocation.emptyingSegments(through: end, of: keys, self, replica)
+            isEmptying = true
         }
         current = task
         task.proceed()
@@ -123,10 +132,14 @@ final class Rewriter: CommitWaiter {
 
     /// Proposes `step`. When it is applied, the task's `replaced` is called.
     func propose(_ step: inout ReplacementStep) {
+        let bytes = step.byteCount
         let (replacement, batches) = step.take()
-        guard case .appended = leader.replace(replacement, batches, waiter: self, ticket: epoch) else {
+        guard case .appended(let index) = leader.replace(replacement, batches, waiter: self, ticket: epoch) else {
             return finish()
         }
+        guard isEmptying else { return }
+        lastMove?.writtenBytes += Int64(bytes)
+        lastMove?.lastIndex = index
     }
 
     func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {

@@ -109,6 +109,14 @@ struct FetchSessionTests {
         #expect(woken.partitions.map(\.abortedTransactions?.count) == [1])
     }
 
+    @Test func aRefusedFetchEvictsNoSession() throws {
+        try consumer.open(100)
+        let other = try SessionConsumer(cluster, user: "bob")
+        other.epoch = 0
+        try other.poll([(100, 0)])
+        #expect(other.id == 0 && gateway.fetchSessions.partitionCount == 100)
+    }
+
     @Test func onlyItsOwnerUsesASessionAndOnlyInOrder() throws {
         try consumer.open(2)
         let other = try SessionConsumer(cluster, user: "bob")

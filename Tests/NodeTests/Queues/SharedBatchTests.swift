@@ -146,6 +146,24 @@ struct SharedBatchTests {
         #expect(try rig.replica.metrics.repairedEntries > 0)
     }
 
+    @Test(arguments: [1, 8]) func scatteredMessagesComeToRest(queues: Int) throws {
+        let rig = try fanOut()
+        for number in 0..<320 {
+            if queues == 1 { try rig.publish([body(number)], to: names[0]) } else { try publish([body(number)], rig) }
+        }
+        for name in names.prefix(queues) {
+            for number in 0..<320 {
+                let delivery = try rig.get(name)
+                if number % 8 != 0 { try rig.settle([delivery], .ack) }
+            }
+        }
+        rig.cluster.run(milliseconds: 4_000)
+        let moved = try rig.replica.metrics.rewrittenBytes
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(try moved > 0 && rig.replica.metrics.rewrittenBytes == moved)
+        #expect(rig.cluster.members[0].disk.usedBytes < 1_400_000, "320,000 of 2,560,000 bytes are needed")
+    }
+
     @Test func aBacklogOfOneSlowQueueIsNotMoved() throws {
         let rig = try fanOut()
         for number in 0..<30 { try publish([body(number)], rig) }
