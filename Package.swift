@@ -26,7 +26,7 @@ let package = Package(
         .target(name: "Broker", dependencies: ["Bytes", "Records"]),
         .target(name: "LogStore", dependencies: ["Bytes", "Ports"]),
         .target(name: "Node", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore"]),
-        .target(name: "Queues", dependencies: ["Bytes", "Ports", "Records", "Compression", "Broker", "Node"]),
+        .target(name: "Queues", dependencies: ["Bytes", "Ports", "Records", "NamePatterns", "Compression", "Broker", "Node"]),
         .target(name: "KafkaWire", dependencies: ["Bytes", "Records"]),
         .target(name: "AMQPWire", dependencies: ["Bytes", "Records"]),
         .target(name: "RocketMQWire", dependencies: ["Bytes"]),

@@ -43,6 +43,8 @@ package final class AMQPGateway: Gateway {
     private var areRulesNew = false
     /// Value of `isOutputMemoryLow` at the end of the last turn of the event loop.
     private var wasOutputMemoryLow = false
+    /// Value of `VirtualHostTable.deletedAt` when all sessions last checked their virtual host.
+    private var hostDeletedAt: UInt64 = 0
     private var lastSweep: Instant
     /// Time for which clients have held too much memory, in milliseconds.
     private var overLimitMilliseconds = 0
@@ -80,6 +82,10 @@ package final class AMQPGateway: Gateway {
     package func endTurn() {
         if isOutputMemoryLow, !wasOutputMemoryLow { for session in sessions { session.updateCredit() } }
         wasOutputMemoryLow = isOutputMemoryLow
+        if case let index = hub.broker.virtualHosts.deletedAt, index != hostDeletedAt {
+            hostDeletedAt = index
+            for session in sessions { session.checkVirtualHost() }
+        }
         checkConsumers()
         (isResuming, spentTime) = (true, .zero)
         while hasBudget, let session = awaitingBudget.popFirst() { session.retry() }

@@ -12,9 +12,6 @@ package struct AMQPSettings: Sendable {
     package var maximumChannels: UInt16 = 2047
     /// Whether clients of other hosts may use a listener without login.
     package var allowsRemoteGuests = false
-    /// Virtual hosts that clients may open; nil for all. With a list, a mistyped name is refused instead of opening a
-    /// new, empty virtual host.
-    package var virtualHosts: Set<ByteString>?
     /// Whether this node is a spool (a store-and-forward node). A spool stores everything that clients send in an
     /// `Outbox`, and serves no consumers.
     package var isSpool = false

@@ -43,7 +43,7 @@ extension BrokerState {
     }
 
     mutating func perform(_ command: Command, _ changes: inout BrokerChanges) -> ApplyResult {
-        if let refusal = command.refusal(at: level) { return .refused(refusal) }
+        if let refusal = command.refusal(at: level) ?? openVirtualHost(for: command) { return .refused(refusal) }
         changes.parts.formUnion(command.changedParts)
         return switch command {
         case .records(let command): apply(command, &changes)
@@ -57,6 +57,7 @@ extension BrokerState {
         case .configuration(let command): apply(command)
         case .clock(let command): apply(command)
         case .queues(let command): apply(command, &changes)
+        case .virtualHosts(let command): apply(command)
         case .routing(let command): routing.apply(command, directory, index: appliedIndex)
         }
     }

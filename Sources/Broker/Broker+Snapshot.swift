@@ -60,6 +60,7 @@ extension BrokerState {
             sessions.encode(into: &snapshot)
             snapshot.writer.write(directory.exclusiveQueues.declarations)
         }
+        if level >= .policies { virtualHosts.encode(into: &snapshot) }
         return snapshot.finish()
     }
 
@@ -106,6 +107,7 @@ extension BrokerState {
             sessions = try SessionTable(from: &reader)
             directory.exclusiveQueues.declarations = try reader.read()
         }
+        if level >= .policies { virtualHosts = try VirtualHostTable(from: &reader) }
         try reader.requireEnd()
         directory.resolveSettings(defaults: configs.topicDefaults)
         for topic in directory.topics {

@@ -18,7 +18,10 @@ extension Broker {
     /// entries.
     package var level: ClusterLevel {
         get { state.level }
-        set { state.level = newValue }
+        set {
+            if state.level < .policies, newValue >= .policies { state.addUsedVirtualHosts() }
+            state.level = newValue
+        }
     }
     /// Log index of the last entry applied; 0 before the first.
     package var appliedIndex: UInt64 { state.appliedIndex }

@@ -77,7 +77,7 @@ extension Command {
     /// Parts of the state that the command may change. Changes of single partitions are not included.
     var changedParts: BrokerChanges.Parts {
         switch self {
-        case .records, .producers, .clock, .queues(.update), .queues(.declareExclusive), .routing: []
+        case .records, .producers, .clock, .queues(.update), .queues(.declareExclusive), .routing, .virtualHosts: []
         case .queues(.declare), .queues(.declareInternal): .topics
         case .topics: [.topics, .offsets]
         case .transactions: [.transactions, .offsets]

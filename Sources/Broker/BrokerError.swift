@@ -63,6 +63,7 @@ package enum BrokerError: Error, Equatable, Sendable {
     case originalInTransaction
     case unknownExchange
     case exchangeInUse
+    case virtualHostDeleted
     case levelTooLow(needed: ClusterLevel, current: ClusterLevel)
     /// The log entry that the leader is filling has no space for the batches, or the request has too many compressed
     /// records to check. The client should try again.

@@ -20,5 +20,6 @@ struct BrokerState: Sendable {
     var access = AccessTable()
     var transactions = TransactionDirectory()
     var routing = RoutingTable()
+    var virtualHosts = VirtualHostTable()
     var sessions = SessionTable()
 }

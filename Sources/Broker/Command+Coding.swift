@@ -21,6 +21,7 @@ extension Command {
         case .configuration(let command): command.encode(into: &writer)
         case .clock(let command): command.encode(into: &writer)
         case .queues(let command): command.encode(into: &writer)
+        case .virtualHosts(let command): command.encode(into: &writer)
         case .routing(let command): command.encode(into: &writer)
         }
         return writer.finish()
@@ -65,6 +66,8 @@ extension Command {
             command = .queues(try QueueCommand(kind, from: &reader))
         } else if let kind = RoutingCommand.Kind(rawValue: kind) {
             command = .routing(try RoutingCommand(kind, from: &reader))
+        } else if let kind = VirtualHostCommand.Kind(rawValue: kind) {
+            command = .virtualHosts(try VirtualHostCommand(kind, from: &reader))
         } else {
             throw .badValue("command kind", Int64(kind))
         }

@@ -12,4 +12,5 @@ package enum Command: Equatable, Sendable {
     case clock(ClockCommand)
     case queues(QueueCommand)
     case routing(RoutingCommand)
+    case virtualHosts(VirtualHostCommand)
 }

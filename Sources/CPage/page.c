@@ -48,6 +48,9 @@ static const unsigned char messages_js[] = {
 static const unsigned char openapi_json[] = {
 #embed "files/openapi.json"
 };
+static const unsigned char openapi_policies_json[] = {
+#embed "files/openapi/policies.json"
+};
 static const unsigned char overview_js[] = {
 #embed "files/overview.js"
 };
@@ -97,6 +100,7 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("message.js", message_js),
     FILE_OF("messages.js", messages_js),
     FILE_OF("openapi.json", openapi_json),
+    FILE_OF("openapi/policies.json", openapi_policies_json),
     FILE_OF("overview.js", overview_js),
     FILE_OF("parts.css", parts_css),
     FILE_OF("parts.js", parts_js),

@@ -46,7 +46,7 @@ extension KafkaErrorCode {
         case .offsetOutOfRange: self = .offsetOutOfRange
         case .unknownGroup: self = .groupIdNotFound
         case .groupNotEmpty: self = .nonEmptyGroup
-        case .tooMany, .topicIsQueue, .unknownExchange, .exchangeInUse: self = .policyViolation
+        case .tooMany, .topicIsQueue, .unknownExchange, .exchangeInUse, .virtualHostDeleted: self = .policyViolation
         case .levelTooLow: self = .unsupportedVersion
         // Kafka, too, uses this code to make producers of all versions wait for a transaction's end (KIP-890).
         case .originalInTransaction: self = .notEnoughReplicas

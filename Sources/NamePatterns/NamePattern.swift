@@ -6,7 +6,7 @@ import HoldfastCPcre2
 package final class NamePattern {
     /// Maximum number of steps to compare one name with the pattern. Ordinary patterns need a few dozen.
     private static let maximumSteps: UInt32 = 2_000
-    private static let maximumBytes = 1_024
+    static let maximumBytes = 1_024
 
     private let code: OpaquePointer
     private let match: OpaquePointer
@@ -47,7 +47,7 @@ package final class NamePattern {
         return true
     }
 
-    private static func errorMessage(for errorCode: Int32) -> String {
+    static func errorMessage(for errorCode: Int32) -> String {
         var buffer = [UInt8](repeating: 0, count: 256)
         let length = pcre2_get_error_message_8(errorCode, &buffer, buffer.count)
         guard length >= 0 else { return "error \(errorCode)" }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastLogStore
 import HoldfastRaft
 
@@ -21,6 +22,8 @@ package struct NodeSettings: Sendable {
     package var cacheBytes = 64 << 20
     /// Number of accepted but uncommitted bytes above which the gateways stop reading from producers.
     package var maximumUncommittedBytes = 64 << 20
+    /// Virtual hosts that a leader with this configuration creates, each only once. Nil lets clients use any name.
+    package var virtualHosts: Set<ByteString>?
     /// Time within which an entry should be committed beside bulk producers. See `CommitWindow`.
     package var commitTargetMilliseconds = 5
     /// Minimum size of the `CommitWindow`. A client with up to a sixteenth of it uncommitted never waits for its turn.

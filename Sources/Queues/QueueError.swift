@@ -2,15 +2,19 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 
-/// A queue or an exchange.
+/// The subject of a request.
 package enum QueueResource: Equatable, Sendable, CustomStringConvertible {
     case queue(QueueName)
     case exchange(QueueName)
+    case policy(QueueName)
+    case virtualHost(ByteString)
 
     package var description: String {
         switch self {
         case .queue(let queue): "queue '\(queue.name)' in vhost '\(queue.host)'"
         case .exchange(let exchange): "exchange '\(exchange.name)' in vhost '\(exchange.host)'"
+        case .policy(let policy): "policy '\(policy.name)' in vhost '\(policy.host)'"
+        case .virtualHost(let name): "vhost '\(name)'"
         }
     }
 }
@@ -67,6 +71,11 @@ package enum QueueError: Error, Equatable, Sendable {
     /// The target of a move is a compacted topic, and the record has no key.
     case missingRecordKey
     case lowDisk
+    case invalidPolicy(QueueResource, String)
+    /// The patterns of the policies need too many steps for this name.
+    case costlyPolicies(QueueResource)
+    /// A spool has no policies, and only the virtual hosts of its command line.
+    case spool
     /// The state machine has refused the command, or would refuse it.
     case broker(BrokerError)
 
@@ -119,6 +128,10 @@ package enum QueueError: Error, Equatable, Sendable {
         case .targetIsQueue: "the partition belongs to a queue; publish the message to that queue instead"
         case .missingRecordKey: "the topic is compacted, so the record needs a key"
         case .lowDisk: UnroutedReason.lowDisk.rawValue
+        case .invalidPolicy(let resource, let reason): "\(resource) is invalid: \(reason)"
+        case .costlyPolicies(let resource):
+            "the patterns of the policies take too long to match \(resource); begin them with ^, and repeat less"
+        case .spool: "a spool has no policies, and only the virtual hosts of --amqp-vhosts"
         case .broker(let error): "\(error)"
         }
     }

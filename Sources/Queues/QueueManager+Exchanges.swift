@@ -10,6 +10,7 @@ extension QueueManager {
         let name = new.name
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             if name.name.isEmpty { throw .defaultExchange }
+            try requireVirtualHost(name.host)
             var new = new
             new.arguments = try validated(new.arguments, of: .exchange(name))
             let existing = context.broker.routing[name]
@@ -61,6 +62,7 @@ extension QueueManager {
     package func bind(_ request: BindingRequest, by client: QueueClient, _ reply: @escaping QueueReply<Void>) {
         let source = request.source
         log.perform(on: [source, source.sibling(request.destination)], reply) { [self] () throws(QueueError) in
+            try requireVirtualHost(source.host)
             let exchange = try registry.existing(exchange: source)
             let binding = try makeBinding(for: request, by: client)
             if exchange.type == .headers, let error = binding.invalidMatchArgument {

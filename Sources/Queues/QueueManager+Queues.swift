@@ -15,11 +15,13 @@ extension QueueManager {
     ) {
         let name = declaration.name
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
+            try requireVirtualHost(name.host)
             var declaration = declaration
             var arguments = try validated(declaration.arguments, of: .queue(name))
             // RabbitMQ checks the types of arguments only for a new queue, so a redeclaration may give bytes for a
             // text.
             if registry.queue(named: name) != nil { arguments = arguments.withTexts }
+            addDefaultType(to: &arguments, of: declaration, isExclusive: isExclusive)
             let settings = QueueSettings(arguments)
             if let error = settings.invalidArgument { throw .invalidArgument(.queue(name), error) }
             if let error = context.broker.dedupRefusal(of: settings.topicSettings, forTopic: name.topicName) {
@@ -33,6 +35,7 @@ extension QueueManager {
                 return try count(queue, reply)
             }
             if lifecycle.isTakenByTopic(name) { throw .nameTakenByTopic(name) }
+            if registry.policies.match(declaration) == .tooCostly { throw .costlyPolicies(.queue(name)) }
             let empty = QueueCounts(ready: 0, consumers: 0)
             if isExclusive, context.broker.exclusiveQueues.numbers(of: client).count >= Self.maximumExclusiveQueues {
                 throw .tooManyExclusiveQueues(limit: Self.maximumExclusiveQueues)

@@ -17,6 +17,8 @@ package struct QueueReport: Sendable {
     package let deliveredPerSecond: Int
     /// Age of the oldest message that is ready or unacked; nil if there is none.
     package let oldestMilliseconds: Int64?
+    /// The policy that applies; nil if there is none, or if this node does not lead.
+    package let policy: Policy?
 }
 
 extension Replica {
@@ -29,7 +31,7 @@ extension Replica {
             declaration: queue.declaration, isExclusive: queue.session != nil,
             ready: Int(broker.size(ofTopic: number).records), unacked: 0, deadLettersWaiting: 0, alarm: nil,
             consumers: 0, counters: QueueCounters(), publishedPerSecond: 0, deliveredPerSecond: 0,
-            oldestMilliseconds: nil)
+            oldestMilliseconds: nil, policy: nil)
     }
 }
 
@@ -66,7 +68,9 @@ extension QueueManager {
     package var drops: [DropReason: UInt64] { monitor.drops }
 
     package func report(of name: QueueName) -> QueueReport? {
-        registry.queue(named: name).map { report(of: $0, reads: true) }
+        guard let queue = registry.queue(named: name) else { return nil }
+        registry.updatePolicy(of: queue)
+        return report(of: queue, reads: true)
     }
 
     /// Reports on at most `limit` queues, sorted by `QueueName.topicName`, from `first` on. A nil `host` selects all
@@ -124,7 +128,7 @@ extension QueueManager {
             publishedPerSecond: queue.traffic.publishRate.perSecond(now: context.now),
             deliveredPerSecond: queue.traffic.deliveryRate.perSecond(now: context.now),
             oldestMilliseconds: (isEmpty ? nil : reader.oldestTimestamp(of: queue, reads: reads))
-                .map { max(context.wallMilliseconds - $0, 0) })
+                .map { max(context.wallMilliseconds - $0, 0) }, policy: queue.policy.match.policy)
     }
 
     /// Queues with an alarm. `count` is their total number, and `some` lists at most `limit` of them.

@@ -17,6 +17,7 @@ package final class QueueManager: QueueService {
     let registry: QueueRegistry
     let log: QueueLog
     let lifecycle: QueueLifecycle
+    let hostRemover: VirtualHostRemover
     let router: MessageRouter
     let writer: MessageWriter
     let deadLetters: DeadLetterMover
@@ -26,6 +27,7 @@ package final class QueueManager: QueueService {
     let checker: HalfMessageChecker
     let orphans: OrphanSweeper
     private var isInEndTurn = false
+    private var hasAdoptedHosts = false
 
     init(_ replica: Replica, _ leader: Leader, _ environment: QueueEnvironment, time: Int64) {
         context = QueueContext(replica, leader, environment)
@@ -36,6 +38,7 @@ package final class QueueManager: QueueService {
         log = QueueLog(context, scheduler)
         let scanner = QueueScanner(context, scheduler, reader, log)
         lifecycle = QueueLifecycle(context, scheduler, monitor, registry, log)
+        hostRemover = VirtualHostRemover(context, scheduler, registry, log, lifecycle)
         router = MessageRouter(context, registry)
         writer = MessageWriter(context, scheduler, registry, log, scanner, time: time)
         deadLetters = DeadLetterMover(context, scheduler, monitor, registry, reader, log, lifecycle, router, writer)
@@ -102,6 +105,10 @@ package final class QueueManager: QueueService {
         guard !isInEndTurn else { return }
         isInEndTurn = true
         defer { (isInEndTurn, context.budget.account) = (false, .requests) }
+        if !hasAdoptedHosts, context.replica.storesVirtualHosts {
+            hasAdoptedHosts = true
+            adoptVirtualHosts()
+        }
         repeat {
             context.budget.account = .replies
             registry.processChanges()
@@ -114,7 +121,7 @@ package final class QueueManager: QueueService {
 
     /// Whether work is left for which this turn has budget.
     private var canContinue: Bool {
-        let hasWork = scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork
+        let hasWork = scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork || hostRemover.hasWork
             || (halfMessages.isDue || checker.isDue || delays.isDue || orphans.isDue) && !context.replica.isCongested
         return hasWork && !context.budget.isSpent(.queues) || log.hasResults && !context.budget.isSpent(.replies)
     }
@@ -128,6 +135,7 @@ package final class QueueManager: QueueService {
         // Background work leaves the larger part of the budget to the queues that are due.
         registry.examineTopics(steps: context.settings.stepsPerTurn / 8)
         lifecycle.deleteUnboundExchanges(steps: context.settings.stepsPerTurn / 8)
+        hostRemover.serve(steps: context.settings.stepsPerTurn / 8)
         if halfMessages.isDue { halfMessages.serve() }
         if checker.isDue { checker.serve() }
         if delays.isDue { delays.serve() }
@@ -147,6 +155,7 @@ package final class QueueManager: QueueService {
         var commits = log.close()
         let (cascades, awaited) = (lifecycle.close(), registry.close())
         let halfRequests = halfMessages.close()
+        let hostRequests = hostRemover.close()
         delays.close()
         scheduler.close()
         reader.close()
@@ -158,6 +167,7 @@ package final class QueueManager: QueueService {
         commits.end()
         cascades.end()
         for fail in halfRequests { fail(.notLeading) }
+        for reply in hostRequests { reply(.failure(.notLeading)) }
         for queue in awaited { queue.failWaiters(.notLeading) }
     }
 }

@@ -25,7 +25,7 @@ enum Layers {
         "Broker": ["Bytes", "Records"],
         "LogStore": ["Bytes", "Ports"],
         "Node": ["Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore"],
-        "Queues": ["Bytes", "Ports", "Records", "Compression", "Broker", "Node"],
+        "Queues": ["Bytes", "Ports", "Records", "NamePatterns", "Compression", "Broker", "Node"],
         "KafkaWire": ["Bytes", "Records"],
         "AMQPWire": ["Bytes", "Records"],
         "RocketMQWire": ["Bytes", "Records"],

@@ -12,6 +12,8 @@ struct ConnectionParameters {
     var user: ByteString = ""
     /// Virtual host.
     var host: ByteString = ""
+    /// `VirtualHost.createdAt`; nil if the virtual host was not in the log when the connection was opened.
+    var hostCreatedAt: UInt64?
     var maximumChannels = 0
     /// Whether the client understands `basic.cancel` from the server.
     var supportsCancel = false
@@ -185,10 +187,25 @@ extension AMQPSession {
         return AMQPError(.notImplemented, levels + "; upgrade all nodes, and run `holdfast cluster upgrade`")
     }
 
+    private func error(opening host: ByteString) -> AMQPError? {
+        let replica = gateway.replica
+        if replica.hasVirtualHost(host) { return nil }
+        let advice = replica.storesVirtualHosts ? "create it with 'holdfast vhost set'" : "add it to amqp-vhosts"
+        return AMQPError(.notAllowed, "vhost \(host) not found; \(advice)")
+    }
+
+    /// Closes the connection if its virtual host was deleted.
+    func checkVirtualHost() {
+        guard phase == .open else { return }
+        let createdAt = gateway.hub.broker.virtualHosts[parameters.host]?.createdAt
+        let isSame = parameters.hostCreatedAt == nil || parameters.hostCreatedAt == createdAt
+        if isSame, gateway.replica.hasVirtualHost(parameters.host) { return }
+        fail(AMQPError(.connectionForced, "vhost '\(parameters.host)' is deleted"))
+    }
+
     private func open(_ host: ByteString, _ frame: AMQPFrame) throws(AMQPError) {
-        if gateway.settings.virtualHosts?.contains(host) == false {
-            throw AMQPError(.notAllowed, "vhost \(host) not found; add it to the setting amqp-vhosts of all nodes")
-        }
+        // Other nodes check the name in `onOpened`, when they know the newest virtual hosts.
+        if gateway.settings.isSpool, let error = error(opening: host) { throw error }
         if let levelError { throw levelError }
         let outbox = gateway.settings.isSpool ? Outbox.name(of: host) : nil
         // A spool that has just started may not have created its outbox yet. Try again later.
@@ -200,6 +217,11 @@ extension AMQPSession {
 
     func onOpened() {
         guard phase == .awaitsOpen else { return }
+        if let error = error(opening: parameters.host) {
+            currentMethod = AMQPMethod.connectionOpen(host: "").id
+            return fail(error)
+        }
+        parameters.hostCreatedAt = gateway.hub.broker.virtualHosts[parameters.host]?.createdAt
         endWait()
         phase = .open
         timeLeft = nil

@@ -36,7 +36,10 @@ extension BrokerState {
     /// as a ready message could push a real one out of a queue with a length limit.
     func refusesGaps(in topic: UInt32) -> Bool {
         guard let queue = directory.slot(topic).flatMap({ directory.topics[$0].queue }) else { return false }
-        return queue.settled.spanCount >= Self.maximumSpans && QueueSettings(queue.declaration.arguments).hasLengthLimit
+        guard queue.settled.spanCount >= Self.maximumSpans else { return false }
+        // Only the leader knows which policy applies, so any policy may set a limit.
+        return QueueSettings(queue.declaration.arguments).hasLengthLimit
+            || virtualHosts[queue.declaration.name.host]?.policies.isEmpty == false
     }
 
     /// Makes a topic's window agree with its settings, after the topic was created, changed or deleted.

@@ -43,9 +43,10 @@ package struct Router: Sendable {
     }
 
     /// Follows bindings and alternate exchanges from `first`. Each exchange is visited once, so a cycle does no harm.
+    /// `alternate` finds the alternate exchange of an exchange without that argument, and adds its cost to `steps`.
     package mutating func route(
         from first: ExchangeDeclaration, keys: [ByteString], headers: @autoclosure () -> FieldTable?,
-        _ table: RoutingTable
+        _ table: RoutingTable, alternate: (QueueName, _ steps: inout Int) -> ByteString? = { _, _ in nil }
     ) -> Targets {
         if changedAt != table.changedAt {
             changedAt = table.changedAt
@@ -66,7 +67,9 @@ package struct Router: Sendable {
             search.found.removeAll(keepingCapacity: true)
             find(in: exchange, keys, prepared, table, &search)
             if !deleting.isEmpty { search.found.removeAll(where: isDeleting) }
-            if search.found.isEmpty, let alternate = exchange.alternate { search.found.append(.exchange(alternate)) }
+            if search.found.isEmpty, let name = exchange.alternate ?? alternate(exchange.name, &search.steps) {
+                search.found.append(.exchange(name))
+            }
             for destination in search.found {
                 switch destination {
                 case .queue(let id): targets.queues.append(id)

@@ -1,3 +1,6 @@
+import HoldfastBytes
+import HoldfastRecords
+
 /// The expiry hold suspends expiry after a restore. Without it, the old messages of a backup would expire at once.
 ///
 /// The hold is stored as a broker setting, so it needs no new format. Its value has two numbers: the first topic number
@@ -17,10 +20,15 @@ extension Broker {
     /// Suspends expiry if any queue could expire or lose messages by their age. Returns the names of those queues. Call
     /// this only on the restored state from which a new cluster starts.
     package mutating func holdExpiry() -> [QueueName] {
+        // Only a leader knows which policy applies. So a policy with a time counts for its whole virtual host.
+        let timedHosts = Set(virtualHosts.all.filter { host in
+            host.policies.lazy.map(\.definition).contains { $0["message-ttl"] ?? $0["expires"] != nil }
+        }.map(\.name))
         let names = topicNumbers.compactMap { number -> QueueName? in
             guard let queue = queue(ofTopic: number), let partition = partition(PartitionKey(queue: number)) else {
                 return nil
             }
+            if timedHosts.contains(queue.declaration.name.host) { return queue.declaration.name }
             let settings = QueueSettings(queue.declaration.arguments)
             let losesMessages =
                 settings.messageLifetime != nil || queue.marks.contains(.hasExpiry) || queue.declaration.isAutoDelete

@@ -5,24 +5,28 @@ import HoldfastRecords
 /// exclusive queue has that name, the leader tries `dlq2.<queue>`, `dlq3.<queue>` and so on.
 package enum DeadLetterQueue {
     package static let attempts = 1...99
-    /// Queue argument that stores the source queue's name, if `dlq.<queue>` would be too long and must be shortened.
+    /// Queue argument that stores the source queue's name. Older builds set it only if they shortened the name.
     private static let sourceArgument: ByteString = "x-dlq-source"
     private static let marker = Array("dlq".utf8)
 
     /// Declaration of the dead-letter queue for `source`. Both queues have the same owner.
     package static func declaration(for source: QueueDeclaration, attempt: Int) -> QueueDeclaration {
         var name = marker + (attempt == 1 ? "." : "\(attempt).").utf8 + source.name.name.bytes
-        var arguments = FieldTable()
+        let arguments: FieldTable = [sourceArgument: .text(source.name.name)]
         if name.count > 255 {
             var digest = StateDigest()
             digest.add(ByteSlice(name))
             let ending = Array(".\(String(digest.value, radix: 16))".utf8)
             name = name.prefix(255 - ending.count) + ending
-            arguments[sourceArgument] = .text(source.name.name)
         }
         return QueueDeclaration(
             name: source.name.sibling(ByteString(name)), isDurable: true, isAutoDelete: false, arguments: arguments,
             owner: source.owner)
+    }
+
+    /// Whether the queue has the name and the argument that the leader gives to such a queue.
+    package static func isFallback(_ name: QueueName, _ arguments: FieldTable) -> Bool {
+        name.name.bytes.starts(with: marker) && arguments[sourceArgument] != nil
     }
 
     /// Parses the topic name of a dead-letter queue; nil for other names. `source` is the topic name of the source

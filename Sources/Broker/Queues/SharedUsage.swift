@@ -20,3 +20,8 @@ package struct SharedUsage<Owner: Hashable & Sendable>: Sendable {
     /// Number of bytes that `owner` may still add; negative if the owner exceeds its share.
     package func availableBytes(for owner: Owner, limit: Int) -> Int { (limit - total - self[owner]) / 2 }
 }
+
+extension SharedUsage where Owner: Comparable {
+    /// Owners that use anything, sorted.
+    var owners: [Owner] { bytesByOwner.keys.sorted() }
+}

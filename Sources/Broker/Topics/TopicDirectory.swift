@@ -44,6 +44,8 @@ struct TopicDirectory: Sendable {
     var attemptTotal = 0
     /// Memory of the queues, by the user who has declared them.
     private(set) var queueUsage = SharedUsage<ByteString>()
+    /// Number of queues in each virtual host.
+    private(set) var queuesOfHost = SharedUsage<ByteString>()
     /// Deleted topics, in the order of their deletion.
     private(set) var deletedTopics: [DeletedTopic] = []
     /// For each name of a deleted topic, the log index of its last deletion.
@@ -108,6 +110,7 @@ struct TopicDirectory: Sendable {
         attemptTotal += sign * queue.attempts.ranges.count
         if queue.marks.contains(.isInternal) { return }
         queueUsage.add(sign * queue.declaration.memoryBytes, to: queue.declaration.owner)
+        queuesOfHost.add(sign, to: queue.declaration.name.host)
     }
 
     mutating func remove(slot: Int, at index: UInt64) {

@@ -5,7 +5,8 @@ extension Command {
         topicList, topicDescribe, topicConfigure, topicDelete, groupList, groupDescribe, groupStatus, groupResetOffsets,
         groupRedrive, groupDelete, halfList, halfCommit, halfRollback, queueList, queueDescribe, queueDeclare,
         queuePurge, queueRedrive, queueResumeExpiry, queueDelete, exchangeList, exchangeDescribe, exchangeDeclare,
-        exchangeBind, exchangeUnbind, exchangeDelete, quotaList, quotaSet, userList, userSet, userDelete, userListKeys,
+        exchangeBind, exchangeUnbind, exchangeDelete, vhostList, vhostSet, vhostDelete, policyList, policySet,
+        policyDelete, quotaList, quotaSet, userList, userSet, userDelete, userListKeys,
         userSetKey, userDeleteKey, aclList, aclAdd, aclRemove, produce, consume, find, outcome, bench, contextList,
         contextUse, contextShow, contextAdd, contextRemove,
     ]

@@ -68,12 +68,17 @@ enum QueueText {
             ("durable", "durable"), ("autoDelete", "auto-delete"), ("exclusive", "exclusive"), ("internal", "internal"),
         ]
         return "\(kind) '\(cell(document["name"]))' in vhost '\(cell(document["vhost"]))'"
-            + properties.filter { document[$0.0]?.flag == true }.map { ", \($0.1)" }.joined() + "\n"
+            + properties.filter { document[$0.0]?.flag == true }.map { ", \($0.1)" }.joined()
+            + (document["policy"]?.text.map { ", policy '\($0.printable)'" } ?? "") + "\n"
     }
 
     private static func argumentsAndBindings(of document: JSONValue) -> String {
         var text = ""
-        if case .object(let arguments)? = document["arguments"], !arguments.isEmpty {
+        if case .object(let arguments)? = document["effectiveArguments"] {
+            let own = document["arguments"]
+            let rows = arguments.map { [cell(.string($0)), cell($1), own?[$0] == $1 ? "queue" : "policy"] }
+            text += "\n" + TextTable(rows: [["ARGUMENT", "VALUE", "FROM"]] + rows).text
+        } else if case .object(let arguments)? = document["arguments"], !arguments.isEmpty {
             let rows = arguments.map { [cell(.string($0.0)), cell($0.1)] }
             text += "\n" + TextTable(rows: [["ARGUMENT", "VALUE"]] + rows).text
         }

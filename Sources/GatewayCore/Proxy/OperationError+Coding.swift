@@ -16,7 +16,7 @@ extension OperationError: BinaryCodable {
             .transactionMismatch, .unreadableRecords, .invalidTransactionState, .unknownTransaction, .producerFenced,
             .concurrentTransactions, .transactionTooLarge, .tooManyTransactions, .duplicateSequence, .unknownGroup,
             .groupNotEmpty, .offsetsExhausted, .topicIsQueue, .queueFull, .unknownExchange, .exchangeInUse, .entryFull,
-            .staleReplacement, .originalInTransaction,
+            .staleReplacement, .originalInTransaction, .virtualHostDeleted,
         ].map(OperationError.refused)
 
     private var parts: Parts {

@@ -77,6 +77,7 @@ final class Dispatcher {
     /// Does the work that is due for a queue. With `mayDeliver`, a majority has just confirmed that this node leads.
     func serve(_ queue: LeaderQueue, mayDeliver: Bool) {
         if queue.isDeleted { return }
+        registry.updatePolicy(of: queue)
         registry.refresh(queue)
         reader.finishRead(of: queue)
         if registry.sessions.withholds(queue) {
@@ -307,8 +308,8 @@ final class Dispatcher {
     // MARK: Settling
 
     func settle(_ receipt: Receipt, _ disposition: Disposition) {
-        if context.isBudgetSpent, disposition == .requeue || disposition == .fail,
-            let queue = registry.loaded[receipt.queue]
+        if context.isBudgetSpent, disposition != .ack, let queue = registry.loaded[receipt.queue],
+            disposition != .reject || registry.hasOldPolicy(queue)
         {
             queue.unacked.pendingRequeues.append((receipt, disposition))
             return scheduler.markDue(queue)
@@ -339,6 +340,7 @@ final class Dispatcher {
     func apply(_ disposition: Disposition, to receipt: Receipt) {
         if disposition == .ack { return acknowledge(1, from: receipt) }
         guard let queue = registry.loaded[receipt.queue] else { return }
+        registry.updatePolicy(of: queue)
         endDelivery(receipt, from: queue)
         var attempts = receipt.attempts
         switch disposition {

@@ -62,7 +62,9 @@ final class MessageRouter {
         for targets: [QueueID]
     ) -> ByteSlice? {
         guard publisher != nil || targets.count > 1 || !hidden.isEmpty else { return nil }
-        let copies = targets.count { registry.queue($0)?.settings.deadLetterExchange != nil }
+        let copies = targets.count { id in
+            registry.queue(id).map { $0.settings.deadLetterExchange != nil || registry.hasOldPolicy($0) } ?? false
+        }
         guard copies > 0 else { return nil }
         var history = MessageHistory()
         (history.copies, history.hiddenKeys) = (UInt32(copies), hidden)
@@ -84,8 +86,9 @@ final class MessageRouter {
         of exchange: ExchangeDeclaration?, keys: [ByteString], headers: @autoclosure () -> FieldTable?,
         host: ByteString, isAllowed: (QueueName) -> Bool
     ) -> (queues: [QueueID], isDenied: Bool)? {
-        let found = exchange.map {
-            registry.router.route(from: $0, keys: keys, headers: headers(), context.broker.routing)
+        let found = exchange.map { [policies = registry.policies] in
+            registry.router.route(
+                from: $0, keys: keys, headers: headers(), context.broker.routing, alternate: policies.alternate)
         }
         var (queues, steps, isDenied) = (found?.queues ?? [], found?.steps ?? 0, false)
         defer { context.charge(steps) }

@@ -21,7 +21,9 @@ struct MessageCount: Equatable {
 final class LeaderQueue {
     let id: QueueID
     let declaration: QueueDeclaration
-    let settings: QueueSettings
+    /// Settings from the arguments and the policy.
+    private(set) var settings: QueueSettings
+    private(set) var policy = AppliedPolicy()
     /// Connection to which the queue is exclusive; nil if all clients may use it.
     let owner: QueueClient?
     /// User whose rights and quota apply to the queue's dead letters: the user who declared the queue last.
@@ -82,6 +84,20 @@ final class LeaderQueue {
     var hasPriorities: Bool { settings.maximumPriority > 0 }
     var mayExpire: Bool { settings.messageLifetime != nil || marks.contains(.hasExpiry) }
 
+    /// Changes the policy. Returns false if it is the same as before.
+    func apply(_ new: AppliedPolicy, now: Instant) -> Bool {
+        guard exchange(&policy, with: new).match != new.match else { return false }
+        let old = exchange(&settings, with: declaration.settings(under: new.match.policy))
+        // As in RabbitMQ, the time without use counts from the change on.
+        if settings.unusedLifetime != old.unusedLifetime { usage.lastAt = now }
+        if settings.maximumBytes == nil { unmeasured = nil }
+        if settings.messageLifetime != old.messageLifetime {
+            (expiry, expiringAtOnce) = (ExpiryState(), MessageCount())
+        }
+        for backlog in backlogs { backlog.retryAt = .zero }
+        return true
+    }
+
     /// Number of messages that wait to become dead letters.
     var pendingDeadLetters: Int64 { backlogs.reduce(0) { $0 + $1.count } }
 
@@ -100,10 +116,10 @@ final class LeaderQueue {
         return reason == .undeliverable || settings.isAtLeastOnce || reason == .deliveryLimit && settings.isQuorum
     }
 
-    /// Whether the queue needs work even without clients: for expiry, length limits, priorities or automatic deletion.
+    /// Whether the queue needs work even without clients: for expiry, limits, priorities, policies or deletion.
     var hasBackgroundWork: Bool {
         mayExpire || settings.hasLengthLimit || settings.unusedLifetime != nil || declaration.isAutoDelete
-            || hasPriorities || owner != nil
+            || hasPriorities || owner != nil || policy.match != .none
     }
 
     /// Whether the queue would exceed a length limit with `count` more ready messages, whose bodies have `bytes`.

@@ -20,11 +20,14 @@ final class QueueRegistry {
     private var queueOfName: [QueueName: LeaderQueue] = [:]
     /// Cache of the queue that was last found by name. Consecutive messages usually go to the same queue.
     private var recent: LeaderQueue?
-    /// Topics that this leader has not looked at yet. Some may be queues with background work.
+    /// Topics that this leader has not looked at under the current policies. Some may have background work.
     private var unexamined: ArraySlice<UInt32>
     /// Topics that applied entries have changed since the last turn.
     private var changedTopics: [UInt32] = []
     let sessions: SessionTracker
+    let policies: PolicyMatcher
+    /// Value of `PolicyMatcher.version` when `unexamined` was filled.
+    private var examinedVersion: UInt64
     var router: Router
 
     init(_ context: QueueContext, _ scheduler: QueueScheduler, _ monitor: QueueMonitor, _ reader: MessageReader) {
@@ -34,9 +37,11 @@ final class QueueRegistry {
         router = Router(maximumSteps: context.settings.maximumRoutingSteps)
         unexamined = context.broker.queueCandidates[...]
         sessions = SessionTracker(context, scheduler)
+        policies = PolicyMatcher(context)
+        examinedVersion = policies.version
     }
 
-    var hasUnexaminedTopics: Bool { !unexamined.isEmpty }
+    var hasUnexaminedTopics: Bool { !unexamined.isEmpty || examinedVersion != policies.version }
 
     // MARK: Finding
 
@@ -47,8 +52,14 @@ final class QueueRegistry {
     }
 
     /// Finds a queue, and loads it if needed. Returns nil if it is deleted, or if `id` is the number of an ordinary
-    /// topic.
+    /// topic. If the work budget is spent, the queue may still have an old policy.
     func queue(_ id: QueueID) -> LeaderQueue? {
+        guard let queue = load(id) else { return nil }
+        if hasOldPolicy(queue), !context.isBudgetSpent { updatePolicy(of: queue) }
+        return queue
+    }
+
+    private func load(_ id: QueueID) -> LeaderQueue? {
         if let recent, recent.id == id { return recent }
         if let known = loaded[id] { return known }
         guard context.isOpen, let made = UInt32(exactly: id).flatMap(restored) else { return nil }
@@ -61,6 +72,7 @@ final class QueueRegistry {
     func existing(queue name: QueueName, for client: QueueClient) throws(QueueError) -> LeaderQueue {
         guard let queue = queue(named: name) else { throw .notFound(.queue(name)) }
         if let owner = queue.owner, owner != client, client != 0 { throw .locked(queue.name) }
+        updatePolicy(of: queue)
         refresh(queue)
         return queue
     }
@@ -96,6 +108,17 @@ final class QueueRegistry {
         loaded[queue.id] = queue
         (queueOfName[queue.name], recent) = (queue, nil)
         if queue.hasBackgroundWork { scheduler.markDue(queue) }
+    }
+
+    func hasOldPolicy(_ queue: LeaderQueue) -> Bool { queue.policy.version != policies.version }
+
+    /// Gives a queue its current policy. Call this before the queue's settings remove any message.
+    func updatePolicy(of queue: LeaderQueue) {
+        guard hasOldPolicy(queue) else { return }
+        let match = policies.match(queue.declaration)
+        guard queue.apply(AppliedPolicy(match: match, version: policies.version), now: context.now) else { return }
+        context.charge(Steps.decoding(bytes: queue.declaration.argumentBytes + (match.policy?.definitionBytes ?? 0)))
+        scheduler.markDue(queue)
     }
 
     /// Forgets a deleted queue, and tells its clients.
@@ -137,6 +160,7 @@ final class QueueRegistry {
     // MARK: Events
 
     func onApplied(_ changes: BrokerChanges) {
+        policies.onApplied()
         if !loaded.isEmpty { changedTopics += changes.changedTopics }
     }
 
@@ -153,13 +177,16 @@ final class QueueRegistry {
 
     /// Examines more of the `unexamined` topics, and loads the queues with background work. Stops after about `steps`.
     func examineTopics(steps: Int) {
-        var steps = steps
-        while steps > 0, let number = unexamined.popFirst() {
-            let queue = loaded[QueueID(number)] == nil ? restored(number) : nil
-            let cost = queue.map { Steps.queue + Steps.decoding(bytes: $0.declaration.argumentBytes) } ?? 1
-            context.charge(cost)
-            steps -= cost
-            if let queue, queue.hasBackgroundWork { add(queue) }
+        if unexamined.isEmpty, examinedVersion != policies.version {
+            (unexamined, examinedVersion) = (context.broker.queueCandidates[...], policies.version)
+        }
+        let limit = context.budget.steps(of: .queues) + steps
+        while context.budget.steps(of: .queues) < limit, let number = unexamined.popFirst() {
+            let known = loaded[QueueID(number)]
+            let new = known == nil ? restored(number) : nil
+            context.charge(new.map { Steps.queue + Steps.decoding(bytes: $0.declaration.argumentBytes) } ?? 1)
+            if let queue = known ?? new { updatePolicy(of: queue) }
+            if let new, new.hasBackgroundWork { add(new) }
         }
         if unexamined.isEmpty { unexamined = [] }
     }

@@ -87,6 +87,13 @@ struct AdminRoute: Sendable {
         "/exchange/bind": AdminRoute(.post, .leaderThenApply) { $0.exchanges.bind },
         "/exchange/unbind": AdminRoute(.post, .leaderThenApply) { $0.exchanges.unbind },
 
+        "/vhosts": AdminRoute(.get, .leader) { $0.virtualHosts.list },
+        "/vhost/set": AdminRoute(.post, .leaderThenApply) { $0.virtualHosts.set },
+        "/vhost/delete": AdminRoute(.post, .leaderThenApply) { $0.virtualHosts.delete },
+        "/policies": AdminRoute(.get, .leader) { $0.virtualHosts.listPolicies },
+        "/policy/set": AdminRoute(.post, .leaderThenApply, isScan: true) { $0.virtualHosts.setPolicy },
+        "/policy/delete": AdminRoute(.post, .leaderThenApply, isScan: true) { $0.virtualHosts.deletePolicy },
+
         "/user/keys": AdminRoute(.get, .leader) { $0.accessKeys.list },
         "/user/set-key": AdminRoute(.post, .leaderThenApply) { $0.accessKeys.set },
         "/user/delete-key": AdminRoute(.post, .leaderThenApply) { $0.accessKeys.delete },
@@ -119,6 +126,7 @@ struct AdminResources {
     let outcomes: OutcomeResource
     let queues: QueueResource
     let exchanges: ExchangeResource
+    let virtualHosts: VirtualHostResource
     let accessKeys: AccessKeyResource
     let cluster: ClusterResource
     let backups: BackupResource
@@ -133,6 +141,7 @@ struct AdminResources {
         outcomes = OutcomeResource(context)
         queues = QueueResource(context)
         exchanges = ExchangeResource(context)
+        virtualHosts = VirtualHostResource(context)
         accessKeys = AccessKeyResource(context)
         cluster = ClusterResource(context)
         backups = BackupResource(context)

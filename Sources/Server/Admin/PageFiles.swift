@@ -13,14 +13,40 @@ enum PageFiles {
         "json": "application/json", "svg": "image/svg+xml",
     ]
 
+    /// The embedded files. The files in the folder `openapi` are merged into `openapi.json`.
+    private static var files: [(name: String, body: ByteSlice)] {
+        var (files, description) = ([(String, ByteSlice)](), JSONValue.object([]))
+        for number in 0... {
+            guard let file = holdfast_page_file_at(number)?.pointee else { break }
+            let name = String(cString: file.name)
+            let body = ByteSlice(UnsafeBufferPointer(start: file.bytes, count: file.count))
+            guard name.hasPrefix("openapi") else {
+                files.append((name, body))
+                continue
+            }
+            do {
+                description = merge(description, try JSONValue(parsing: body.text))
+            } catch {
+                fatalError("\(name) is \(error)")
+            }
+        }
+        return files + [("openapi.json", ByteSlice(utf8: description.encoded))]
+    }
+
+    private static func merge(_ left: JSONValue, _ right: JSONValue) -> JSONValue {
+        guard case .object(let old) = left, case .object(let new) = right else {
+            fatalError("two parts of the OpenAPI file have a value in the same place: \(right.encoded)")
+        }
+        let merged = old.map { name, value in (name, right[name].map { merge(value, $0) } ?? value) }
+        return .object(merged + new.filter { left[$0.0] == nil })
+    }
+
     private static let responses: [String: HTTPResponse] = {
         var responses: [String: HTTPResponse] = [:]
-        while let file = holdfast_page_file_at(responses.count)?.pointee {
-            let name = String(cString: file.name)
+        for (name, body) in files {
             guard let type = name.split(separator: ".").last.flatMap({ types[String($0)] }) else {
                 fatalError("the page's file \(name) has no known content type")
             }
-            let body = ByteSlice(UnsafeBufferPointer(start: file.bytes, count: file.count))
             var response = HTTPResponse(contentType: type, body: body)
             // With "no-cache" the browser revalidates each file, so it never mixes the files of two builds.
             response.headers = [

@@ -58,6 +58,15 @@ struct Parameters {
         throw .badRequest("'\(name)' is not one of \(choices.joined(separator: ", "))")
     }
 
+    /// The one of `values` that the parameter names; nil if the parameter is missing.
+    mutating func choice<Value>(
+        _ name: String, of values: [Value], by word: (Value) -> String
+    ) throws(AdminError) -> Value? {
+        guard let text = try text(name)?.description else { return nil }
+        if let found = values.first(where: { word($0) == text }) { return found }
+        throw .badRequest("'\(name)' is not one of \(values.map(word).joined(separator: ", "))")
+    }
+
     mutating func flag(_ name: String) throws(AdminError) -> Bool {
         guard let flag = (take(name) ?? .bool(false)).flag else { throw .badRequest("'\(name)' is not true or false") }
         return flag

@@ -35,7 +35,12 @@ final class ScanScheduler {
     /// Calls `visit` for each of `items`, then `done`. Neither runs inside this call.
     func run<Item>(_ items: some Sequence<Item>, _ visit: @escaping (Item) -> Void, then done: @escaping () -> Void) {
         var rest = items.makeIterator()
-        waiting.append(Scan(advance: { rest.next().map(visit) != nil }, done: done))
+        run(while: { rest.next().map(visit) != nil }, then: done)
+    }
+
+    /// Calls `advance` until it returns false, then `done`. Neither runs inside this call.
+    func run(while advance: @escaping () -> Bool, then done: @escaping () -> Void) {
+        waiting.append(Scan(advance: advance, done: done))
         if waiting.count == 1 { scheduleStep() }
     }
 

@@ -10,6 +10,8 @@ extension MetricsReporter {
     func addQueueMetrics(_ totals: QueueTotals?, to page: inout MetricsPage) {
         guard let totals, let manager = replica.leader?.queues else { return }
         page.gauge("holdfast_queues", "queues in all virtual hosts", totals.queues)
+        page.gauge("holdfast_vhosts", "virtual hosts", broker.virtualHosts.all.count)
+        page.gauge("holdfast_policies", "policies in all virtual hosts", broker.virtualHosts.policyCount)
         let isHeld = broker.hold != nil
         page.gauge("holdfast_expiry_held", "1 while the queues of a restored backup do not expire", isHeld ? 1 : 0)
         page.gauge("holdfast_queues_with_alarm", "queues that need attention", manager.alarms(limit: 0).count)

@@ -13,13 +13,14 @@ struct AMQPConfiguration: ProtocolConfiguration {
             "amqp-login", "true|false",
             "check the passwords of RabbitMQ clients (default: true if Kafka clients are checked)"),
         Setting("amqp-remote-guests", "true|false", "without amqp-login, serve other machines, too", "false"),
-        Setting("amqp-vhosts", "NAME;...|*", "virtual hosts that RabbitMQ clients may open", "/"),
+        Setting("amqp-vhosts", "NAME;...|*", "virtual hosts to create once; * allows any name", "/"),
         Setting("amqp-max-message-bytes", "BYTES", "largest body of a RabbitMQ client's message", "16777216"),
     ]
 
     private(set) var listeners: [ListenerConfiguration] = []
     private var settings = AMQPSettings()
     private let maximumMessageBytes: Int
+    private let virtualHosts: Set<ByteString>?
 
     /// Reads the AMQP settings. If other ports check their clients, AMQP requires logins by default, so that clients
     /// cannot bypass those checks.
@@ -28,7 +29,10 @@ struct AMQPConfiguration: ProtocolConfiguration {
         maximumMessageBytes = try values.integer("amqp-max-message-bytes", in: 1024...(32 << 20))
         settings.allowsRemoteGuests = try values.boolean("amqp-remote-guests")
         let hosts = try values.text("amqp-vhosts")
-        settings.virtualHosts = hosts == "*" ? nil : Set(hosts.split(separator: ";").map { ByteString(String($0)) })
+        virtualHosts = hosts == "*" ? nil : Set(hosts.split(separator: ";").map { ByteString(String($0)) })
+        if hosts.utf8.count > 1 << 16 || virtualHosts?.contains(where: { $0.count > 255 }) == true {
+            throw ConfigurationError("amqp-vhosts may have 255 bytes in a name, and 65536 in all")
+        }
         if needsLogin, settings.allowsRemoteGuests {
             throw ConfigurationError(
                 "amqp-remote-guests is true, but AMQP clients must log in; remove it, or set amqp-login to false")
@@ -46,6 +50,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
 
     func configure(_ node: inout NodeSettings, _ common: Configuration) {
         node.maximumQueueMessageBytes = maximumMessageBytes
+        node.virtualHosts = virtualHosts
         let entryBytes = max(node.maximumQueueEntryBytes, 2 * maximumMessageBytes)
         node.maximumQueueEntryBytes = min(entryBytes, common.maximumRequestBytes)
     }

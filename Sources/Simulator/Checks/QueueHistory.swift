@@ -90,6 +90,8 @@ final class QueueHistory {
     /// Logical clock. It tells which of two events came first.
     private var clock = 0
     private(set) var confirmedCount = 0
+    /// Messages with a lower id may have met the limits of a policy.
+    private var limitedBelow = 0
 
     var messageCount: Int { messages.count }
 
@@ -113,6 +115,9 @@ final class QueueHistory {
         channels += 1
         return channels
     }
+
+    func onPolicySent() { limitedBelow = .max }
+    func onPolicyDeleted() { limitedBelow = min(limitedBelow, messages.count) }
 
     // MARK: Publishing
 
@@ -204,6 +209,8 @@ final class QueueHistory {
         let isJustified =
             switch reason {
             case "rejected": self[copy].isRejected
+            case _ where copy.message < limitedBelow && rules.mayHavePolicy && reason != "delivery_limit":
+                reason == "expired" || reason == "maxlen"
             case "expired": age + Self.clockSkew >= lifetime
             case "maxlen": (rules.maximumLength ?? rules.maximumBytes) != nil && !rules.refusesPublishes
             case "delivery_limit": rules.deliveryLimit != nil

@@ -129,6 +129,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case sharedMoved = "shared-moved"
     case sharedInSnapshot = "shared-in-snapshot"
     case sharedRepaired = "shared-repaired"
+    case policySet = "policy-set"
+    case hostDeleted = "vhost-deleted"
     // Sessions: a client's node loses the leader just after the client has sent something.
     case cutAtRequest = "cut-at-request"
     // Sessions: an open connection has got a leader again, or is blocked or closed because it has none.

@@ -27,6 +27,9 @@ struct QueueRules: Sendable {
     var isLossless = true
     var isExclusive = false
 
+    /// Whether the `PolicyOperator` limits the queue. Its dead letters must arrive, or they would look like losses.
+    var mayHavePolicy: Bool { deadLetters == .routed && (name == "work" || name == "more") }
+
     var arguments: FieldTable {
         var table: FieldTable = ["x-delivery-limit": .int32(Int32(deliveryLimit ?? -1))]
         if deadLetters != .dropped {
@@ -87,6 +90,7 @@ struct QueuePlan: Sendable {
     var hasKafkaReader: Bool
     var hasKafkaWriter: Bool
     var hasHostileClients = false
+    var hasPolicies = false
     /// Value for `NodeSettings.stepsPerTurn`. A small value makes the queue manager yield often.
     var stepsPerTurn = 0
     /// Value for `NodeSettings.maximumRoutingSteps`.
@@ -134,6 +138,7 @@ struct QueuePlan: Sendable {
             queues += [QueueRules(name: "archive"), QueueRules(name: "audit")]
             fanOut += [.archive, .audit]
         }
+        hasPolicies = random.chance(perMille: 400)
     }
 
     private static func sharedQueue(_ name: String, _ random: inout SimulationRandom) -> QueueRules {

@@ -245,7 +245,7 @@ extension FaultClass {
         .redelivered, .publishRefused, .publishReturned, .queueTransaction, .queueReadByKafka, .queueWrittenByKafka,
         .deadRejected, .deadExpired, .deadMaxlen, .deadDeliveryLimit, .crashAtAnswer, .leaderFrozen, .deadDiverted,
         .budgetSpent, .cutAtRequest, .sessionResumed, .sessionBlocked, .sessionLost, .publishAbandoned, .publishFailed,
-        .directReply, .repeatDropped, .sharedMoved, .sharedInSnapshot, .sharedRepaired,
+        .directReply, .repeatDropped, .sharedMoved, .sharedInSnapshot, .sharedRepaired, .policySet, .hostDeleted,
     ]
 
     package static let rocketMQEvents = Array(allCases.drop { $0 != .sendRetried })

@@ -98,9 +98,9 @@ extension Parameters {
         return start..<start + (try limit())
     }
 
-    mutating func arguments() throws(AdminError) -> FieldTable {
-        guard case .object(let members) = take("arguments") ?? .object([]) else {
-            throw .badRequest("'arguments' is not a JSON object")
+    mutating func arguments(_ parameter: String = "arguments") throws(AdminError) -> FieldTable {
+        guard case .object(let members) = take(parameter) ?? .object([]) else {
+            throw .badRequest("'\(parameter)' is not a JSON object")
         }
         var table = FieldTable()
         for (name, value) in members {
@@ -122,7 +122,15 @@ extension AdminError {
         AdminError(404, "not-found", "no \(kind) '\(name.name.escaped)' in vhost '\(name.host.escaped)'")
     }
 
-    fileprivate init(_ refusal: QueueError) {
+    static func converting(_ body: () throws(QueueError) -> Void) throws(AdminError) {
+        do { try body() } catch { throw AdminError(error) }
+    }
+
+    init(_ refusal: QueueError) {
+        if case .invalidPolicy = refusal {
+            self = .badRequest(refusal.text)
+            return
+        }
         switch refusal.kind {
         case .notFound: self.init(404, "not-found", refusal.text)
         case .locked, .conflict: self.init(409, "conflict", refusal.text)

@@ -11,7 +11,8 @@ final class ExchangeResource: AdminHandler {
 
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (host, rows) = (try parameters.shortString("vhost") ?? "/", try parameters.rows())
-        try readQueues(parameters, respond) { [self] manager in
+        try readQueues(parameters, respond) { [self] manager throws(AdminError) in
+            try AdminError.converting { () throws(QueueError) in try manager.requireVirtualHost(host) }
             let names = manager.exchangeNames(host: host)
             let reports = names[rows.clamped(to: names.indices)].compactMap {
                 manager.report(ofExchange: $0, rows: 0..<0)
@@ -29,7 +30,8 @@ final class ExchangeResource: AdminHandler {
         let (name, rows) = (try parameters.qualifiedName(), try parameters.rows())
         try readQueues(parameters, respond) { [self] manager throws(AdminError) in
             guard let report = manager.report(ofExchange: name, rows: rows) else { throw .missing("exchange", name) }
-            compute(respond) { Document(report.declaration.members) + report.bindings.document }
+            let policy: Document = ["policy": manager.policy(ofExchange: name)?.name]
+            compute(respond) { Document(report.declaration.members) + policy + report.bindings.document }
         }
     }
 

@@ -54,7 +54,7 @@ extension QueueReport: QueueStatistics {
         declaration.name.members + [
             ("topic", isExclusive ? .null : .string(declaration.name.topicName)),
             ("durable", .bool(declaration.isDurable)), ("autoDelete", .bool(declaration.isAutoDelete)),
-            ("exclusive", .bool(isExclusive)), ("arguments", arguments.json),
+            ("exclusive", .bool(isExclusive)), ("arguments", arguments.json), ("policy", (policy?.name).jsonValue),
             ("alarm", alarm.map { .string("This queue \($0.text). \($0.advice)") } ?? .null),
         ] + statistics
     }

@@ -79,7 +79,10 @@ final class QueueResource: AdminHandler {
         let bytes = broker.number(ofQueue: name).map { broker.size(ofTopic: $0).bytes }
         let bindings = replica.leader?.queues?.bindings(to: name, rows: rows) ?? BindingPage()
         let dedup = broker.number(ofQueue: name).flatMap(dedupDocument)
-        let usage: Document = ["bytes": bytes ?? 0, "dedup": dedup, "subscribers": subscriberRows]
+        let usage: Document = [
+            "bytes": bytes ?? 0, "dedup": dedup, "subscribers": subscriberRows,
+            "effectiveArguments": report.policy?.merged(into: report.declaration.arguments).json,
+        ]
         compute(respond) { [source] in source + Document(report.members) + usage + bindings.document }
     }
 

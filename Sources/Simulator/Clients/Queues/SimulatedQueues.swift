@@ -22,6 +22,7 @@ final class SimulatedQueues {
     private var declarers: [QueueDeclarer] = []
     private var isDeclaring = false
     private var hostile: HostileWorkload?
+    private var policies: PolicyOperator?
     private var publishers: [QueuePublisher] = []
     private var receivers: [QueueConsumer] = []
     private var reader: QueueTopicReader?
@@ -67,6 +68,8 @@ final class SimulatedQueues {
         if plan.hasKafkaWriter { writer = QueueTopicWriter(queues: self, random: random.fork()) }
         reader?.step()
         writer?.begin()
+        if plan.hasPolicies { policies = PolicyOperator(queues: self, random: random.fork()) }
+        policies?.step()
     }
 
     private func addReceiver(_ style: QueueConsumer.Style, of queue: String, onlyAt machine: Int? = nil) {
@@ -171,7 +174,7 @@ final class SimulatedQueues {
         filler.stop()
     }
 
-    private var leader: Replica? { simulation.machines.first(where: \.isLeader)?.node?.replica }
+    var leader: Replica? { simulation.machines.first(where: \.isLeader)?.node?.replica }
 
     /// Describes a queue that is not drained yet, and starts a consumer for each such queue. Returns nil if all are
     /// drained. The queue `work` may keep `unacked` unacked messages.

@@ -1,0 +1,63 @@
+import HoldfastBytes
+import HoldfastRecords
+
+/// Value of the argument `x-queue-type`. All types are replicated; they differ in defaults and in their policies.
+package enum QueueType: UInt8, CaseIterable, Sendable, BinaryCodable {
+    case classic, quorum, stream
+
+    package static let argument: ByteString = "x-queue-type"
+
+    package var name: String { ["classic", "quorum", "stream"][Int(rawValue)] }
+
+    package init?(name: String) {
+        guard let found = Self.allCases.first(where: { $0.name == name }) else { return nil }
+        self = found
+    }
+
+    package init(_ arguments: FieldTable) {
+        self = arguments[Self.argument]?.text.flatMap { Self(name: $0.description) } ?? .classic
+    }
+}
+
+/// A namespace for queues, exchanges and policies.
+package struct VirtualHost: Equatable, Sendable {
+    /// The part of a virtual host that the operator sets.
+    package struct Options: Equatable, Sendable {
+        /// Type of a new durable queue whose declaration names none.
+        package var defaultQueueType = QueueType.classic
+        /// Free text of at most 255 bytes.
+        package var description: ByteString = ""
+
+        package init() {}
+    }
+
+    package let name: ByteString
+    /// Log index of the creation. It tells this virtual host from an earlier one with the same name.
+    package let createdAt: UInt64
+    package internal(set) var options = Options()
+    /// Whether the leader is deleting the queues and exchanges. For clients, the virtual host is gone already.
+    package internal(set) var isDeleting = false
+    /// Policies in the order of their precedence: by falling priority, and then by name.
+    package internal(set) var policies: [Policy] = []
+}
+
+extension VirtualHost.Options: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(defaultQueueType, description) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        defaultQueueType = try reader.read()
+        description = try reader.read()
+    }
+}
+
+extension VirtualHost: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(name, createdAt, options, isDeleting, policies) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        name = try reader.read()
+        createdAt = try reader.read()
+        options = try reader.read()
+        isDeleting = try reader.read()
+        policies = try reader.read()
+    }
+}

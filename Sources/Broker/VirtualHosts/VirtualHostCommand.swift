@@ -1,0 +1,42 @@
+import HoldfastBytes
+
+/// Commands that change virtual hosts and their policies. They are idempotent. The first value names the virtual host.
+package enum VirtualHostCommand: Equatable, Sendable {
+    /// Creates a virtual host, or changes its options.
+    case set(ByteString, VirtualHost.Options)
+    /// Creates the virtual hosts of a node's configuration. Each name has this effect only once, so a deletion lasts.
+    case adopt([ByteString])
+    case beginDeletion(ByteString)
+    /// Removes a virtual host that `isDeleting`. Does nothing while it has a queue or an exchange.
+    case endDeletion(ByteString)
+    case changePolicy(ByteString, PolicyChange)
+}
+
+extension VirtualHostCommand {
+    enum Kind: UInt8 {
+        case set = 90
+        case adopt, beginDeletion, endDeletion, setPolicy, deletePolicy
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .set(let host, let options): writer.command(Kind.set, host, options)
+        case .adopt(let hosts): writer.command(Kind.adopt, hosts)
+        case .beginDeletion(let host): writer.command(Kind.beginDeletion, host)
+        case .endDeletion(let host): writer.command(Kind.endDeletion, host)
+        case .changePolicy(let host, .set(let policy)): writer.command(Kind.setPolicy, host, policy)
+        case .changePolicy(let host, .delete(let name)): writer.command(Kind.deletePolicy, host, name)
+        }
+    }
+
+    init(_ kind: Kind, from reader: inout ByteReader) throws(DecodeError) {
+        switch kind {
+        case .set: self = .set(try reader.read(), try reader.read())
+        case .adopt: self = .adopt(try reader.read())
+        case .beginDeletion: self = .beginDeletion(try reader.read())
+        case .endDeletion: self = .endDeletion(try reader.read())
+        case .setPolicy: self = .changePolicy(try reader.read(), .set(try reader.read()))
+        case .deletePolicy: self = .changePolicy(try reader.read(), .delete(try reader.read()))
+        }
+    }
+}

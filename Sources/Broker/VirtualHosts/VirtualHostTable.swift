@@ -1,0 +1,144 @@
+import HoldfastBytes
+
+/// The virtual hosts, from `ClusterLevel.policies` on. Every queue and exchange of a client is in one of them.
+package struct VirtualHostTable: Sendable {
+    package static let maximumHosts = 10_000
+    package static let maximumPolicies = 10_000
+    package static let maximumPoliciesPerHost = 2_000
+
+    /// Virtual hosts by name, including those that are being deleted.
+    package private(set) var all = ChunkedArray<VirtualHost>()
+    /// Names that `VirtualHostCommand.adopt` has had, sorted.
+    private var adopted: [ByteString] = []
+    /// Log index of the last change of a policy.
+    package private(set) var policiesChangedAt: UInt64 = 0
+    /// Log index at which the last deletion of a virtual host has begun.
+    package private(set) var deletedAt: UInt64 = 0
+    package private(set) var policyCount = 0
+
+    init() { insert("/", index: 0) }
+
+    package subscript(name: ByteString) -> VirtualHost? {
+        all.element(at: position(of: name)).flatMap { $0.name == name ? $0 : nil }
+    }
+
+    private func position(of name: ByteString) -> ChunkedArray<VirtualHost>.Index { all.lowerBound { $0.name < name } }
+
+    /// Whether a configuration can no longer create this virtual host. A new cluster has created "/" already.
+    package func hasAdopted(_ name: ByteString) -> Bool {
+        name == "/" || adopted[adopted.lowerBound { $0 < name }...].first == name
+    }
+
+    fileprivate mutating func insert(_ name: ByteString, index: UInt64) {
+        if self[name] == nil { all.insert(VirtualHost(name: name, createdAt: index), at: position(of: name)) }
+    }
+
+    private mutating func update(_ name: ByteString, _ change: (inout VirtualHost) -> Void) {
+        guard var host = self[name] else { return }
+        all.remove(at: position(of: name))
+        policyCount -= host.policies.count
+        change(&host)
+        policyCount += host.policies.count
+        all.insert(host, at: position(of: name))
+    }
+
+    /// Creates a virtual host unless it exists. Returns an error if nothing can be added to it.
+    fileprivate mutating func open(_ name: ByteString, index: UInt64) -> BrokerError? {
+        if let host = self[name] { return host.isDeleting ? .virtualHostDeleted : nil }
+        if all.count >= Self.maximumHosts { return .tooMany("virtual hosts", limit: Self.maximumHosts) }
+        insert(name, index: index)
+        return nil
+    }
+
+    /// Error if the change would exceed a limit on the number of policies; otherwise nil.
+    package func limitError(for change: PolicyChange, in host: ByteString) -> BrokerError? {
+        let policies = self[host]?.policies ?? []
+        guard case .set(let new) = change, !policies.contains(where: { $0.name == new.name }) else { return nil }
+        if policyCount >= Self.maximumPolicies { return .tooMany("policies", limit: Self.maximumPolicies) }
+        let limit = Self.maximumPoliciesPerHost
+        return policies.count >= limit ? .tooMany("policies in one virtual host", limit: limit) : nil
+    }
+
+    fileprivate mutating func apply(
+        _ command: VirtualHostCommand, index: UInt64, isEmpty: (ByteString) -> Bool
+    ) -> BrokerError? {
+        switch command {
+        case .set(let name, let options):
+            if let error = open(name, index: index) { return error }
+            update(name) { $0.options = options }
+        case .adopt(let names):
+            // The first list replaces the default virtual host, unless somebody has used that.
+            if adopted.isEmpty, !names.contains("/"), self["/"] == VirtualHost(name: "/", createdAt: 0), isEmpty("/") {
+                all.remove(at: position(of: "/"))
+            }
+            for name in names where !hasAdopted(name) {
+                adopted.insert(name, at: adopted.lowerBound { $0 < name })
+                insert(name, index: index)
+            }
+        case .beginDeletion(let name):
+            update(name) { $0.isDeleting = true }
+            deletedAt = index
+        case .endDeletion(let name):
+            guard let host = self[name], host.isDeleting, isEmpty(name) else { break }
+            all.remove(at: position(of: name))
+            (policyCount, policiesChangedAt) = (policyCount - host.policies.count, index)
+        case .changePolicy(let name, let change):
+            if let error = limitError(for: change, in: name) ?? open(name, index: index) { return error }
+            update(name) { $0.policies = change.applied(to: $0.policies) }
+            policiesChangedAt = index
+        }
+        return nil
+    }
+
+    func encode(into snapshot: inout SnapshotWriter) {
+        snapshot.writer.write(adopted, policiesChangedAt, deletedAt)
+        snapshot.list(Array(all))
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        adopted = try reader.read()
+        policiesChangedAt = try reader.read()
+        deletedAt = try reader.read()
+        for host in try reader.read() as [VirtualHost] {
+            guard all.last.map({ $0.name < host.name }) ?? true else { throw .badValue("order of virtual hosts", 0) }
+            all.insert(host, at: all.endIndex)
+            policyCount += host.policies.count
+        }
+    }
+}
+
+extension BrokerState {
+    mutating func apply(_ command: VirtualHostCommand) -> ApplyResult {
+        let error = virtualHosts.apply(command, index: appliedIndex) { [directory, routing] in
+            directory.queuesOfHost[$0] == 0 && routing.exchanges(in: $0).isEmpty
+        }
+        return error.map { .refused($0) } ?? .done
+    }
+
+    /// Makes sure that the virtual host of a new queue, exchange or binding is in the table, or else returns an error.
+    /// The leader refuses unknown virtual hosts, unless its configuration allows them.
+    mutating func openVirtualHost(for command: Command) -> BrokerError? {
+        let name: QueueName
+        switch command {
+        case .queues(.declare(let queue, _)), .queues(.declareExclusive(let queue, _)): name = queue.name
+        case .routing(.declare(let exchange)): name = exchange.name
+        case .routing(.bind(let source, _)): name = source
+        default: return nil
+        }
+        return level >= .policies ? virtualHosts.open(name.host, index: appliedIndex) : nil
+    }
+
+    /// Adds the virtual hosts of all queues and exchanges, when the cluster reaches `ClusterLevel.policies`.
+    mutating func addUsedVirtualHosts() {
+        for host in directory.queuesOfHost.owners + routing.exchanges.map(\.name.host) {
+            virtualHosts.insert(host, index: 0)
+        }
+    }
+}
+
+extension Broker {
+    package var virtualHosts: VirtualHostTable { _read { yield state.virtualHosts } }
+
+    /// Number of queues in a virtual host, with the exclusive ones.
+    package func queueCount(in host: ByteString) -> Int { directory.queuesOfHost[host] }
+}

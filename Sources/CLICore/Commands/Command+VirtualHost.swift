@@ -1,0 +1,45 @@
+import HoldfastBytes
+
+extension Command {
+    private static let hostFlag = Flag("name", "NAME", "name of the virtual host", need: .required, isOperand: true)
+
+    static let vhostList = Command(
+        "vhost list", "list the virtual hosts", flags: [.json] + Flag.adminCluster
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments)
+        let hosts = try admin.getAll("/vhosts", rows: "vhosts", total: "total")["vhosts"]?.elements ?? []
+        let rows = hosts.map { host in
+            ["name", "defaultQueueType", "queues", "policies"].map { QueueText.cell(host[$0]) }
+                + [host["deleting"]?.flag == true ? "(being deleted)" : host["description"]?.text?.printable ?? ""]
+        }
+        let titles = ["VHOST", "QUEUE TYPE", "QUEUES", "POLICIES", "DESCRIPTION"]
+        return try admin.print(.array(hosts), or: TextTable(rows: [titles] + rows).text)
+    }
+
+    static let vhostSet = Command(
+        "vhost set", "create a virtual host, or change it",
+        flags: [
+            hostFlag, Flag("default-queue-type", "classic|quorum|stream", "type of new durable queues that name none"),
+            Flag("description", "TEXT", "text for other operators"), .json,
+        ] + Flag.adminCluster,
+        details: "Clients can open it on every node at once. Example: holdfast vhost set shop"
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments, about: "name")
+        let options = [("defaultQueueType", "default-queue-type"), ("description", "description")]
+        let given = options.compactMap { name, flag in arguments.given(flag).map { (name, JSONValue.string($0)) } }
+        let response = try admin.post("/vhost/set", given)
+        let done = response["created"]?.flag == true ? "created" : "updated"
+        return try admin.print(response, or: "\(done) vhost '\(try arguments.text("name"))'\n")
+    }
+
+    static let vhostDelete = Command(
+        "vhost delete", "delete a virtual host, and close its connections",
+        flags: [hostFlag, Flag(switch: "with-queues", "also delete its queues and their messages"), .json]
+            + Flag.adminCluster,
+        details: "Its exchanges, bindings and policies are deleted, too."
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments, about: "name")
+        let response = try admin.post("/vhost/delete", [("withQueues", .bool(arguments.has("with-queues")))])
+        return try admin.print(response, or: "deleted vhost '\(try arguments.text("name"))'\n")
+    }
+}

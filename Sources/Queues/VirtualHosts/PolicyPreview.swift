@@ -1,0 +1,101 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// Finds out what a change of policies would do at once. The caller runs `advance` a little at a time, so that many
+/// queues do not block the event loop.
+package final class PolicyPreview {
+    /// Numbers of the queues and exchanges whose policy would change.
+    package private(set) var queues = 0
+    package private(set) var exchanges = 0
+    /// Number of messages that would be dropped: by a limit without a dead-letter exchange that has a binding, or with
+    /// an unused queue that expires.
+    package private(set) var dropped: Int64 = 0
+    package private(set) var deadLettered: Int64 = 0
+    /// Number of queues without consumers that would be deleted if they stay unused.
+    package private(set) var expiringQueues = 0
+    /// Whether the counts of messages are exact. Otherwise they are upper estimates.
+    package private(set) var isExact = true
+    /// Reason why the change must be refused; nil if there is none so far.
+    package private(set) var error: QueueError?
+
+    private static let negligibleSteps = 500
+
+    private let manager: QueueManager
+    private let host: ByteString
+    private let old: PolicyMatcher.List
+    private let new: PolicyMatcher.List
+    /// The old and new versions of the changed policies. Only a name that one of them matches can be affected.
+    private let changed: PolicyMatcher.List
+    private var topics: [UInt32]
+    private var exchangeNames: [QueueName]
+
+    /// Call `QueueManager.validate` for each change first.
+    package init(_ changes: [PolicyChange], in host: ByteString, _ manager: QueueManager) {
+        (self.manager, self.host) = (manager, host)
+        let (matcher, names) = (manager.registry.policies, Set(changes.map(\.name)))
+        old = matcher.list(of: host)
+        new = matcher.compile(changes.reduce(old.map(\.policy)) { $1.applied(to: $0) })
+        changed = (new + old).filter { names.contains($0.policy.name) }
+        topics = manager.context.broker.queueCount(in: host) == 0 ? [] : manager.context.broker.queueCandidates
+        exchangeNames = manager.exchangeNames(host: host)
+    }
+
+    /// Examines one queue or exchange. Returns false when the preview is complete, or has an `error`.
+    package func advance() -> Bool {
+        if !manager.isOpen { error = .notLeading }
+        guard error == nil else { return false }
+        let matcher = manager.registry.policies
+        if let name = exchangeNames.popLast() {
+            if compare(.exchange(name), { matcher.match(name, nil, in: $0, steps: &$1) }) != nil { exchanges += 1 }
+            return true
+        }
+        guard let number = topics.popLast() else { return false }
+        guard let declaration = manager.context.broker.queue(ofTopic: number)?.declaration,
+            declaration.name.host == host,
+            let (old, new) = compare(.queue(declaration.name), { matcher.match(declaration, in: $0, steps: &$1) }),
+            let queue = manager.registry.loaded[QueueID(number)] ?? manager.registry.restored(number)
+        else { return true }
+        queues += 1
+        count(queue, from: declaration.settings(under: old), to: declaration.settings(under: new))
+        return true
+    }
+
+    /// The old and the new policy of a queue or an exchange; nil if they are the same.
+    private func compare(
+        _ resource: QueueResource, _ match: (PolicyMatcher.List, _ steps: inout Int) -> PolicyMatcher.Match
+    ) -> (Policy?, Policy?)? {
+        var steps = 0
+        // A costly pattern may use up the steps of the other policies, even if it does not match.
+        if match(changed, &steps) == .none, steps < Self.negligibleSteps { return nil }
+        let (before, after) = (match(old, &steps), match(new, &steps))
+        if after == .tooCostly, before != .tooCostly { error = .costlyPolicies(resource) }
+        return before == after ? nil : (before.policy, after.policy)
+    }
+
+    private func count(_ queue: LeaderQueue, from old: QueueSettings, to new: QueueSettings) {
+        manager.registry.refresh(queue)
+        let (context, ready) = (manager.context, queue.messages.ready)
+        let isTighter = { (limit: KeyPath<QueueSettings, Int64?>) in
+            new[keyPath: limit] ?? .max < old[keyPath: limit] ?? .max
+        }
+        if isTighter(\.unusedLifetime), queue.consumers.count == 0 {
+            (expiringQueues, dropped) = (expiringQueues + 1, dropped + ready.count)
+            return
+        }
+        let limits: [KeyPath<QueueSettings, Int64?>] = [\.messageLifetime, \.maximumLength, \.maximumBytes]
+        guard limits.contains(where: isTighter) || new.overflow != old.overflow else { return }
+        let count = context.broker.countOverLimits(new, of: queue.key, ready: ready, time: context.wallMilliseconds)
+        if count > 0, new.messageLifetime ?? new.maximumBytes != nil { isExact = false }
+        if hasTarget(new, near: queue.name) { deadLettered += count } else { dropped += count }
+    }
+
+    /// Whether the dead-letter exchange leads anywhere. A single message may still have a key without a route.
+    private func hasTarget(_ settings: QueueSettings, near queue: QueueName) -> Bool {
+        guard let exchange = settings.deadLetterExchange else { return false }
+        let broker = manager.context.broker
+        guard exchange.isEmpty else { return broker.routing.bindings.hasBindings(from: queue.sibling(exchange)) }
+        guard let key = settings.deadLetterKey, key != queue.name else { return false }
+        return broker.number(ofQueue: queue.sibling(key)) != nil
+    }
+}
