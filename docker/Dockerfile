@@ -17,10 +17,10 @@ COPY Package.swift ./
 COPY Sources Sources
 # Package.swift names the test targets, so the build needs their folders. Nothing of them gets into the image.
 COPY Tests Tests
-# --icf=safe stores equal functions only once.
+# -function-sections and --icf=safe let the linker store equal functions only once.
 # A static program registers its unwind tables, and needs no index of them.
 RUN swift build -c release --static-swift-stdlib -Xswiftc -static-executable --product holdfast \
-        -Xlinker --icf=safe -Xlinker --no-eh-frame-hdr \
+        -Xswiftc -Xfrontend -Xswiftc -function-sections -Xlinker --icf=safe -Xlinker --no-eh-frame-hdr \
     && install -D -m 0755 .build/release/holdfast /out/holdfast \
     && strip /out/holdfast \
     && install -d /out/data

@@ -22,6 +22,8 @@ FRONT_END = REPOSITORY / "cluster" / "lib" / "compiler.sh"
 # The compiler checks its own intermediate code after each stage. That takes a third of its time, and changes no code.
 WITHOUT_COMPILER_CHECKS = ("-Xswiftc", "-Xfrontend", "-Xswiftc", "-sil-verify-none",
                            "-Xswiftc", "-Xfrontend", "-Xswiftc", "-disable-llvm-verify")
+# With a section for each function, the linker can drop unused functions and store equal ones once.
+FUNCTION_SECTIONS = ("-Xswiftc", "-Xfrontend", "-Xswiftc", "-function-sections")
 # Options of the builds for tests.
 # - Debug configuration: only debug builds contain the additional checks.
 # - Optimised: many Swift tests simulate clusters and would take seven times as long.
@@ -151,7 +153,8 @@ class Build:
 
 # Line tables are enough for backtraces, breakpoints and profiles. Full debug information takes a tenth longer to build.
 RELEASE = Build(REPOSITORY / ".build", "release",
-                ("--static-swift-stdlib", "-Xswiftc", "-gline-tables-only", *WITHOUT_COMPILER_CHECKS))
+                ("--static-swift-stdlib", "-Xswiftc", "-gline-tables-only", *FUNCTION_SECTIONS,
+                 *WITHOUT_COMPILER_CHECKS))
 TESTS = Build(REPOSITORY / ".build" / "tests", "debug", DEBUG_OPTIONS, "tests")
 
 
