@@ -24,6 +24,9 @@ static const unsigned char connections_js[] = {
 static const unsigned char dom_js[] = {
 #embed "files/dom.js"
 };
+static const unsigned char exchanges_js[] = {
+#embed "files/exchanges.js"
+};
 static const unsigned char format_js[] = {
 #embed "files/format.js"
 };
@@ -45,6 +48,9 @@ static const unsigned char message_js[] = {
 static const unsigned char messages_js[] = {
 #embed "files/messages.js"
 };
+static const unsigned char openapi_incidents_json[] = {
+#embed "files/openapi/incidents.json"
+};
 static const unsigned char openapi_json[] = {
 #embed "files/openapi.json"
 };
@@ -63,6 +69,9 @@ static const unsigned char parts_js[] = {
 static const unsigned char payload_js[] = {
 #embed "files/payload.js"
 };
+static const unsigned char policies_js[] = {
+#embed "files/policies.js"
+};
 static const unsigned char question_js[] = {
 #embed "files/question.js"
 };
@@ -78,6 +87,9 @@ static const unsigned char topics_js[] = {
 static const unsigned char trace_js[] = {
 #embed "files/trace.js"
 };
+static const unsigned char users_js[] = {
+#embed "files/users.js"
+};
 static const unsigned char waiting_js[] = {
 #embed "files/waiting.js"
 };
@@ -92,6 +104,7 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("chart.js", chart_js),
     FILE_OF("connections.js", connections_js),
     FILE_OF("dom.js", dom_js),
+    FILE_OF("exchanges.js", exchanges_js),
     FILE_OF("format.js", format_js),
     FILE_OF("groups.js", groups_js),
     FILE_OF("icon.svg", icon_svg),
@@ -99,17 +112,20 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("index.html", index_html),
     FILE_OF("message.js", message_js),
     FILE_OF("messages.js", messages_js),
+    FILE_OF("openapi/incidents.json", openapi_incidents_json),
     FILE_OF("openapi.json", openapi_json),
     FILE_OF("openapi/policies.json", openapi_policies_json),
     FILE_OF("overview.js", overview_js),
     FILE_OF("parts.css", parts_css),
     FILE_OF("parts.js", parts_js),
     FILE_OF("payload.js", payload_js),
+    FILE_OF("policies.js", policies_js),
     FILE_OF("question.js", question_js),
     FILE_OF("queues.js", queues_js),
     FILE_OF("route.js", route_js),
     FILE_OF("topics.js", topics_js),
     FILE_OF("trace.js", trace_js),
+    FILE_OF("users.js", users_js),
     FILE_OF("waiting.js", waiting_js),
 };
 

@@ -24,6 +24,8 @@ package struct NodeSettings: Sendable {
     package var maximumUncommittedBytes = 64 << 20
     /// Virtual hosts that a leader with this configuration creates, each only once. Nil lets clients use any name.
     package var virtualHosts: Set<ByteString>?
+    /// Time for which a consumer may hold a message before the web page warns of it.
+    package var hungConsumerMilliseconds = 120_000
     /// Time within which an entry should be committed beside bulk producers. See `CommitWindow`.
     package var commitTargetMilliseconds = 5
     /// Minimum size of the `CommitWindow`. A client with up to a sixteenth of it uncommitted never waits for its turn.

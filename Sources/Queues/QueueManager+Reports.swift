@@ -19,6 +19,7 @@ package struct QueueReport: Sendable {
     package let oldestMilliseconds: Int64?
     /// The policy that applies; nil if there is none, or if this node does not lead.
     package let policy: Policy?
+    package let isMuted: Bool
 }
 
 extension Replica {
@@ -31,7 +32,7 @@ extension Replica {
             declaration: queue.declaration, isExclusive: queue.session != nil,
             ready: Int(broker.size(ofTopic: number).records), unacked: 0, deadLettersWaiting: 0, alarm: nil,
             consumers: 0, counters: QueueCounters(), publishedPerSecond: 0, deliveredPerSecond: 0,
-            oldestMilliseconds: nil, policy: nil)
+            oldestMilliseconds: nil, policy: nil, isMuted: broker.isMuted(name))
     }
 }
 
@@ -128,7 +129,8 @@ extension QueueManager {
             publishedPerSecond: queue.traffic.publishRate.perSecond(now: context.now),
             deliveredPerSecond: queue.traffic.deliveryRate.perSecond(now: context.now),
             oldestMilliseconds: (isEmpty ? nil : reader.oldestTimestamp(of: queue, reads: reads))
-                .map { max(context.wallMilliseconds - $0, 0) }, policy: queue.policy.match.policy)
+                .map { max(context.wallMilliseconds - $0, 0) },
+            policy: queue.policy.match.policy, isMuted: context.broker.isMuted(queue.name))
     }
 
     /// Queues with an alarm. `count` is their total number, and `some` lists at most `limit` of them.

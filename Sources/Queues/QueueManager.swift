@@ -78,7 +78,7 @@ package final class QueueManager: QueueService {
         scheduler.tick()
         log.tick()
         reader.prune(queueCount: registry.loaded.count)
-        monitor.reportNotices(now: context.now)
+        monitor.tick()
         guard !context.broker.internalQueues.isEmpty else { return }
         (delays.isDue, halfMessages.isDue, orphans.isDue) = (true, true, true)
         checker.tick()

@@ -118,6 +118,12 @@ struct CommandCodingTests {
             QueueDeclaration(name: Self.name, isDurable: false, isAutoDelete: true, arguments: [:]), .max)),
         .queues(.update(withSessions)),
         .queues(.update(withSharedBatches)),
+        .virtualHosts(.set("shop", VirtualHost.Options())), .virtualHosts(.adopt(["/", "é"])),
+        .virtualHosts(.beginDeletion("shop")), .virtualHosts(.endDeletion("shop")),
+        .virtualHosts(.changePolicy("shop", .delete("p"))),
+        .virtualHosts(.changePolicy("shop", .set(
+            Policy(name: "p", pattern: "^a", priority: -1, target: .queues, definition: ["expires": .int64(5)])))),
+        .virtualHosts(.mute("shop", MutedName("e", isExchange: true), isMuted: true)),
         .records(.expireIDs(ids.stamp)),
         .records(.produce(ProduceTable(items: [], ids: ids))),
         .queues(.declareInternal("é")),
@@ -127,7 +133,7 @@ struct CommandCodingTests {
         .access(.setAccessKey(user: "", secret: nil)),
     ]
 
-    @Test(arguments: [2, 3, 4, 5, 6, 7]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
+    @Test(arguments: [2, 3, 4, 5, 6, 7, 8]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
         for released in try FormatFiles.samples("level-\(level)/commands", present: commands.map { $0.encode() }) {
             let command = try Command.decode(released)
             #expect(commands.contains(command) && command.encode() == released)

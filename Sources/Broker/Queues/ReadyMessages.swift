@@ -37,7 +37,8 @@ package struct ReadyMessages: Sendable {
     private static let paceWindow = Duration.seconds(1)
 
     package private(set) var ready = OffsetRanges()
-    private var start: Int64 = 0
+    /// Offset of the oldest unsettled message.
+    package private(set) var start: Int64 = 0
     /// Offset up to which messages were added to `ready`.
     package private(set) var end: Int64 = 0
     /// Earlier leaders may have delivered the messages below this offset.

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastRecords
 
 /// Settings for all queues or exchanges whose names match a pattern, as in RabbitMQ 4.2. Of the matching policies,
-/// only the first in `VirtualHost.policies` applies. The leader does the matching, so no replicated state depends on it.
+/// only the first in `VirtualHost.policies` applies. Only the leader matches names, so `apply` needs no patterns.
 package struct Policy: Equatable, Sendable {
     /// Value of `apply-to`.
     package enum Target: UInt8, CaseIterable, Sendable, BinaryCodable {

@@ -39,6 +39,10 @@ package struct VirtualHost: Equatable, Sendable {
     package internal(set) var isDeleting = false
     /// Policies in the order of their precedence: by falling priority, and then by name.
     package internal(set) var policies: [Policy] = []
+    /// Queues and exchanges about which the web page does not warn, sorted.
+    package internal(set) var muted: [MutedName] = []
+
+    package func isMuted(_ name: MutedName) -> Bool { muted[muted.lowerBound { $0 < name }...].first == name }
 }
 
 extension VirtualHost.Options: BinaryCodable {
@@ -51,7 +55,9 @@ extension VirtualHost.Options: BinaryCodable {
 }
 
 extension VirtualHost: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(name, createdAt, options, isDeleting, policies) }
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(name, createdAt, options, isDeleting, policies, muted)
+    }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
@@ -59,5 +65,24 @@ extension VirtualHost: BinaryCodable {
         options = try reader.read()
         isDeleting = try reader.read()
         policies = try reader.read()
+        muted = try reader.read()
+    }
+}
+
+/// A queue or an exchange in `VirtualHost.muted`. It stays muted if it is deleted and declared again.
+package struct MutedName: Comparable, Sendable, BinaryCodable {
+    package let name: ByteString
+    package let isExchange: Bool
+
+    package init(_ name: ByteString, isExchange: Bool) { (self.name, self.isExchange) = (name, isExchange) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(try reader.read(), isExchange: try reader.read())
+    }
+
+    package func encode(into writer: inout ByteWriter) { writer.write(name, isExchange) }
+
+    package static func < (left: Self, right: Self) -> Bool {
+        left.isExchange == right.isExchange ? left.name < right.name : right.isExchange
     }
 }

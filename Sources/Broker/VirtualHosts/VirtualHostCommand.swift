@@ -10,12 +10,13 @@ package enum VirtualHostCommand: Equatable, Sendable {
     /// Removes a virtual host that `isDeleting`. Does nothing while it has a queue or an exchange.
     case endDeletion(ByteString)
     case changePolicy(ByteString, PolicyChange)
+    case mute(ByteString, MutedName, isMuted: Bool)
 }
 
 extension VirtualHostCommand {
     enum Kind: UInt8 {
         case set = 90
-        case adopt, beginDeletion, endDeletion, setPolicy, deletePolicy
+        case adopt, beginDeletion, endDeletion, setPolicy, deletePolicy, mute
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -26,6 +27,7 @@ extension VirtualHostCommand {
         case .endDeletion(let host): writer.command(Kind.endDeletion, host)
         case .changePolicy(let host, .set(let policy)): writer.command(Kind.setPolicy, host, policy)
         case .changePolicy(let host, .delete(let name)): writer.command(Kind.deletePolicy, host, name)
+        case .mute(let host, let name, let isMuted): writer.command(Kind.mute, host, name, isMuted)
         }
     }
 
@@ -37,6 +39,7 @@ extension VirtualHostCommand {
         case .endDeletion: self = .endDeletion(try reader.read())
         case .setPolicy: self = .changePolicy(try reader.read(), .set(try reader.read()))
         case .deletePolicy: self = .changePolicy(try reader.read(), .delete(try reader.read()))
+        case .mute: self = .mute(try reader.read(), try reader.read(), isMuted: try reader.read())
         }
     }
 }

@@ -5,6 +5,7 @@ package struct VirtualHostTable: Sendable {
     package static let maximumHosts = 10_000
     package static let maximumPolicies = 10_000
     package static let maximumPoliciesPerHost = 2_000
+    private static let maximumMuted = 1_000
 
     /// Virtual hosts by name, including those that are being deleted.
     package private(set) var all = ChunkedArray<VirtualHost>()
@@ -86,6 +87,12 @@ package struct VirtualHostTable: Sendable {
             if let error = limitError(for: change, in: name) ?? open(name, index: index) { return error }
             update(name) { $0.policies = change.applied(to: $0.policies) }
             policiesChangedAt = index
+        case .mute(let host, let name, let isMuted):
+            if let error = open(host, index: index) { return error }
+            var muted = self[host]?.muted.filter { $0 != name } ?? []
+            if isMuted { muted.insert(name, at: muted.lowerBound { $0 < name }) }
+            if muted.count > Self.maximumMuted { return .tooMany("muted names", limit: Self.maximumMuted) }
+            update(host) { $0.muted = muted }
         }
         return nil
     }
@@ -138,6 +145,10 @@ extension BrokerState {
 
 extension Broker {
     package var virtualHosts: VirtualHostTable { _read { yield state.virtualHosts } }
+
+    package func isMuted(_ name: QueueName, isExchange: Bool = false) -> Bool {
+        virtualHosts[name.host]?.isMuted(MutedName(name.name, isExchange: isExchange)) ?? false
+    }
 
     /// Number of queues in a virtual host, with the exclusive ones.
     package func queueCount(in host: ByteString) -> Int { directory.queuesOfHost[host] }

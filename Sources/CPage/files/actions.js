@@ -12,8 +12,11 @@ const MOST_REDRIVEN = 1000;
 
 const optionalNumber = (text) => (text ? Number(text) : undefined);
 
+/** A number, true or false if the text is one. Double quotes keep it a text. */
+export const typed = (value) => (/^(0|-?[1-9]\d*|true|false|".*")$/.test(value) ? JSON.parse(value) : value);
+
 /** An object from lines of the form name=value. */
-function pairs(text, convert = (value) => value) {
+export function pairs(text, convert = (value) => value) {
   return Object.fromEntries(text.split("\n").filter((line) => line.trim()).map((line) => {
     const [, name, value] = line.match(/^([^=]+)=(.*)$/) ?? [];
     if (!name) throw new Error(`“${line}” does not have the form name=value.`);
@@ -22,7 +25,7 @@ function pairs(text, convert = (value) => value) {
 }
 
 /** Asks before something is destroyed. The user must type its name. */
-function askToDestroy(name, question) {
+export function askToDestroy(name, question) {
   ask({
     ...question, isDangerous: true, fields: () => field("Type its name to confirm", "name", { required: true }),
     run(values) {
@@ -111,10 +114,20 @@ export const createQueue = () => ask({
     field("Arguments", "rules", { rows: 2, placeholder: "x-message-ttl=60000", hint: "One on each line." }),
   ],
   async run({ name, vhost, rules }) {
-    const typed = (value) => (/^(0|-?[1-9]\d*|true|false)$/.test(value) ? JSON.parse(value) : value);
     await post("queue/declare", { name, vhost, arguments: pairs(rules, typed) });
     go(queueLink({ name, vhost }));
     return `Queue ${name} exists now.`;
+  },
+});
+
+/** `kind` is "queue" or "exchange". */
+export const mute = ({ kind, name, vhost }, mutes = true) => ask({
+  title: `${mutes ? "Mute" : "Unmute"} ${kind} ${printable(name)}?`, confirm: mutes ? "Mute" : "Unmute",
+  text: mutes ? "The overview no longer warns anybody about it. You can undo this under Queues, Muted."
+    : "The overview warns about it again.",
+  async run() {
+    await post(mutes ? "mute" : "unmute", { kind, name, vhost });
+    return `The warnings are ${mutes ? "muted" : "on"}.`;
   },
 });
 

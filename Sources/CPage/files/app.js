@@ -1,28 +1,40 @@
 // The frame around all views: navigation, the state of the cluster, token, colours and keys.
 
 import { poll, redraw, setToken, start, token } from "./api.js";
-import { connectionsView } from "./connections.js";
+import { channelsView, connectionsView } from "./connections.js";
 import { h, patch } from "./dom.js";
+import { exchangesView, exchangeView } from "./exchanges.js";
 import { brief, clock, sentence } from "./format.js";
 import { groupsView, groupView } from "./groups.js";
 import { icon } from "./icons.js";
 import { lastSeen, overviewView, remember, TONES } from "./overview.js";
 import { button, empty, loaded, notice, state } from "./parts.js";
+import { mutedView, policiesView, vhostsView } from "./policies.js";
 import { askForToken, hasAdminToken, toast } from "./question.js";
 import { queuesView, queueView } from "./queues.js";
 import { link, route } from "./route.js";
 import { topicsView, topicView } from "./topics.js";
 import { traceView } from "./trace.js";
+import { usersView } from "./users.js";
 import { waitingView } from "./waiting.js";
 
 // Entries of the navigation, each with its views.
 const SECTIONS = [
   { id: "overview", label: "Overview", views: { overview: overviewView } },
   { id: "topics", label: "Topics", views: { topics: topicsView, topic: topicView } },
-  { id: "queues", label: "Queues", views: { queues: queuesView, queue: queueView } },
+  {
+    id: "queues", label: "Queues",
+    views: {
+      queues: queuesView, queue: queueView, exchanges: exchangesView, exchange: exchangeView, policies: policiesView,
+      vhosts: vhostsView, muted: mutedView,
+    },
+  },
   { id: "groups", label: "Groups", views: { groups: groupsView, group: groupView } },
   { id: "waiting", label: "Waiting", views: { waiting: waitingView } },
-  { id: "connections", label: "Connections", views: { connections: connectionsView } },
+  {
+    id: "connections", label: "Connections",
+    views: { connections: connectionsView, channels: channelsView, users: usersView },
+  },
   { id: "trace", label: "Trace", views: { trace: traceView } },
 ];
 

@@ -20,6 +20,25 @@ export function history(name) {
   return histories.get(name);
 }
 
+/**
+ * Points with the growth of one column of samples per second, or per growth of the column `divisor`. `lists` has the
+ * samples of each node. The first column of a sample is its time.
+ */
+export function growth(lists, column, divisor) {
+  const sums = new Map();
+  for (const samples of lists) {
+    samples.slice(1).forEach((sample, index) => {
+      const grown = (at) => sample[at] - samples[index][at];
+      if (grown(0) <= 0) return;
+      const [total, count] = sums.get(sample[0]) ?? [0, 0];
+      sums.set(sample[0],
+        divisor ? [total + grown(column), count + grown(divisor)] : [total + 1000 * grown(column) / grown(0), 1]);
+    });
+  }
+  return [...sums].map(([time, [total, count]]) => ({ time, value: count > 0 ? total / count : null }))
+    .sort((left, right) => left.time - right.time);
+}
+
 class History {
   points = [];
   used = Date.now();
@@ -31,6 +50,12 @@ class History {
     this.used = Date.now();
     this.points = this.points.filter((point) => point.time >= time - LONGEST_SPAN && point.time < time);
     this.points.push({ time, value });
+  }
+
+  /** Adds the points, each { time, value }, that are older than all known ones. */
+  begin(points) {
+    const [first, last] = [this.points[0]?.time ?? Infinity, this.points.at(-1)?.time ?? 0];
+    this.points.unshift(...points.filter(({ time }) => time < first && time >= last - LONGEST_SPAN));
   }
 
   /** Adds the growth of a counter per second. Counters of different `source`s cannot be compared. */

@@ -1,17 +1,17 @@
 // At a glance: whether all is well, the traffic, the nodes, and where messages pile up.
 
-import { handOver } from "./actions.js";
-import { poll } from "./api.js";
-import { bar, chart, history } from "./chart.js";
+import { handOver, mute } from "./actions.js";
+import { get, poll, watch } from "./api.js";
+import { bar, chart, growth, history } from "./chart.js";
 import { h } from "./dom.js";
 import {
-  age, byteRate, bytes, capital, clock, count, duration, plural, rate, recent, roughly, UNKNOWN,
+  age, byteRate, bytes, capital, clock, count, duration, plural, printable, rate, recent, roughly, UNKNOWN,
 } from "./format.js";
 import { groupColumns, groupConcerns } from "./groups.js";
 import { icon } from "./icons.js";
 import { amount, badge, button, card, counter, empty, facts, muted, state, table } from "./parts.js";
 import { queueColumns, queueConcerns, queueKey } from "./queues.js";
-import { link } from "./route.js";
+import { exchangeLink, link, queueLink } from "./route.js";
 import { waitingFigures } from "./waiting.js";
 
 export const TONES = { green: "ok", yellow: "warning", red: "critical" };
@@ -38,13 +38,31 @@ export function remember(overview) {
 export function overviewView(overview, isStale) {
   const lagging = poll("groups", { sort: "lag", limit: TOP_ROWS }).data;
   const fullest = poll("queues", { sort: "messages", limit: TOP_ROWS }).data;
-  const concerns = [...(lagging ? groupConcerns(lagging) : []), ...(fullest ? queueConcerns(fullest) : [])];
+  const concerns = [...overview.incidents.map(incidentConcern), ...(lagging ? groupConcerns(lagging) : []),
+    ...(fullest ? queueConcerns(fullest) : [])];
   const { delayed, open, parked } = overview.waiting ?? {};
   return [
     !isStale && verdict(overview, concerns), charts(overview), nodes(overview),
     delayed + open + parked > 0 && waitingFigures(overview),
     h("div.columns", groups(lagging), queues(fullest)),
   ];
+}
+
+function incidentConcern(subject) {
+  const { code, name, vhost, milliseconds, messages } = subject;
+  const host = vhost === "/" ? "" : ` in ${printable(vhost)}`;
+  if (code === "hung-consumer") {
+    return {
+      subject, label: `Queue ${printable(name)}${host}`, address: `${queueLink(subject)}&tab=consumers`,
+      text: [`A consumer has held a message for ${age(milliseconds)} without an ack. To requeue it, `,
+        h("a", { href: link("channels") }, "close its connection"), "."],
+    };
+  }
+  return {
+    subject, label: (name ? `Exchange ${printable(name)}` : "Default exchange") + host,
+    address: name ? exchangeLink(subject) : link("queues"),
+    text: `${plural(messages, "message was", "messages were")} dropped, because no queue matches the routing key.`,
+  };
 }
 
 const majorityOf = (nodes) => Math.floor(nodes.filter((node) => node.voter).length / 2) + 1;
@@ -60,19 +78,22 @@ function leadership({ leader, leaderSince, time, nodes }) {
 /** The node's advice has commands in single quotes. */
 const withCommands = (text) => text.split(/'(holdfast [^']*)'/).map((part, at) => (at % 2 ? h("code", part) : part));
 
-/** The node judges the cluster. `concerns` are about its consumers, and come from the rates that this page measures. */
+/** The node judges the cluster. `concerns` are about its consumers and producers, and do not change `health`. */
 function verdict(overview, concerns) {
   const { health, summary, alarms } = overview;
   const isAboutNodes = health !== "green" || !concerns.length;
   const tone = isAboutNodes ? TONES[health] : "warning";
+  const what = overview.incidents.length ? "problem" : "backlog";
   const headline = isAboutNodes ? summary
     : `${capital(summary.replace(/^Everything is all right: /, ""))} `
-      + `${plural(concerns.length, "backlog needs", "backlogs need")} attention.`;
+      + `${plural(concerns.length, `${what} needs`, `${what}s need`)} attention.`;
   const alarm = ({ level, code, node, text, advice }) =>
     h("li", { key: `${code} ${node} ${text}`, class: TONES[level] },
     h("strong", summary.startsWith(text) ? "What to do" : text), h("p", withCommands(advice)));
-  const concern = ({ label, address, text }) =>
-    h("li.warning", { key: address }, h("a.state", { href: address }, h("span.dot"), label), h("p", text));
+  const concern = ({ label, address, text, subject }) =>
+    h("li.warning", { key: label + address }, h("a.state", { href: address }, h("span.dot"), label),
+      h("div.row.spread", h("p", text),
+        subject && button("Mute", () => mute(subject), { look: "small", "aria-label": `Mute: ${label}` })));
   return h("section.notice.verdict", { class: tone },
     h("header", icon(tone),
       h("div", h("h1", { "aria-live": "polite" }, headline), h("p.muted", leadership(overview)))),
@@ -81,6 +102,9 @@ function verdict(overview, concerns) {
 
 function charts(overview) {
   const { messagesIn, messagesOut, bytesIn, bytesOut, latency } = remember(overview);
+  const lists = watch("history", "", () => get("history"), false).data?.nodes.map((node) => node.samples) ?? [];
+  [messagesIn, messagesOut, bytesIn, bytesOut].forEach((series, index) => series.begin(growth(lists, 1 + index)));
+  latency.begin(growth(lists, 6, 5).map(({ time, value }) => ({ time, value: value && value / 1000 })));
   const volume = ({ latest }) => (latest === null ? "Measuring…" : byteRate(latest));
   const one = (title, series, tone, note, rest) => chart({
     title, lines: [{ series, tone }], note: overview.fromLeader ? note : "Not known without a leader", ...rest,

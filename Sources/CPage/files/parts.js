@@ -88,6 +88,27 @@ export function tabs(...all) {
   ];
 }
 
+/** Tabs that lead to other views, given as { view: label }. */
+const viewTabs = (labels) => h("nav.tabs", { "aria-label": "Sections" }, Object.entries(labels).map(([view, label]) =>
+  h("a", { href: link(view), "aria-current": view === route().view && "page" }, label)));
+
+export const queueTabs = () =>
+  viewTabs({ queues: "Queues", exchanges: "Exchanges", policies: "Policies", vhosts: "Virtual hosts", muted: "Muted" });
+
+export const clientTabs = () => viewTabs({ connections: "Connections", channels: "AMQP channels", users: "Users" });
+
+/** The members of an object, one on each line. */
+export const members = (object) => (Object.keys(object).length
+  ? Object.entries(object).map(([name, value]) => h("div", h("code", `${name}: ${JSON.stringify(value)}`)))
+  : muted("none"));
+
+/** Like `listing`, without a search field. */
+export const pagedTable = ({ total, rows, columns, none, ...options }) => h("section.card",
+  pager(total) && h("div.toolbar", h("span"), pager(total)), rows.length ? table(columns, rows, options) : none);
+
+/** A column with the buttons for each row. */
+export const actionColumn = (cell) => ({ title: "Action", isUntitled: true, look: "number", cell });
+
 /** Shows `content` of a watch's data, or why there is none. */
 export function loaded({ data, problem }, content) {
   if (!data) return problem ? h("div.card", empty(sentence(problem.message))) : h("div.empty", "Loading…");

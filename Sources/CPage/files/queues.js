@@ -1,16 +1,16 @@
 // The list of queues, and one queue.
 
-import { createQueue, deleteQueue, purgeQueue, redrive, sendMessage } from "./actions.js";
+import { createQueue, deleteQueue, mute, purgeQueue, redrive, sendMessage } from "./actions.js";
 import { get, poll, watch } from "./api.js";
-import { bar, chart, history } from "./chart.js";
+import { bar, chart, growth, history } from "./chart.js";
 import { h } from "./dom.js";
 import { age, brief, bytes, count, plural, printable, rate } from "./format.js";
 import { messagesPanel } from "./messages.js";
 import {
   amount, badge, button, card, counter, dedupFigures, empty, facts, figures, flow, heading, listing, loaded, menu,
-  muted, notice, pageOfRows, parent, state, table, tabs,
+  muted, notice, pageOfRows, parent, queueTabs, state, table, tabs,
 } from "./parts.js";
-import { queueLink, route } from "./route.js";
+import { exchangeLink, link, queueLink, route } from "./route.js";
 
 export const queueKey = ({ vhost, name }) => JSON.stringify([vhost, name]);
 
@@ -31,7 +31,8 @@ const dropsCard = (drops = {}) => Object.keys(drops).length > 0 && card(
   facts(Object.entries(drops).map(([reason, number]) => [DROP_REASONS[reason] ?? reason, count(number)])));
 
 /** The queue that gets the dead letters of `queue`, if its arguments name one. */
-function deadLetterQueue({ vhost, arguments: rules }) {
+function deadLetterQueue({ vhost, arguments: own, effectiveArguments }) {
+  const rules = effectiveArguments ?? own;
   const name = rules["x-dead-letter-routing-key"];
   return rules["x-dead-letter-exchange"] === "" && typeof name === "string" ? { name, vhost } : null;
 }
@@ -43,14 +44,16 @@ const feederOf = (answer, queue) =>
 const badges = (queue) => [
   queue.vhost !== "/" && badge(`in ${printable(queue.vhost)}`, "blue"), queue.exclusive && badge("exclusive"),
   queue.autoDelete && badge("auto-delete"), queue.alarm && badge("alarm", "warning"),
+  queue.policy && h("span.wide-only", badge(`policy ${printable(queue.policy)}`, "violet")),
+  queue.muted && badge("muted"),
 ];
 
 const fillsUp = (answer, queue) => rateOf(answer, queue, "published").mean > 0 && queue.consumers === 0
-  && queue.oldestMilliseconds >= LONG_WAIT_MILLISECONDS;
+  && queue.oldestMilliseconds >= LONG_WAIT_MILLISECONDS && !queue.muted;
 
-/** Queues of `answer` that fill up without a consumer, as { label, address, text }. */
+/** Queues of `answer` that fill up without a consumer, as { label, address, text, subject }. */
 export const queueConcerns = (answer) => answer.queues.filter((queue) => fillsUp(answer, queue)).map((queue) => ({
-  label: `Queue ${queue.name}`, address: queueLink(queue),
+  label: `Queue ${queue.name}`, address: queueLink(queue), subject: { ...queue, kind: "queue" },
   text: `Growing, with no consumer. ${plural(queue.ready, "message waits", "messages wait")}, `
     + `the oldest for ${age(queue.oldestMilliseconds)}.`,
 }));
@@ -85,6 +88,7 @@ export function queuesView() {
   const below = answer.data && `${plural(answer.data.total, "queue")} · ${plural(answer.data.messages, "message")}`;
   return [
     heading({ title: "Queues", below }, button("Create queue", createQueue, { look: "primary", symbol: "plus" })),
+    queueTabs(),
     loaded(answer, (data) => {
       const { name, ready, ...others } = queueColumns(data);
       return listing({
@@ -106,11 +110,15 @@ export function queueView() {
     heading({ title: printable(name), above: parent("queues", "Queues"), badges: data && badges(data) },
       data?.topic && actions(data, source)),
     loaded(answer, (queue) => {
+      const load = () => get("queue/history", { name, vhost });
+      const samples = watch(`history of ${queueKey(queue)}`, "", load, false).data?.samples ?? [];
       const lines = [["In", "published", "blue"], ["Out", "delivered", "teal"], ["Acked", "acked", "violet"],
         ["Dead letters", "deadLettered", "critical"]]
         .map(([label, total, tone]) => ({ label, series: rateOf(queue, queue, total), tone }));
       const waiting = history(`queue ${queueKey(queue)} ready`);
       waiting.add(queue.time, queue.ready);
+      waiting.begin(samples.map(([time, value]) => ({ time, value })));
+      lines.forEach(({ series }, index) => series.begin(growth([samples], 2 + index)));
       const messages = () => (queue.topic ? messagesPanel(source)
         : h("div.card", empty("An exclusive queue shows its messages only to its own connection")));
       return [
@@ -140,6 +148,7 @@ function actions(queue, source) {
     hasDeadLetters && button(label, () => redrive(queue), { look: "primary", symbol: "back" }),
     !hasDeadLetters && button("Send message", () => sendMessage(source), { look: "primary", symbol: "send" }),
     menu(hasDeadLetters ? ["Send message", () => sendMessage(source)] : [label, () => redrive(queue)],
+      [queue.muted ? "Unmute warnings" : "Mute warnings", () => mute({ ...queue, kind: "queue" }, !queue.muted)],
       ["Purge queue", () => purgeQueue(queue), "critical"], ["Delete queue", () => deleteQueue(queue), "critical"]),
   ];
 }
@@ -173,15 +182,22 @@ function consumers({ subscribers, consumers, fromLeader }) {
 
 function settings(queue) {
   const yes = (flag) => (flag ? "yes" : "no");
-  const rules = Object.entries(queue.arguments).map(([name, value]) => [name, h("code", JSON.stringify(value))]);
+  const rules = Object.entries(queue.effectiveArguments ?? queue.arguments).map(([name, value]) => {
+    const text = JSON.stringify(value);
+    return [name, [h("code", text), text !== JSON.stringify(queue.arguments[name]) && muted(" by the policy")]];
+  });
   const note = queue.bindingCount > queue.bindings.length && muted(`the first ${queue.bindings.length}`);
   return h("div.columns",
     card("Declaration", null, facts([
       ["Virtual host", queue.vhost], ["Durable", yes(queue.durable)], ["Auto-delete", yes(queue.autoDelete)],
-      ["Exclusive", yes(queue.exclusive)], queue.topic && ["Kafka topic", h("code", queue.topic)], ...rules,
+      ["Exclusive", yes(queue.exclusive)], queue.topic && ["Kafka topic", h("code", queue.topic)],
+      queue.policy && ["Policy", h("a", { href: link("policies") }, printable(queue.policy))], ...rules,
     ])),
     card("Bindings", note, queue.bindings.length ? table([
-      { title: "Exchange", look: "name", cell: (row) => row.source || muted("default") },
+      {
+        title: "Exchange", look: "name",
+        cell: ({ source }) => h("a", { href: exchangeLink({ name: source, vhost: queue.vhost }) }, printable(source)),
+      },
       { title: "Routing key", look: "name", cell: (row) => h("code", row.key) },
       {
         title: "Arguments", look: "name",

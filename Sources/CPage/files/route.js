@@ -17,6 +17,8 @@ export const link = (view, parameters) => `#/${view}${query(parameters)}`;
 
 export const queueLink = ({ name, vhost }) => link("queue", { name, vhost: vhost === "/" ? null : vhost });
 
+export const exchangeLink = ({ name, vhost }) => link("exchange", { name, vhost: vhost === "/" ? null : vhost });
+
 /** Link to the present view with some parameters changed. */
 export function changed(changes) {
   const { view, ...parameters } = route();

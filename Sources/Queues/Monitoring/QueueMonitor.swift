@@ -7,6 +7,9 @@ struct AlarmState {
     fileprivate(set) var current: QueueAlarm?
     /// Offset of a message that consumers keep requeuing; nil if there is none.
     fileprivate var failingOffset: Int64?
+    var hold = HoldState()
+    /// Whether the `QueueSampler` has the queue.
+    var isSampled = false
 
     mutating func onFailing(_ offset: Int64) { failingOffset = failingOffset ?? offset }
 
@@ -26,6 +29,9 @@ final class QueueMonitor {
     /// Queues that have an alarm.
     private(set) var alarmed: [QueueID: LeaderQueue] = [:]
     private var notices = QueueNotices()
+    private(set) var incidents = IncidentTracker()
+    private(set) var sampler = QueueSampler()
+    private var nextSample = Instant.zero
 
     init(_ context: QueueContext) { self.context = context }
 
@@ -46,6 +52,7 @@ final class QueueMonitor {
         otherCounters.add(1, reason)
         drops[reason, default: 0] += 1
         notices.add(.dropped(reason), of: exchange, count: 1)
+        if reason == .unroutable { incidents.onUnroutable(at: exchange, context) }
     }
 
     func onDiverted(from queue: LeaderQueue, to fallback: LeaderQueue, _ reason: UnroutedReason) {
@@ -59,6 +66,8 @@ final class QueueMonitor {
 
     /// Raises or clears the alarm of a queue.
     func updateAlarm(of queue: LeaderQueue) {
+        incidents.onServed(queue, context)
+        sampler.onServed(queue)
         guard queue.alarm.current != nil || queue.alarm.failingOffset != nil || !queue.backlogs.isEmpty else { return }
         let now = context.now
         let reason = queue.backlogs.lazy.compactMap { $0.alarmReason(now: now) }.first
@@ -74,5 +83,14 @@ final class QueueMonitor {
         for notice in notices.take(now: now) { context.environment.onNotice?(notice) }
     }
 
-    func close() { alarmed = [:] }
+    func tick() {
+        let now = context.now
+        reportNotices(now: now)
+        guard now >= nextSample else { return }
+        nextSample = now + QueueSampler.interval
+        sampler.sample(time: context.wallMilliseconds)
+        incidents.prune(now: now)
+    }
+
+    func close() { (alarmed, incidents, sampler) = ([:], IncidentTracker(), QueueSampler()) }
 }

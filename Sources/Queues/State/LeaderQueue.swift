@@ -21,9 +21,7 @@ struct MessageCount: Equatable {
 final class LeaderQueue {
     let id: QueueID
     let declaration: QueueDeclaration
-    /// Settings from the arguments and the policy.
-    private(set) var settings: QueueSettings
-    private(set) var policy = AppliedPolicy()
+    private(set) var policy: AppliedPolicy
     /// Connection to which the queue is exclusive; nil if all clients may use it.
     let owner: QueueClient?
     /// User whose rights and quota apply to the queue's dead letters: the user who declared the queue last.
@@ -70,7 +68,8 @@ final class LeaderQueue {
         self.declaration = declaration
         self.owner = owner
         self.messages = messages
-        settings = QueueSettings(declaration.arguments)
+        let settings = QueueSettings(declaration.arguments)
+        policy = AppliedPolicy(settings: settings)
         consumers = ConsumerRing(hasSingleActive: settings.hasSingleActiveConsumer, yieldsToPriority: settings.isQuorum)
         usage = (now, .zero)
         user = declaration.owner
@@ -78,6 +77,7 @@ final class LeaderQueue {
     }
 
     var name: QueueName { declaration.name }
+    var settings: QueueSettings { _read { yield policy.settings } }
     /// Partition with the messages.
     var key: PartitionKey { PartitionKey(queue: UInt32(id)) }
     var counts: QueueCounts { QueueCounts(ready: Int(messages.ready.count), consumers: consumers.count) }
@@ -85,9 +85,10 @@ final class LeaderQueue {
     var mayExpire: Bool { settings.messageLifetime != nil || marks.contains(.hasExpiry) }
 
     /// Changes the policy. Returns false if it is the same as before.
-    func apply(_ new: AppliedPolicy, now: Instant) -> Bool {
-        guard exchange(&policy, with: new).match != new.match else { return false }
-        let old = exchange(&settings, with: declaration.settings(under: new.match.policy))
+    func apply(_ match: PolicyMatcher.Match, version: UInt64, now: Instant) -> Bool {
+        policy.version = version
+        guard exchange(&policy.match, with: match) != match else { return false }
+        let old = exchange(&policy.settings, with: declaration.settings(under: match.policy))
         // As in RabbitMQ, the time without use counts from the change on.
         if settings.unusedLifetime != old.unusedLifetime { usage.lastAt = now }
         if settings.maximumBytes == nil { unmeasured = nil }

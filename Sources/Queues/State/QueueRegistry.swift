@@ -116,7 +116,7 @@ final class QueueRegistry {
     func updatePolicy(of queue: LeaderQueue) {
         guard hasOldPolicy(queue) else { return }
         let match = policies.match(queue.declaration)
-        guard queue.apply(AppliedPolicy(match: match, version: policies.version), now: context.now) else { return }
+        guard queue.apply(match, version: policies.version, now: context.now) else { return }
         context.charge(Steps.decoding(bytes: queue.declaration.argumentBytes + (match.policy?.definitionBytes ?? 0)))
         scheduler.markDue(queue)
     }

@@ -103,6 +103,8 @@ final class PolicyMatcher {
 
 /// The policy of a `LeaderQueue`, and the `PolicyMatcher.version` at which it was found.
 struct AppliedPolicy {
+    /// Settings from the queue's arguments and the policy.
+    var settings: QueueSettings
     var match = PolicyMatcher.Match.none
     var version: UInt64 = 0
 }

@@ -87,6 +87,14 @@ struct AdminRoute: Sendable {
         "/exchange/bind": AdminRoute(.post, .leaderThenApply) { $0.exchanges.bind },
         "/exchange/unbind": AdminRoute(.post, .leaderThenApply) { $0.exchanges.unbind },
 
+        "/exchange/route": AdminRoute(.get, .leader, isScan: true) { $0.incidents.route },
+        "/history": AdminRoute(.get, .allNodes) { $0.incidents.history },
+        "/samples": AdminRoute(.get, .peer) { $0.incidents.reportSamples },
+        "/queue/history": AdminRoute(.get, .preferLeader) { $0.incidents.queueHistory },
+        "/muted": AdminRoute(.get, .leader) { $0.incidents.listMuted },
+        "/mute": AdminRoute(.post, .leaderThenApply) { $0.incidents.mute },
+        "/unmute": AdminRoute(.post, .leaderThenApply) { $0.incidents.mute },
+
         "/vhosts": AdminRoute(.get, .leader) { $0.virtualHosts.list },
         "/vhost/set": AdminRoute(.post, .leaderThenApply) { $0.virtualHosts.set },
         "/vhost/delete": AdminRoute(.post, .leaderThenApply) { $0.virtualHosts.delete },
@@ -125,6 +133,7 @@ struct AdminResources {
     let messages: MessageResource
     let outcomes: OutcomeResource
     let queues: QueueResource
+    let incidents: IncidentResource
     let exchanges: ExchangeResource
     let virtualHosts: VirtualHostResource
     let accessKeys: AccessKeyResource
@@ -140,6 +149,7 @@ struct AdminResources {
         messages = MessageResource(context)
         outcomes = OutcomeResource(context)
         queues = QueueResource(context)
+        incidents = IncidentResource(context)
         exchanges = ExchangeResource(context)
         virtualHosts = VirtualHostResource(context)
         accessKeys = AccessKeyResource(context)

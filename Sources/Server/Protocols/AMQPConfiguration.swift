@@ -14,12 +14,14 @@ struct AMQPConfiguration: ProtocolConfiguration {
             "check the passwords of RabbitMQ clients (default: true if Kafka clients are checked)"),
         Setting("amqp-remote-guests", "true|false", "without amqp-login, serve other machines, too", "false"),
         Setting("amqp-vhosts", "NAME;...|*", "virtual hosts to create once; * allows any name", "/"),
+        Setting("amqp-hung-consumer-ms", "MS", "time without an ack after which the web page warns", "120000"),
         Setting("amqp-max-message-bytes", "BYTES", "largest body of a RabbitMQ client's message", "16777216"),
     ]
 
     private(set) var listeners: [ListenerConfiguration] = []
     private var settings = AMQPSettings()
     private let maximumMessageBytes: Int
+    private let hungConsumerMilliseconds: Int
     private let virtualHosts: Set<ByteString>?
 
     /// Reads the AMQP settings. If other ports check their clients, AMQP requires logins by default, so that clients
@@ -27,6 +29,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
     init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError) {
         let needsLogin = values.isGiven("amqp-login") ? try values.boolean("amqp-login") : checksClients
         maximumMessageBytes = try values.integer("amqp-max-message-bytes", in: 1024...(32 << 20))
+        hungConsumerMilliseconds = try values.integer("amqp-hung-consumer-ms", in: 1...Int(Int32.max))
         settings.allowsRemoteGuests = try values.boolean("amqp-remote-guests")
         let hosts = try values.text("amqp-vhosts")
         virtualHosts = hosts == "*" ? nil : Set(hosts.split(separator: ";").map { ByteString(String($0)) })
@@ -51,6 +54,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
     func configure(_ node: inout NodeSettings, _ common: Configuration) {
         node.maximumQueueMessageBytes = maximumMessageBytes
         node.virtualHosts = virtualHosts
+        node.hungConsumerMilliseconds = hungConsumerMilliseconds
         let entryBytes = max(node.maximumQueueEntryBytes, 2 * maximumMessageBytes)
         node.maximumQueueEntryBytes = min(entryBytes, common.maximumRequestBytes)
     }

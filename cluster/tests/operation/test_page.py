@@ -386,6 +386,7 @@ def test_text_that_looks_like_html_is_shown_as_text(cluster, tab):
 
 def test_a_queue_with_an_unprintable_name_in_the_empty_virtual_host_is_shown_and_deleted(cluster, tab):
     api = Api(cluster.leader(), admin_token(cluster))
+    api("/vhost/set", name="")
     api("/queue/declare", name="\n\\xFF", vhost="")
     tab.open(cluster.leader(), "queues")
     tab.page.get_by_role("link", name=r"\x0A\xFF").click()

@@ -11,9 +11,10 @@ final class ExchangeResource: AdminHandler {
 
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (host, rows) = (try parameters.shortString("vhost") ?? "/", try parameters.rows())
+        let search = try NameSearch(&parameters)
         try readQueues(parameters, respond) { [self] manager throws(AdminError) in
             try AdminError.converting { () throws(QueueError) in try manager.requireVirtualHost(host) }
-            let names = manager.exchangeNames(host: host)
+            let names = manager.exchangeNames(host: host).filter { search.matches($0.name.description) }
             let reports = names[rows.clamped(to: names.indices)].compactMap {
                 manager.report(ofExchange: $0, rows: 0..<0)
             }

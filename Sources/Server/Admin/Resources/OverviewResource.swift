@@ -76,7 +76,7 @@ final class OverviewResource: AdminHandler {
                 "leaderSince": leaderID == nil ? JSONValue.null : best["since"], "nodes": members.map(row),
                 "counts": Document(best["counts"]) + ["connections": connections],
                 "traffic": Traffic.sum(documents.map { $0?["traffic"] }, of: nodes),
-                "commits": best["commits"], "waiting": best["waiting"],
+                "commits": best["commits"], "waiting": best["waiting"], "incidents": best["incidents"]?.elements ?? [],
             ]
             respond((Document(best["source"]) + health.document + rest).response)
         }
@@ -103,7 +103,7 @@ final class OverviewResource: AdminHandler {
             "source": source, "status": status.nodeDocument, "since": roleSince, "followers": status.followersDocument,
             "counts": counts, "traffic": totalTraffic, "commits": commits(),
             "queueAlarms": replica.leader?.queues?.alarmsDocument, "waiting": waitingDocument,
-            "dedupAlarms": dedupAlarms,
+            "dedupAlarms": dedupAlarms, "incidents": replica.leader?.queues?.incidents(limit: 5) ?? [],
             "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(context.configuration.adminListen)",
             "expiryHeld": broker.hold != nil,
             "blockedTopics": lacksVoters

@@ -55,6 +55,7 @@ extension QueueReport: QueueStatistics {
             ("topic", isExclusive ? .null : .string(declaration.name.topicName)),
             ("durable", .bool(declaration.isDurable)), ("autoDelete", .bool(declaration.isAutoDelete)),
             ("exclusive", .bool(isExclusive)), ("arguments", arguments.json), ("policy", (policy?.name).jsonValue),
+            ("muted", .bool(isMuted)),
             ("alarm", alarm.map { .string("This queue \($0.text). \($0.advice)") } ?? .null),
         ] + statistics
     }

@@ -1,0 +1,101 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Something that an application probably does wrong. Unlike a `QueueAlarm`, it may be intended, and can be muted.
+package enum Incident: Equatable, Sendable {
+    /// A consumer has held a message of the queue for this time, without acknowledging it.
+    case hungConsumer(QueueName, Duration)
+    /// The exchange has dropped this many messages lately, because no queue was bound to their keys.
+    case unroutable(QueueName, count: Int)
+}
+
+/// The `IncidentTracker`'s state for one queue.
+struct HoldState {
+    /// The offset of the oldest message, if a consumer holds that. Otherwise -1, and the number of settled deliveries.
+    fileprivate var progress: (offset: Int64, settled: UInt64)?
+    /// Time at which `progress` last changed.
+    fileprivate var since = Instant.zero
+    fileprivate var isListed = false
+}
+
+/// Notices hung consumers and unroutable publishes.
+struct IncidentTracker {
+    /// Time without an unroutable publish after which an exchange is forgotten.
+    private static let quietTime = Duration.seconds(300)
+    private static let maximumExchanges = 100
+
+    /// Queues that have had unacked messages since the last `prune`.
+    private var holding: [LeaderQueue] = []
+    private var unroutable: [QueueName: (count: Int, lastAt: Instant)] = [:]
+
+    mutating func onServed(_ queue: LeaderQueue, _ context: QueueContext) {
+        guard queue.unacked.count > 0 else { return queue.alarm.hold.progress = nil }
+        let start = queue.messages.start
+        let isOldestHeld = queue.backlogs.isEmpty && queue.messages.ready.first != start
+        let progress = isOldestHeld ? (start, 0) : (-1, queue.traffic.counters.delivered &- UInt64(queue.unacked.count))
+        if let last = queue.alarm.hold.progress, last == progress { return }
+        if !queue.alarm.hold.isListed { holding.append(queue) }
+        queue.alarm.hold = HoldState(progress: progress, since: context.now, isListed: true)
+    }
+
+    mutating func onUnroutable(at exchange: QueueName, _ context: QueueContext) {
+        let count = unroutable[exchange]?.count
+        guard count != nil || unroutable.count < Self.maximumExchanges,
+            !context.broker.isMuted(exchange, isExchange: true)
+        else { return }
+        unroutable[exchange] = ((count ?? 0) + 1, context.now)
+    }
+
+    mutating func prune(now: Instant) {
+        holding.removeAll { queue in
+            queue.alarm.hold.isListed = !queue.isDeleted && queue.alarm.hold.progress != nil
+            return !queue.alarm.hold.isListed
+        }
+        for name in unroutable.keys.sorted() where now - (unroutable[name]?.lastAt ?? now) >= Self.quietTime {
+            unroutable[name] = nil
+        }
+    }
+
+    /// At most `limit` incidents of each kind, without the muted ones.
+    func incidents(limit: Int, _ context: QueueContext) -> [Incident] {
+        let (now, broker) = (context.now, context.broker)
+        let patience = Duration.milliseconds(context.settings.hungConsumerMilliseconds)
+        var found: [Incident] = []
+        for queue in holding where found.count < limit && now - queue.alarm.hold.since >= patience {
+            guard queue.alarm.hold.progress != nil, !queue.isDeleted, !broker.isMuted(queue.name) else { continue }
+            found.append(.hungConsumer(queue.name, now - queue.alarm.hold.since))
+        }
+        let exchanges = unroutable.keys.sorted().filter {
+            ($0.name.isEmpty || broker.routing[$0] != nil) && context.replica.hasVirtualHost($0.host)
+                && !broker.isMuted($0, isExchange: true)
+        }
+        return found + exchanges.prefix(limit).map { .unroutable($0, count: unroutable[$0]?.count ?? 0) }
+    }
+}
+
+extension QueueManager {
+    /// At most `limit` incidents of each kind, without the muted ones.
+    package func incidents(limit: Int) -> [Incident] { monitor.incidents.incidents(limit: limit, context) }
+
+    /// Stops or resumes the warnings about a queue or an exchange.
+    package func mute(_ name: MutedName, in host: ByteString, isMuted: Bool, _ reply: @escaping QueueReply<Void>) {
+        log.perform(on: [], reply) { [self] () throws(QueueError) in
+            try requireStoredVirtualHosts()
+            try requireVirtualHost(host)
+            log.propose(.virtualHosts(.mute(host, name, isMuted: isMuted)), reply)
+        }
+    }
+
+    /// Names of the queues that a message with this key and these headers would reach now. Nothing is published.
+    package func queues(
+        reachedFrom name: QueueName, key: ByteString, headers: FieldTable
+    ) throws(QueueError) -> [ByteString] {
+        try requireVirtualHost(name.host)
+        let exchange = try registry.existing(exchange: name)
+        let found = router.targets(of: exchange, keys: [key], headers: headers, host: name.host) { _ in true }
+        guard let found else { throw .tooCostlyToRoute(maximumQueues: context.settings.maximumQueuesPerMessage) }
+        return found.queues.compactMap { context.broker.queue(ofTopic: UInt32($0))?.declaration.name.name }
+    }
+}

@@ -1,0 +1,41 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Keeps the counters of the last five minutes for the active queues, so that their charts do not begin empty.
+struct QueueSampler {
+    static let interval = Duration.seconds(5)
+    private static let maximumSamples = 61
+    private static let maximumQueues = 1_000
+
+    private var series: [(queue: LeaderQueue, samples: [[Int64]])] = []
+
+    mutating func onServed(_ queue: LeaderQueue) {
+        guard !queue.alarm.isSampled, series.count < Self.maximumQueues,
+            queue.traffic.counters.published + queue.traffic.counters.delivered > 0
+        else { return }
+        queue.alarm.isSampled = true
+        series.append((queue, []))
+    }
+
+    /// Takes a sample of each queue. A queue without any change in its samples makes room for another one.
+    mutating func sample(time: Int64) {
+        for index in series.indices {
+            let queue = series[index].queue
+            let counters = queue.traffic.counters
+            let counts = [counters.published, counters.delivered, counters.acked, counters.deadLettered]
+            let values = [queue.messages.ready.count] + counts.map { Int64(clamping: $0) }
+            series[index].samples.append([time] + values)
+            guard series[index].samples.count > Self.maximumSamples else { continue }
+            if series[index].samples.removeFirst().dropFirst() == values[...] { queue.alarm.isSampled = false }
+        }
+        series.removeAll { $0.queue.isDeleted || !$0.queue.alarm.isSampled }
+    }
+
+    func samples(of name: QueueName) -> [[Int64]] { series.last { $0.queue.name == name }?.samples ?? [] }
+}
+
+extension QueueManager {
+    /// Recent samples of a queue, oldest first; none if it is idle. A sample has the time in milliseconds since 1970,
+    /// the ready messages, and the totals of published, delivered, acked and dead-lettered messages.
+    package func samples(of name: QueueName) -> [[Int64]] { monitor.sampler.samples(of: name) }
+}

@@ -1,0 +1,175 @@
+"""Virtual hosts and policies, by the command line and the admin API. Requests go to a follower."""
+
+import json
+
+import pytest
+from pika.exceptions import AMQPConnectionError, ConnectionClosedByBroker
+
+from amqp_client import SECONDS, Client, bodies, refused
+from api_client import Api
+from clusters import follower, metric
+from commands import holdfast
+from keys import admin_token
+from nodes import wait_until
+
+
+@pytest.fixture
+def api(cluster):
+    return Api(follower(cluster), admin_token(cluster))
+
+
+@pytest.fixture
+def tool(cluster):
+    return lambda *words, code=0: holdfast(cluster, *words, "--admin", follower(cluster).admin, code=code)
+
+
+@pytest.fixture
+def shop(api, amqp_port):
+    """A client in the new virtual host "shop"."""
+    assert api("/vhost/set", name="shop") == {"created": True}
+    with Client(amqp_port, virtual_host="shop") as client:
+        yield client
+    api("/vhost/delete", name="shop", withQueues=True)
+
+
+def set_policy(api, definition, name="p", pattern="", **options):
+    return api("/policy/set", name=name, vhost="shop", pattern=pattern, definition=definition, **options)
+
+
+def opens(node, host):
+    try:
+        with Client(node.amqp_port, virtual_host=host):
+            return True
+    except AMQPConnectionError as error:
+        assert f"vhost {host} not found" in str(error)
+        return False
+
+
+def test_a_deleted_virtual_host_leaves_nothing(cluster, api, tool, shop):
+    assert all(opens(node, "shop") for node in cluster.nodes)
+    queue = shop.bound_queue(shop.exchange("fanout"))
+    shop.bound_queue("amq.topic", exclusive=True)
+    shop.publish(queue, b"1")
+    set_policy(api, {"max-length": 5})
+    assert ["shop", "classic", "2", "1"] in [line.split() for line in tool("vhost", "list").splitlines()]
+    assert "--with-queues" in tool("vhost", "delete", "shop", code=1)
+    tool("vhost", "delete", "shop", "--with-queues")
+    with pytest.raises(ConnectionClosedByBroker, match="320.*vhost 'shop' is deleted"):
+        shop.connection.process_data_events(SECONDS)
+    assert not any(opens(node, "shop") for node in cluster.nodes)
+    for kind in ("queue", "exchange"):
+        assert "no vhost 'shop'" in tool(kind, "declare", "jobs", "--vhost", "shop", code=1)
+    assert "created" in tool("vhost", "set", "shop")
+    assert api("/queue/list", vhost="shop")["queues"] == api("/policies", vhost="shop")["policies"] == []
+    for exchange in api("/exchanges", vhost="shop")["exchanges"]:
+        assert exchange["name"].startswith("amq.") and exchange["bindingCount"] == 0
+
+
+def test_new_durable_queues_get_the_default_type(api, tool, shop):
+    old = shop.queue()
+    tool("vhost", "set", "shop", "--default-queue-type", "quorum")
+    tool("vhost", "set", "shop", "--description", "keeps the type")
+    shop.channel.queue_declare(old, durable=True)
+    names = old, shop.queue(), shop.queue(queue_type="classic"), shop.queue(exclusive=True)
+    types = [api("/queue", name=name, vhost="shop")["arguments"].get("x-queue-type") for name in names]
+    assert types == [None, "quorum", "classic", None]
+
+
+def test_the_command_says_what_a_policy_drops_before_it_does(cluster, tool, shop):
+    queue, (kept, dead) = shop.queue(), shop.queue_with_dead_letters()
+    shop.publish(queue, b"1", b"2", b"3", b"4", b"5")
+    shop.publish(kept, b"1", b"2", b"3")
+    command = "policy", "set", "short", f"{queue}|{kept}", '{"max-length": 2}', "--vhost", "shop"
+    words = " ".join(tool(*command, code=1).split())
+    assert "messages to drop 3 messages to dead-letter 1" in words and "--yes" in words
+    assert json.loads(tool(*command, "--dry-run", "--yes", "--json"))["exact"]
+    assert shop.ready(queue) == 5
+    tool(*command, "--yes")
+    assert shop.take(dead).body == b"1" and bodies(shop.drain(queue)) == [b"4", b"5"]
+    assert "x-max-length 2 policy" in " ".join(tool("queue", "describe", queue, "--vhost", "shop").split())
+    assert "short" in tool("policy", "list") and metric(cluster.leader(), "holdfast_policies") >= 1
+    tool("policy", "delete", "short", "--vhost", "shop")
+    shop.publish(queue, b"1", b"2", b"3")
+    assert shop.ready(queue) == 3
+    assert "no policy 'short'" in tool("policy", "delete", "short", "--vhost", "shop", code=1)
+
+
+@pytest.mark.parametrize("kind, key, own, given, effective", [
+    ("classic", "max-length", 5, 9, 5), ("classic", "message-ttl", 9, 5, 5), ("classic", "consumer-timeout", 9, 5, 5),
+    ("classic", "dead-letter-exchange", "own", "other", "own"), ("quorum", "delivery-limit", -1, 5, 5),
+    ("quorum", "delivery-limit", 5, -1, 5), ("quorum", "delivery-limit", None, -1, -1),
+    ("classic", "overflow", "drop-head", "reject-publish", "drop-head"),
+    ("quorum", "overflow", "drop-head", "reject-publish", "reject-publish")])
+def test_a_policy_and_an_argument_combine_as_in_rabbitmq(api, shop, kind, key, own, given, effective):
+    queue = shop.queue(queue_type=kind, **({} if own is None else {key: own}))
+    set_policy(api, {key: given})
+    assert api("/queue", name=queue, vhost="shop")["effectiveArguments"]["x-" + key] == effective
+
+
+def test_only_the_strongest_policy_for_the_type_applies(api, shop):
+    classic, quorum = shop.queue(), shop.queue(queue_type="quorum")
+    shop.publish(quorum, b"1", b"2")
+    assert set_policy(api, {"delivery-limit": 3}, "high", priority=1)["queues"] == 1
+    assert set_policy(api, {"max-length": 0}, "low", priority=-1)["dropped"] == 0
+    assert set_policy(api, {"max-length": 9}, "highest", priority=2, applyTo="exchanges")["queues"] == 0
+    assert [api("/queue", name=name, vhost="shop")["policy"] for name in (classic, quorum)] == ["low", "high"]
+    assert api("/policy/delete", name="high", vhost="shop", dryRun=True)["dropped"] == 2
+    assert set_policy(api, {"ha-mode": "all"}, dryRun=True)["policy"]["ignoredKeys"] == ["ha-mode"]
+
+
+def test_a_policy_gives_an_alternate_exchange(api, shop):
+    exchange, rest = shop.exchange("direct"), shop.bound_queue("amq.fanout")
+    assert not shop.is_routed("k", exchange)
+    assert set_policy(api, {"alternate-exchange": "amq.fanout"}, pattern=exchange)["exchanges"] == 1
+    assert api("/exchange/route", name=exchange, vhost="shop", key="k")["queues"] == [rest]
+    assert shop.is_routed("k", exchange) and shop.ready(rest) == 1
+    api("/policy/delete", name="p", vhost="shop")
+    assert not shop.is_routed("k", exchange)
+
+
+def test_wrong_and_costly_policies_are_refused(api, shop):
+    for definition, pattern, text in [({}, "", "empty"), ({"max-lenght": 1}, "", "max-length"),
+                                      ({"expires": 0}, "", "from 1"), ({"alternate-exchange": 1}, "", "text"),
+                                      ({"expires": 1}, "(", "wrong pattern")]:
+        assert text in str(set_policy(api, definition, pattern=pattern, status=400))
+    name, costly = "a" * 200 + "!", "(a|aa)+$"
+    shop.channel.queue_declare(name)
+    assert "too long" in str(set_policy(api, {"max-length": 1}, pattern=costly, status=409))
+    shop.channel.queue_delete(name)
+    set_policy(api, {"max-length": 1}, pattern=costly)
+    with refused(406, "too long"):
+        shop.channel.queue_declare(name)
+
+
+@pytest.mark.slow
+def test_an_upgrade_keeps_the_configured_virtual_hosts(new_cluster):
+    def restart(*options):
+        cluster.stop_all()
+        for node, command in zip(cluster.nodes, commands):
+            node.serve_command = [*command, *options].copy
+            node.start()
+        cluster.wait_ready(60)
+
+    def names():
+        return [host["name"] for host in Api(cluster.leader())("/vhosts")["vhosts"]]
+
+    def prepare(cluster):
+        for node in cluster.nodes:
+            commands.append(node.serve_command())
+            node.serve_command = [*commands[-1], "--max-cluster-level=7", "--amqp-vhosts=used;idle;old"].copy
+
+    commands = []
+    cluster = new_cluster(prepare=prepare)
+    with Client(cluster.leader().amqp_port, virtual_host="used") as client:
+        client.publish(queue := client.queue(), b"kept")
+    assert "level 8" in holdfast(cluster, "vhost", "set", "new", "--admin", cluster.leader().admin, code=1)
+    restart("--amqp-vhosts=idle;old")
+    cluster.change("upgrade")
+    wait_until(lambda: all(node.status()["level"] == 8 for node in cluster.nodes), SECONDS, "level 8")
+    assert names() == ["idle", "old", "used"]
+    holdfast(cluster, "vhost", "delete", "old", "--admin", cluster.leader().admin)
+    restart("--amqp-vhosts=old")
+    assert [opens(cluster.nodes[0], host) for host in ("idle", "old", "/")] == [True, False, False]
+    with Client(cluster.leader().amqp_port, virtual_host="used") as client:
+        assert bodies(client.drain(queue)) == [b"kept"]
+    wait_until(lambda: len({str(node.digest()) for node in cluster.nodes}) == 1, SECONDS, "equal states")
