@@ -28,6 +28,7 @@ from bench.neighbours import Neighbours
 from bench.open_pages import OpenPages
 from bench.outage import Outage
 from bench.peers.brokers import CHOICES, parse_brokers
+from bench.policies import Policies
 from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
 from bench.sections import AGAINST, ANY_BROKER, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
@@ -69,8 +70,8 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, Dedup, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage, Remedies,
-            RocketMQ, TLS):
+class Bench(Costs, Dedup, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage, Policies,
+            Remedies, RocketMQ, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"

@@ -107,6 +107,8 @@ SECTIONS = {
         lambda arguments: stored(one_run(arguments, 2 if arguments.beside else 0.45)),
         beside=tuple(Figure(f"10 KB, fan-out to {queues}: publishes/s", f"fan-out-{queues}", "per_s")
                      for queues in (1, 10, 100))),
+    "policies": Section(
+        "100,000 queues: the longest turn during a policy, a list and a deletion", lambda _: stored()),
     "consumer": Section(
         "librdkafka consumer: throughput from the start of a topic", lambda arguments: stored(one_run(arguments, 2.05)),
         beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),)),
