@@ -53,6 +53,7 @@ extension BrokerState {
         case .offsets(let command): apply(command)
         case .groups(let command): apply(command)
         case .access(let command): access.apply(command, index: appliedIndex)
+        case .accounts(let command): access.apply(command)
         case .quotas(let command): quotas.apply(command, index: appliedIndex)
         case .configuration(let command): apply(command)
         case .clock(let command): apply(command)

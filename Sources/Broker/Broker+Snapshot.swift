@@ -43,6 +43,7 @@ extension BrokerState {
         transactions.encode(into: &snapshot)
         access.acls.encode(into: &snapshot)
         access.users.encode(into: &snapshot)
+        if level >= .policies { access.accounts.encode(into: &snapshot) }
         if level >= .queues {
             directory.encodeQueues(into: &snapshot)
             routing.encode(into: &snapshot)
@@ -90,6 +91,7 @@ extension BrokerState {
         transactions = try TransactionDirectory(from: &reader)
         access.acls = try AclTable(from: &reader)
         access.users = try ScramUsers(from: &reader)
+        if level >= .policies { access.accounts = try AccountTable(from: &reader) }
         if level >= .queues {
             try directory.restoreQueues(from: &reader)
             routing = try RoutingTable(from: &reader, directory)

@@ -82,7 +82,7 @@ extension Command {
         case .topics: [.topics, .offsets]
         case .transactions: [.transactions, .offsets]
         case .offsets, .groups: [.offsets, .groups]
-        case .access: .access
+        case .access, .accounts: .access
         case .quotas: .quotas
         case .configuration: .configuration
         }

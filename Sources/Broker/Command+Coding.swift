@@ -17,6 +17,7 @@ extension Command {
         case .offsets(let command): command.encode(into: &writer)
         case .groups(let command): command.encode(into: &writer)
         case .access(let command): command.encode(into: &writer)
+        case .accounts(let command): command.encode(into: &writer)
         case .quotas(let command): command.encode(into: &writer)
         case .configuration(let command): command.encode(into: &writer)
         case .clock(let command): command.encode(into: &writer)
@@ -56,6 +57,8 @@ extension Command {
             command = .groups(try GroupCommand(kind, from: &reader))
         } else if let kind = AccessCommand.Kind(rawValue: kind) {
             command = .access(try AccessCommand(kind, from: &reader))
+        } else if let kind = AccountCommand.Kind(rawValue: kind) {
+            command = .accounts(try AccountCommand(kind, from: &reader))
         } else if let kind = QuotaCommand.Kind(rawValue: kind) {
             command = .quotas(try QuotaCommand(kind, from: &reader))
         } else if let kind = ConfigCommand.Kind(rawValue: kind) {

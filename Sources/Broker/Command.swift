@@ -7,6 +7,7 @@ package enum Command: Equatable, Sendable {
     case offsets(OffsetCommand)
     case groups(GroupCommand)
     case access(AccessCommand)
+    case accounts(AccountCommand)
     case quotas(QuotaCommand)
     case configuration(ConfigCommand)
     case clock(ClockCommand)

@@ -43,8 +43,7 @@ package final class GatewayHub {
     package private(set) lazy var proxy = LeaderProxy(self)
     private(set) lazy var relay = Relay(self)
     private(set) lazy var quotas = ClientQuotas(self)
-    /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
-    let passwords = FairQueue()
+    package private(set) lazy var users = UserOperations(self)
     /// Queue of the jobs of `ClientLink.hold(_:during:_:)`. Several jobs may be outstanding, so that the worker thread
     /// stays busy during a long turn of the event loop.
     let frameJobs = FairQueue(concurrency: 4)

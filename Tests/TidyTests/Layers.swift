@@ -29,7 +29,9 @@ enum Layers {
         "KafkaWire": ["Bytes", "Records"],
         "AMQPWire": ["Bytes", "Records"],
         "RocketMQWire": ["Bytes", "Records"],
-        "GatewayCore": ["Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node", "Queues"],
+        "GatewayCore": [
+            "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Compression", "Broker", "Node", "Queues",
+        ],
         "KafkaGateway": [
             "KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node",
         ],

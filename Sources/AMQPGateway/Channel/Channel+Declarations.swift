@@ -31,7 +31,7 @@ extension Channel {
             }
         case .queuePurge(let name, let noWait):
             let queue = named(try queueName(name))
-            authorize(.delete, on: queue) { [self] in
+            authorize(.purge, on: queue) { [self] in
                 request(.purge(queue)) { [self] in if !noWait { send(.queuePurgeOk(messages: $0.messages)) } }
             }
         case .queueDelete(let name, let ifUnused, let ifEmpty, let noWait):
@@ -56,13 +56,13 @@ extension Channel {
     ) throws(AMQPError) {
         let done = reply(.exchangeDeclareOk, options.contains(.noWait))
         if options.contains(.passive) {
-            if !name.isEmpty { try requireAnyRight(.exchange, name) }
+            if !name.isEmpty { try require(.inspect, .exchange, name) }
             return request(.inspectExchange(named(name)), done)
         }
         guard let type = ExchangeType.allCases.first(where: { ByteString($0.name) == type }) else {
             throw AMQPError(.preconditionFailed, "unknown exchange type '\(type)'")
         }
-        try require(.create, .exchange, name)
+        try require(.declare, .exchange, name)
         if let alternate = arguments["alternate-exchange"]?.text {
             try require(.read, .exchange, name)
             try require(.write, .exchange, alternate)
@@ -93,11 +93,11 @@ extension Channel {
                 })
         }
         if isPassive {
-            try requireAnyRight(.queue, name)
+            try require(.inspect, .queue, name)
             return request(.inspectQueue(named(name))) { done($0.messages, $0.consumers) }
         }
         if given.hasPrefix("amq.") { throw .reservedName(name) }
-        try require(.create, .queue, name)
+        try require(.declare, .queue, name)
         // Declaring a queue may replace an empty topic of the same name, so no rule may deny deleting that topic.
         let broker = session.gateway.hub.replica.broker
         if let topic = broker.topicNumber(named: named(name).topicName), broker.isQueue(topic: topic) == false {
@@ -142,20 +142,15 @@ extension Channel {
         return lastQueue
     }
 
-    /// Throws unless the client may perform `operation` on the queue or exchange. Access rules treat both as topics,
+    /// Throws unless the client may perform `action` on the queue or exchange. Access rules treat both as topics,
     /// and name the default exchange "amq.default".
-    func require(_ operation: AclOperation, _ kind: BindingRequest.Target, _ given: ByteString) throws(AMQPError) {
+    func require(_ action: QueueAction, _ kind: BindingRequest.Target, _ given: ByteString) throws(AMQPError) {
         let link = session.link
         if link.rights.areUnlimited { return }
         let name = given.isEmpty ? "amq.default" : given
-        guard link.rights.mustRefuse(operation, .topic, named(name).topicName) else { return }
+        guard link.rights.mustRefuse(action, on: named(name), isExchange: kind == .exchange) else { return }
         let resource = "\(kind == .queue ? "queue" : "exchange") '\(name)' in vhost '\(host)'"
         throw AMQPError(.accessRefused, "access to \(resource) refused for user '\(link.client.user)'")
-    }
-
-    /// Throws unless the client may create or describe the resource. The rights to read and to write imply describe.
-    private func requireAnyRight(_ kind: BindingRequest.Target, _ name: ByteString) throws(AMQPError) {
-        if !session.link.rights.allow(.create, .topic, named(name).topicName) { try require(.describe, kind, name) }
     }
 
     /// Throws unless the client may read the queue and write to its dead-letter target. Otherwise a client could write
@@ -167,7 +162,7 @@ extension Channel {
         guard let exchange = arguments["x-dead-letter-exchange"]?.text else { return }
         try require(.read, .queue, name)
         if exchange.isEmpty, let key = arguments["x-dead-letter-routing-key"]?.text {
-            try require(.write, .queue, key)
+            try require(.publishByName, .queue, key)
         } else {
             try require(.write, .exchange, exchange)
         }

@@ -131,11 +131,11 @@ extension Channel {
         }
         if session.link.rights.areUnlimited || Self.isReply(message) { return }
         guard message.exchange.isEmpty else { return try require(.write, .exchange, message.exchange) }
-        try require(.write, .queue, message.routingKey)
+        try require(.publishByName, .queue, message.routingKey)
         for field in properties.headers?.fields ?? [] where field.name == "CC" || field.name == "BCC" {
             // A key over 255 bytes cannot name a queue, so it needs no check.
             for key in field.value.array?.compactMap(\.text) ?? [] where key.count <= 255 {
-                try require(.write, .queue, key)
+                try require(.publishByName, .queue, key)
             }
         }
     }

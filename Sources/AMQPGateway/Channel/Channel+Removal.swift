@@ -9,7 +9,7 @@ import HoldfastQueues
 /// no right to delete.
 extension Channel {
     enum RemovalRight {
-        case delete, noDenialOfDelete
+        case delete, purge, noDenialOfDelete
     }
 
     /// Runs `body` if the client has the right, or owns the queue. Otherwise closes the channel. Only the leader knows
@@ -17,15 +17,17 @@ extension Channel {
     func authorize(_ right: RemovalRight, on queue: QueueName, then body: @escaping () -> Void) {
         let rights = session.link.rights
         if rights.areUnlimited { return body() }
-        let topic = queue.topicName
-        let hasRight = right == .delete ? rights.allow(.delete, .topic, topic) : !rights.deny(.delete, .topic, topic)
+        let action = right == .purge ? QueueAction.purge : .delete
+        let hasRight =
+            right == .noDenialOfDelete
+            ? !rights.deny(.delete, .topic, queue.topicName) : rights.allow(action, on: queue)
         if hasRight { return body() }
         queues.request(
             .checkOwner(queue),
             awaitResult { [self] result throws(AMQPError) in
                 switch (result, right) {
                 case (.success, _): break
-                case (.failure, .delete): try require(.delete, .queue, queue.name)
+                case (.failure, .delete), (.failure, .purge): try require(action, .queue, queue.name)
                 case (.failure, .noDenialOfDelete): try requireNoDenialOfDelete(.queue, queue.name)
                 }
                 body()

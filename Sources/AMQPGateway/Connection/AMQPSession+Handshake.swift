@@ -189,7 +189,10 @@ extension AMQPSession {
 
     private func error(opening host: ByteString) -> AMQPError? {
         let replica = gateway.replica
-        if replica.hasVirtualHost(host) { return nil }
+        if replica.hasVirtualHost(host) {
+            if link.rights.allowOpening(host) { return nil }
+            return AMQPError(.notAllowed, "access to vhost '\(host)' refused for user '\(link.client.user)'")
+        }
         let advice = replica.storesVirtualHosts ? "create it with 'holdfast vhost set'" : "add it to amqp-vhosts"
         return AMQPError(.notAllowed, "vhost \(host) not found; \(advice)")
     }

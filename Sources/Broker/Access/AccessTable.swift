@@ -4,20 +4,19 @@ struct AccessTable: Sendable {
     var acls = AclTable()
     var users = ScramUsers()
     var keys = NameTable<AccessKey>()
+    var accounts = AccountTable()
 
     mutating func apply(_ command: AccessCommand, index: UInt64) -> ApplyResult {
         switch command {
         case .add(let bindings): acls.add(bindings, index: index)
         case .remove(let bindings): acls.remove(bindings, index: index)
-        case .setCredential(let user, let mechanism, let credential):
-            users.set(user, mechanism, credential)
-            if ScramMechanism.allCases.allSatisfy({ users.credential(of: user, $0) == nil }) { setKey(of: user, nil) }
+        case .setCredential(let user, let mechanism, let credential): setCredential(of: user, mechanism, credential)
         case .setAccessKey(let user, let secret): setKey(of: user, secret)
         }
         return .done
     }
 
-    private mutating func setKey(of user: String, _ secret: ByteSlice?) {
+    mutating func setKey(of user: String, _ secret: ByteSlice?) {
         if let slot = keys.slot(user) { keys.remove(slot) }
         if let secret { keys.insert(AccessKey(name: user, secret: secret)) }
     }

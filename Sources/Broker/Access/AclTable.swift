@@ -101,6 +101,19 @@ extension AclTable {
         }
     }
 
+    /// True if an allow rule for `principal` can cover a queue or an exchange of the virtual host.
+    package func allowsAnything(in virtualHost: ByteString, by principal: String, at host: String) -> Bool {
+        let prefix = QueueName(host: virtualHost, name: "").topicName
+        return entries.contains { entry in
+            guard entry.resource.type == .topic,
+                entry.rules.contains(where: { !$0.isDenial && $0.matches(principal, at: host) })
+            else { return false }
+            let name = entry.resource.name.utf8
+            if prefix.isEmpty { return !name.contains(UInt8(ascii: "/")) }
+            return name.starts(with: prefix.utf8) || entry.resource.covers(prefix)
+        }
+    }
+
     /// Finds the rules for the resource `name`. Prefix rules are few, so they are searched linearly.
     func entries(about type: AclResourceType, _ name: String) -> [Entry] {
         var found: [Entry] = []

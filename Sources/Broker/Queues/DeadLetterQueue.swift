@@ -6,8 +6,8 @@ import HoldfastRecords
 package enum DeadLetterQueue {
     package static let attempts = 1...99
     /// Queue argument that stores the source queue's name. Older builds set it only if they shortened the name.
-    private static let sourceArgument: ByteString = "x-dlq-source"
-    private static let marker = Array("dlq".utf8)
+    fileprivate static let sourceArgument: ByteString = "x-dlq-source"
+    fileprivate static let marker = Array("dlq".utf8)
 
     /// Declaration of the dead-letter queue for `source`. Both queues have the same owner.
     package static func declaration(for source: QueueDeclaration, attempt: Int) -> QueueDeclaration {
@@ -52,6 +52,15 @@ package enum DeadLetterQueue {
 extension Broker {
     package func mayBeDeadLetterQueue(_ topic: String) -> Bool {
         topic.utf8.count <= QueueName.maximumTopicLength && DeadLetterQueue.parse(topic) != nil
+    }
+
+    /// The name that permissions must match: that of the source for a `DeadLetterQueue` that the leader has made.
+    package func nameForPermissions(ofQueue name: QueueName) -> ByteString {
+        guard name.name.bytes.starts(with: DeadLetterQueue.marker),
+            let queue = number(ofQueue: name).flatMap(queue(ofTopic:)),
+            let source = queue.declaration.arguments[DeadLetterQueue.sourceArgument]?.text, source.count <= 255
+        else { return name.name }
+        return source
     }
 
     /// Finds the source queue of `topic`; nil unless `topic` is a `DeadLetterQueue` or may become one.

@@ -116,6 +116,7 @@ package struct VirtualHostTable: Sendable {
 
 extension BrokerState {
     mutating func apply(_ command: VirtualHostCommand) -> ApplyResult {
+        if case .beginDeletion(let host) = command { access.accounts.removePermissions(in: host) }
         let error = virtualHosts.apply(command, index: appliedIndex) { [directory, routing] in
             directory.queuesOfHost[$0] == 0 && routing.exchanges(in: $0).isEmpty
         }
@@ -130,6 +131,7 @@ extension BrokerState {
         case .queues(.declare(let queue, _)), .queues(.declareExclusive(let queue, _)): name = queue.name
         case .routing(.declare(let exchange)): name = exchange.name
         case .routing(.bind(let source, _)): name = source
+        case .accounts(.setPermission(let permission)): name = QueueName(host: permission.host, name: "")
         default: return nil
         }
         return level >= .policies ? virtualHosts.open(name.host, index: appliedIndex) : nil

@@ -13,15 +13,24 @@ extension GatewayHub: QueuePolicy {
     package func mayWrite(_ user: ByteString, to queue: QueueName) -> Bool {
         guard settings.access.isEnforced else { return true }
         let principal = ClientIdentity.principal(of: user.description)
-        return settings.access.superUsers.contains(principal)
-            || allows(broker.rules(for: .topic, queue.topicName).authorize(.write, by: principal, at: nil))
+        return settings.access.superUsers.contains(principal) || allows(decision(onWriting: queue, by: user))
     }
 
     package func isDenied(_ user: ByteString, exchange: QueueName) -> Bool {
         guard settings.access.isEnforced, !user.isEmpty else { return false }
         let principal = ClientIdentity.principal(of: user.description)
-        return !settings.access.superUsers.contains(principal)
-            && broker.rules(for: .topic, exchange.topicName).authorize(.write, by: principal, at: nil) == .denied
+        return !settings.access.superUsers.contains(principal) && decision(onWriting: exchange, by: user) == .denied
+    }
+
+    /// RabbitMQ checks permissions when a queue is declared, and not for a policy or a dead letter. So only a deny rule
+    /// stops the dead letters of a user who has a permission in the virtual host.
+    private func decision(onWriting name: QueueName, by user: ByteString) -> AclTable.Decision {
+        let principal = ClientIdentity.principal(of: user.description)
+        let rules = broker.rules(for: .topic, name.topicName)
+        guard broker.accounts.permission(of: user.description, in: name.host) != nil else {
+            return rules.authorize(.write, by: principal, at: nil)
+        }
+        return rules.denies(.write, by: principal, at: "") ? .denied : .allowed
     }
 
     package func chargeProduce(_ bytes: Int, to user: ByteString) -> Int {

@@ -46,8 +46,7 @@ extension GatewayHub {
     func dismissOutdatedLogins() {
         let users = broker.users
         let outdated = clients { link in
-            guard let (mechanism, credential) = link.credential else { return false }
-            return users.credential(of: link.client.user, mechanism) != credential
+            link.credential.map { !self.users.isCurrent($0, of: link.client.user) } ?? false
         }
         for link in outdated {
             let user = link.client.user

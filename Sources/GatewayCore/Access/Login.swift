@@ -128,20 +128,11 @@ extension ClientLink {
         _ credentials: (name: String, password: ByteSlice)?, _ completion: @escaping (LoginResult) -> Void
     ) {
         guard let (name, password) = credentials else { return refuseLogin(completion) }
-        let (mechanism, credential) = hub.credential(of: name, nil)
         login?.step = .isComparing
-        hub.passwords.add(self, user: name) { [self] done in
-            replica.compute({ credential.matches(password, mechanism) }) { [self] isMatch in
-                if !isClosed {
-                    if isMatch, isCurrent(credential, of: name, mechanism) {
-                        setUser(name, by: (mechanism, credential))
-                        completion(.accepted(.empty))
-                    } else {
-                        refuseLogin(completion)
-                    }
-                }
-                done()
-            }
+        hub.users.check(password, of: name, from: client.host, isAbandoned: { self.isClosed }) { [self] proof in
+            guard let proof else { return endLogin(completion) }
+            setUser(name, by: proof)
+            completion(.accepted(.empty))
         }
     }
 
@@ -153,6 +144,10 @@ extension ClientLink {
 
     private func refuseLogin(_ completion: (LoginResult) -> Void) {
         hub.metrics.refusedLogins += 1
+        endLogin(completion)
+    }
+
+    private func endLogin(_ completion: (LoginResult) -> Void) {
         login?.step = .isRefused
         login?.deadline = hub.now + Login.refusalDelay
         completion(.refused)

@@ -12,7 +12,7 @@ package final class Rights {
     /// Maximum number of decisions in `cache`.
     private static let maximumCached = 10_000
 
-    private unowned let hub: GatewayHub
+    unowned let hub: GatewayHub
     package let client: ClientIdentity
     package let areUnlimited: Bool
     private var cache: [Query: Bool] = [:]
@@ -64,7 +64,7 @@ package final class Rights {
         return decision
     }
 
-    private func owner(ofTopic name: String) -> AclResource? {
+    func owner(ofTopic name: String) -> AclResource? {
         hub.gateways.lazy.compactMap { $0.owner(ofTopic: name) }.first
     }
 

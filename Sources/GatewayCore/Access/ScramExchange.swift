@@ -109,13 +109,15 @@ extension ScramCredential {
 
     /// Whether `password` matches this credential. Takes milliseconds, so the event loop must not call it.
     package func matches(_ password: ByteSlice, _ mechanism: ScramMechanism) -> Bool {
+        derived(from: password, mechanism).storedKey.isEqualInConstantTime(to: storedKey)
+    }
+
+    /// The credential for `password`, with the salt and the iterations of this one.
+    func derived(from password: ByteSlice, _ mechanism: ScramMechanism) -> ScramCredential {
         let salted = mechanism.digest.pbkdf2(password, salt: salt, iterations: iterations)
-        let other = ScramCredential(mechanism, salt: salt, iterations: iterations, saltedPassword: salted)
-        return other.storedKey.isEqualInConstantTime(to: storedKey)
+        return ScramCredential(mechanism, salt: salt, iterations: iterations, saltedPassword: salted)
     }
 
     /// Credential that no password fits. Salt size and iterations are those of `holdfast user set`.
-    static let decoy = ScramCredential(
-        salt: ByteSlice(repeatElement(0, count: 24)), iterations: 8192,
-        storedKey: ByteSlice(repeatElement(0, count: 32)), serverKey: .empty)
+    static let decoy = pending(salt: ByteSlice(repeatElement(0, count: 24)))
 }

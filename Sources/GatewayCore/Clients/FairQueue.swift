@@ -7,11 +7,8 @@ package final class FairQueue {
     package typealias Work = (_ done: @escaping () -> Void) -> Void
 
     private struct Job {
-        let link: ClientLink
-        let outlivesLink: Bool
+        let isDropped: () -> Bool
         let work: Work
-
-        var isDropped: Bool { link.isClosed && !outlivesLink }
     }
 
     /// Values by name, which are served round-robin.
@@ -47,9 +44,13 @@ package final class FairQueue {
     /// Adds a job for `link`. If the client disconnects before the job begins, the job is dropped, unless it
     /// `outlivesLink`. The connections of one host that give the same `user` count as one client.
     package func add(_ link: ClientLink, user: String? = nil, outlivesLink: Bool = false, _ work: @escaping Work) {
+        let isDropped = { link.isClosed && !outlivesLink }
+        add(host: link.client.host, client: user ?? "\(link.number)", isDropped: isDropped, work)
+    }
+
+    func add(host: String, client: String, isDropped: @escaping () -> Bool, _ work: @escaping Work) {
         if count >= sweepCount { sweep() }
-        let job = Job(link: link, outlivesLink: outlivesLink, work: work)
-        insert(job, host: link.client.host, client: user ?? "\(link.number)")
+        insert(Job(isDropped: isDropped, work: work), host: host, client: client)
         run()
     }
 
@@ -64,7 +65,7 @@ package final class FairQueue {
         for host in old.order {
             let clients = old.values[host] ?? RoundRobin()
             for client in clients.order {
-                for job in clients.values[client] ?? [] where !job.isDropped {
+                for job in clients.values[client] ?? [] where !job.isDropped() {
                     insert(job, host: host, client: client)
                 }
             }
@@ -78,7 +79,7 @@ package final class FairQueue {
         isRunning = true
         defer { isRunning = false }
         while freeSlots > 0, let job = next() {
-            if job.isDropped { continue }
+            if job.isDropped() { continue }
             freeSlots -= 1
             job.work { [weak self] in
                 self?.freeSlots += 1

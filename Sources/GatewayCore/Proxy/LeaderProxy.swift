@@ -159,6 +159,11 @@ package final class LeaderProxy {
                 respond(.failure(OperationError(outcomes[0]) ?? .unreadable))
             }
         }
+        serve(CompleteCredentialsCall.self) { [unowned hub] call, _, respond in
+            hub.propose([.accounts(.completeCredentials(user: call.user, call.credentials))]) { outcomes in
+                respond(OperationError(outcomes[0]).map { .failure($0) } ?? .success(EmptyResponse()))
+            }
+        }
         serve(CreateTopicCall.self) { [unowned hub] call, _, respond in
             hub.topics.create(call.name, partitions: Int(call.partitions), configs: call.configs) { error in
                 if let error, error != .refused(.topicExists(name: call.name)) { return respond(.failure(error)) }

@@ -52,5 +52,5 @@ final class SessionPublisher: Publisher {
 
     var payer: ByteString? { quota == nil ? nil : ByteString(rights.client.user) }
 
-    func mayWrite(to queue: QueueName) -> Bool { rights.areUnlimited || rights.allow(.write, .topic, queue.topicName) }
+    func mayWrite(to queue: QueueName) -> Bool { rights.allowForwarding(to: queue) }
 }

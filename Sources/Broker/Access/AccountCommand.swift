@@ -1,0 +1,43 @@
+import HoldfastBytes
+
+/// Commands that change accounts and permissions. They are idempotent.
+package enum AccountCommand: Equatable, Sendable {
+    /// Creates or changes a user. Nil keeps the tags. With a `salt`, the password becomes `hash`, or none, and the
+    /// SCRAM credentials become pending. Without a salt, the password stays, and no user is created.
+    case set(user: String, tags: [String]?, salt: ByteSlice?, hash: PasswordHash?)
+    case delete(user: String)
+    /// Replaces the pending credentials that have the same salt. The list has the order of `ScramMechanism.allCases`.
+    case completeCredentials(user: String, [ScramCredential])
+    /// Does nothing if the user does not exist.
+    case setPermission(Permission)
+    case deletePermission(user: String, host: ByteString)
+}
+
+extension AccountCommand {
+    enum Kind: UInt8 {
+        case set = 110
+        case delete, completeCredentials, setPermission, deletePermission
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .set(let user, let tags, let salt, let hash): writer.command(Kind.set, user, tags, salt, hash)
+        case .delete(let user): writer.command(Kind.delete, user)
+        case .completeCredentials(let user, let list): writer.command(Kind.completeCredentials, user, list)
+        case .setPermission(let permission): writer.command(Kind.setPermission, permission)
+        case .deletePermission(let user, let host): writer.command(Kind.deletePermission, user, host)
+        }
+    }
+
+    init(_ kind: Kind, from reader: inout ByteReader) throws(DecodeError) {
+        self =
+            switch kind {
+            case .set:
+                .set(user: try reader.read(), tags: try reader.read(), salt: try reader.read(), hash: try reader.read())
+            case .delete: .delete(user: try reader.read())
+            case .completeCredentials: .completeCredentials(user: try reader.read(), try reader.read())
+            case .setPermission: .setPermission(try reader.read())
+            case .deletePermission: .deletePermission(user: try reader.read(), host: try reader.read())
+            }
+    }
+}

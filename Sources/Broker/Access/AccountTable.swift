@@ -1,0 +1,113 @@
+import HoldfastBytes
+
+/// Accounts and permissions, from `ClusterLevel.policies` on.
+package struct AccountTable: Sendable {
+    package static let maximumPermissions = 20_000
+
+    /// Accounts, sorted by name.
+    private var accounts: [Account] = []
+    /// Permissions, sorted by user and then by virtual host.
+    package private(set) var permissions: [Permission] = []
+
+    package fileprivate(set) subscript(name: String) -> Account? {
+        get { accounts[range(ofAccount: name)].first }
+        set { accounts.replaceSubrange(range(ofAccount: name), with: newValue.map { [$0] } ?? []) }
+    }
+
+    package func permissions(of user: String) -> ArraySlice<Permission> { permissions[range(of: user)] }
+
+    package func permission(of user: String, in host: ByteString) -> Permission? {
+        permissions[range(of: user, in: host)].first
+    }
+
+    private func range(ofAccount name: String) -> Range<Int> {
+        accounts.lowerBound { $0.name < name }..<accounts.lowerBound { $0.name <= name }
+    }
+
+    private func range(of user: String) -> Range<Int> {
+        permissions.lowerBound { $0.user < user }..<permissions.lowerBound { $0.user <= user }
+    }
+
+    private func range(of user: String, in host: ByteString) -> Range<Int> {
+        let start = permissions.lowerBound { ($0.user, $0.host) < (user, host) }
+        let isKnown = start < permissions.count && permissions[start].user == user && permissions[start].host == host
+        return start..<start + (isKnown ? 1 : 0)
+    }
+
+    fileprivate mutating func set(_ new: Permission) -> ApplyResult {
+        let (old, limit) = (range(of: new.user, in: new.host), Self.maximumPermissions)
+        if old.isEmpty, permissions.count >= limit { return .refused(.tooMany("permissions", limit: limit)) }
+        permissions.replaceSubrange(old, with: [new])
+        if self[new.user] == nil { self[new.user] = Account(name: new.user) }
+        return .done
+    }
+
+    fileprivate mutating func removePermission(of user: String, in host: ByteString) {
+        permissions.removeSubrange(range(of: user, in: host))
+    }
+
+    mutating func removePermissions(in host: ByteString) { permissions.removeAll { $0.host == host } }
+
+    fileprivate mutating func remove(user: String) {
+        self[user] = nil
+        permissions.removeSubrange(range(of: user))
+    }
+}
+
+extension AccountTable {
+    func encode(into snapshot: inout SnapshotWriter) {
+        snapshot.list(accounts)
+        snapshot.list(permissions)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        accounts = try reader.read()
+        permissions = try reader.read()
+        guard accounts.isAscending({ $0.name < $1.name }),
+            permissions.isAscending({ ($0.user, $0.host) < ($1.user, $1.host) })
+        else { throw .badValue("order of accounts", 0) }
+    }
+}
+
+extension AccessTable {
+    mutating func apply(_ command: AccountCommand) -> ApplyResult {
+        switch command {
+        case .set(let user, let tags, let salt, let hash):
+            var account = accounts[user] ?? Account(name: user)
+            account.tags = tags ?? account.tags
+            if let salt, hash == nil || hash != account.hash {
+                account.hash = hash
+                for mechanism in ScramMechanism.allCases { users.set(user, mechanism, .pending(salt: salt)) }
+            }
+            if users.contains(user) { accounts[user] = account }
+        case .delete(let user): for mechanism in ScramMechanism.allCases { setCredential(of: user, mechanism, nil) }
+        case .completeCredentials(let user, let credentials):
+            for (mechanism, new) in zip(ScramMechanism.allCases, credentials)
+            where users.credential(of: user, mechanism) == .pending(salt: new.salt) {
+                users.set(user, mechanism, new)
+            }
+        case .setPermission(let permission): if users.contains(permission.user) { return accounts.set(permission) }
+        case .deletePermission(let user, let host): accounts.removePermission(of: user, in: host)
+        }
+        return .done
+    }
+
+    mutating func setCredential(of user: String, _ mechanism: ScramMechanism, _ credential: ScramCredential?) {
+        if credential != nil, let account = accounts[user] {
+            // A new password ends the imported one, also for the other mechanism.
+            for other in ScramMechanism.allCases
+            where account.hash != nil || users.credential(of: user, other)?.isPending == true {
+                users.set(user, other, nil)
+            }
+            accounts[user]?.hash = nil
+        }
+        users.set(user, mechanism, credential)
+        if users.contains(user) { return }
+        setKey(of: user, nil)
+        accounts.remove(user: user)
+    }
+}
+
+extension Broker {
+    package var accounts: AccountTable { _read { yield state.access.accounts } }
+}

@@ -1,0 +1,109 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNamePatterns
+
+/// Use of a queue or an exchange. Either an access rule or a `Permission` can allow it.
+package enum QueueAction {
+    case declare, delete, inspect, read, write, purge
+    /// Publishing to a queue through the default exchange. A permission must allow writing to "amq.default".
+    case publishByName
+
+    fileprivate var operation: AclOperation {
+        switch self {
+        case .declare: .create
+        case .delete, .purge: .delete
+        case .inspect: .describe
+        case .read: .read
+        case .write, .publishByName: .write
+        }
+    }
+}
+
+extension Rights {
+    /// Whether the client may open a virtual host. A user without an account may: access rules decide each request.
+    package func allowOpening(_ host: ByteString) -> Bool {
+        areUnlimited || hub.settings.access.allowsWithoutACL || hub.broker.accounts[client.user] == nil
+            || permission(in: host) != nil
+            || hub.broker.acls.allowsAnything(in: host, by: client.principal, at: client.host)
+    }
+
+    /// Whether an access rule or a permission allows the action. A deny rule takes precedence over both.
+    package func allow(_ action: QueueAction, on name: QueueName, isExchange: Bool = false) -> Bool {
+        if areUnlimited { return true }
+        let topic = name.topicName
+        if allow(action.operation, .topic, topic) || action == .inspect && allow(.create, .topic, topic) { return true }
+        guard let permission = permission(in: name.host), !deny(action.operation, .topic, topic) else { return false }
+        let matcher = hub.users.matcher
+        let subject = isExchange ? name.name : hub.broker.nameForPermissions(ofQueue: name)
+        return switch action {
+        case .inspect: true
+        // A new queue can replace an empty topic of its name, but a permission gives no right on topics.
+        case .declare where !isExchange && isTopic(topic): false
+        case .declare, .delete: matcher.matches(permission.configure, subject)
+        case .read, .purge: matcher.matches(permission.read, subject)
+        case .write: matcher.matches(permission.write, subject)
+        case .publishByName: matcher.matches(permission.write, "amq.default")
+        }
+    }
+
+    /// Whether the action is forbidden. If so, this counts a refusal in the metrics.
+    package func mustRefuse(_ action: QueueAction, on name: QueueName, isExchange: Bool = false) -> Bool {
+        if allow(action, on: name, isExchange: isExchange) { return false }
+        hub.metrics.refusedForRights += 1
+        return true
+    }
+
+    /// Whether a message that the client was allowed to publish may go on to `queue` through the default exchange.
+    /// As in RabbitMQ, a permission's patterns do not limit dead letters and alternate exchanges.
+    package func allowForwarding(to queue: QueueName) -> Bool {
+        areUnlimited || allow(.write, .topic, queue.topicName)
+            || permission(in: queue.host) != nil && !deny(.write, .topic, queue.topicName)
+    }
+
+    private func permission(in host: ByteString) -> Permission? {
+        hub.broker.accounts.permission(of: client.user, in: host)
+    }
+
+    private func isTopic(_ name: String) -> Bool {
+        hub.broker.topicNumber(named: name).flatMap(hub.broker.isQueue) == false || owner(ofTopic: name) != nil
+    }
+}
+
+/// Matches names against the patterns of permissions, for all clients of a node.
+final class PermissionMatcher {
+    private struct Query: Hashable {
+        let pattern: String
+        let name: ByteString
+    }
+
+    private static let maximumSteps = 50_000
+    private static let maximumPatterns = 1_000
+    private static let maximumResults = 20_000
+
+    private lazy var searcher = SearchPattern.Searcher()
+    private var patterns: [String: Result<SearchPattern, any Error>] = [:]
+    private var results: [Query: Bool] = [:]
+
+    /// Whether `text` matches a part of `name`. A pattern that is invalid, or needs too many steps, does not match.
+    func matches(_ text: String, _ name: ByteString) -> Bool {
+        if text.isEmpty || text == ".*" { return !text.isEmpty }
+        let query = Query(pattern: text, name: name)
+        if let known = results[query] { return known }
+        if results.count >= Self.maximumResults { results = [:] }
+        if patterns.count >= Self.maximumPatterns { patterns = [:] }
+        if patterns[text] == nil { patterns[text] = Result { try SearchPattern(text) } }
+        guard case .success(let pattern) = patterns[text] else { return false }
+        var budget = Self.maximumSteps
+        let isMatch = searcher.search(for: pattern, in: name.bytes, budget: &budget) == true
+        results[query] = isMatch
+        return isMatch
+    }
+}
+
+extension Permission {
+    package func validate() throws(UserError) {
+        for (name, pattern) in [("configure", configure), ("write", write), ("read", read)] where !pattern.isEmpty {
+            do { _ = try SearchPattern(pattern) } catch { throw .invalid("wrong pattern for '\(name)': \(error)") }
+        }
+    }
+}

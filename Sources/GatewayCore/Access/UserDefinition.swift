@@ -1,0 +1,61 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+
+package enum UserError: Error, Equatable, Sendable {
+    case invalid(String)
+    case unknownUser(String)
+    case unknownVirtualHost(ByteString)
+    case noPermission
+    case failed(OperationError)
+}
+
+/// A user as an operator describes it.
+package struct UserDefinition: Sendable {
+    package enum Password: Equatable, Sendable {
+        /// An existing user keeps the password, and a new one gets none.
+        case keep
+        /// The user can log in only with a certificate.
+        case none
+        case text(ByteSlice)
+        case hash(PasswordHash)
+    }
+
+    package let name: String
+    package var password: Password
+    /// New tags; nil keeps the old ones.
+    package let tags: [String]?
+
+    package init(name: String, password: Password, tags: [String]?) {
+        (self.name, self.password, self.tags) = (name, password, tags)
+    }
+
+    package func validate() throws(UserError) {
+        guard (1...255).contains(name.utf8.count) else { throw .invalid("a user's name must have 1 to 255 bytes") }
+        if ClientIdentity.principal(of: name) == ClientIdentity.anonymous {
+            throw .invalid("the name \(name) stands for clients without a login")
+        }
+        if let tags, tags.count > 32 || tags.contains(where: { !(1...64).contains($0.utf8.count) }) {
+            throw .invalid("a user may have 32 tags of 1 to 64 bytes")
+        }
+        switch password {
+        case .text(let text) where !(1...1_024).contains(text.count):
+            throw .invalid("a password must have 1 to 1024 bytes")
+        case .hash(let hash) where hash.bytes.count != PasswordHash.saltBytes + hash.mechanism.digest.size:
+            throw .invalid("the size of the password hash does not fit its algorithm")
+        default: break
+        }
+    }
+}
+
+extension PasswordHash {
+    init(_ mechanism: ScramMechanism, of password: ByteSlice, salt: ByteSlice) {
+        let salt = Array(salt.array.prefix(Self.saltBytes))
+        self.init(mechanism, bytes: ByteSlice(salt + mechanism.digest.hash(ByteSlice(salt + password.array)).array))
+    }
+
+    /// Whether this is the hash of `password`. As in RabbitMQ, an empty password never fits.
+    func matches(_ password: ByteSlice) -> Bool {
+        !password.isEmpty && Self(mechanism, of: password, salt: bytes).bytes.isEqualInConstantTime(to: bytes)
+    }
+}

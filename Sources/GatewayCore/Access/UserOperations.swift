@@ -1,0 +1,161 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+
+/// The credential that a client's password has matched.
+package typealias LoginProof = (mechanism: ScramMechanism, credential: ScramCredential)
+
+/// Checks passwords on any node, and changes users and permissions on the leader. The caller checks the rights.
+package final class UserOperations {
+    /// Gets true if the user or the permission is new.
+    package typealias Reply = (Result<Bool, UserError>) -> Void
+
+    private unowned let hub: GatewayHub
+    let matcher = PermissionMatcher()
+    /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
+    private let passwords = FairQueue()
+    /// Users whose first SCRAM credentials are on their way to the leader.
+    private var completing: Set<String> = []
+
+    init(_ hub: GatewayHub) { self.hub = hub }
+
+    package func rights(of user: String, at host: String, listener: ClientListener) -> Rights {
+        Rights(hub, of: ClientIdentity(principal: ClientIdentity.principal(of: user), host: host, listener: listener))
+    }
+
+    // MARK: Passwords
+
+    /// Checks a password on a worker thread. `completion` gets nil for a wrong name or password. It is not called once
+    /// the client `isAbandoned`. The first match with an imported hash gives the user SCRAM credentials.
+    package func check(
+        _ password: ByteSlice, of user: String, from host: String, isAbandoned: @escaping () -> Bool,
+        _ completion: @escaping (LoginProof?) -> Void
+    ) {
+        let (mechanism, stored) = hub.credential(of: user, nil)
+        let hash = stored.isPending ? hub.broker.accounts[user]?.hash : nil
+        let compare = { @Sendable () -> [LoginProof] in
+            // A wrong password takes the same time for all users, with or without a hash.
+            guard hash?.matches(password) == true else {
+                return stored.matches(password, mechanism) ? [(mechanism, stored)] : []
+            }
+            return ScramMechanism.allCases.map { ($0, stored.derived(from: password, $0)) }
+        }
+        passwords.add(host: host, client: user, isDropped: isAbandoned) { [unowned self] done in
+            hub.replica.compute(compare) { [self] proofs in
+                defer { done() }
+                if isAbandoned() { return }
+                let proof = proofs.first { isCurrent($0, of: user) }
+                if proof == nil { hub.metrics.refusedLogins += 1 }
+                if proof != nil, hash != nil { store(proofs.map(\.credential), of: user) }
+                completion(proof)
+            }
+        }
+    }
+
+    /// Whether the user still exists, and has the password that has led to `proof`.
+    package func isCurrent(_ proof: LoginProof, of user: String) -> Bool {
+        guard let stored = hub.broker.users.credential(of: user, proof.mechanism) else { return false }
+        return stored == proof.credential || stored.isPending && stored.salt == proof.credential.salt
+    }
+
+    /// Sends new credentials to the leader. After a failure they stay pending, and the next login tries again.
+    private func store(_ credentials: [ScramCredential], of user: String) {
+        guard completing.insert(user).inserted else { return }
+        let call = CompleteCredentialsCall(user: user, credentials: credentials)
+        hub.proxy.call(call, deadline: hub.defaultDeadline) { [self] _ in completing.remove(user) }
+    }
+
+    // MARK: Changes
+
+    package func set(_ user: UserDefinition, _ reply: @escaping Reply) {
+        change(reply) { [self] () throws(UserError) in
+            try user.validate()
+            let isNew = !hub.broker.users.contains(user.name)
+            if isNew { try requireRoom(forUsers: 1) }
+            return (command(for: user), isNew)
+        }
+    }
+
+    package func delete(user: String, _ reply: @escaping Reply) {
+        change(reply) { [self] () throws(UserError) in
+            guard hub.broker.users.contains(user) else { throw .unknownUser(user) }
+            return (.delete(user: user), false)
+        }
+    }
+
+    package func set(_ permission: Permission, _ reply: @escaping Reply) {
+        change(reply) { [self] () throws(UserError) in
+            let (user, host) = (permission.user, permission.host)
+            guard host.count <= 255, hub.replica.hasVirtualHost(host) else { throw .unknownVirtualHost(host) }
+            guard hub.broker.users.contains(user) else { throw .unknownUser(user) }
+            try permission.validate()
+            return (.setPermission(permission), hub.broker.accounts.permission(of: user, in: host) == nil)
+        }
+    }
+
+    package func deletePermission(of user: String, in host: ByteString, _ reply: @escaping Reply) {
+        change(reply) { [self] () throws(UserError) in
+            guard hub.broker.accounts.permission(of: user, in: host) != nil else { throw .noPermission }
+            return (.deletePermission(user: user, host: host), false)
+        }
+    }
+
+    package func requireRoom(forUsers count: Int) throws(UserError) {
+        let (limit, each) = (hub.settings.access.maximumUsers, ScramMechanism.allCases.count)
+        if hub.broker.users.entries.count + each * count <= each * limit { return }
+        throw .failed(.refused(.tooMany("users", limit: limit)))
+    }
+
+    /// The command that sets a valid user. It has no salt if the password stays, so the user's clients stay connected.
+    package func command(for user: UserDefinition) -> AccountCommand {
+        let old = hub.broker.accounts[user.name]?.hash
+        let hash: PasswordHash? =
+            switch user.password {
+            case .keep, .none: nil
+            case .hash(let hash): hash
+            case .text(let text): old?.matches(text) == true ? old : PasswordHash(.sha256, of: text, salt: newSalt())
+            }
+        let stays = user.password == .keep ? hub.broker.users.contains(user.name) : hash != nil && hash == old
+        return .set(user: user.name, tags: user.tags, salt: stays ? nil : newSalt(), hash: stays ? nil : hash)
+    }
+
+    private func newSalt() -> ByteSlice {
+        var writer = ByteWriter()
+        for _ in 0..<3 { writer.uint64(hub.node.entropy.next()) }
+        return writer.finish()
+    }
+
+    private func change(_ reply: @escaping Reply, _ plan: @escaping () throws(UserError) -> (AccountCommand, Bool)) {
+        hub.replica.readBarrier { [unowned hub] isCurrent in
+            do throws(UserError) {
+                guard isCurrent else { throw .failed(.notLeader) }
+                let (command, isNew) = try plan()
+                hub.propose([.accounts(command)]) { outcomes in
+                    reply(OperationError(outcomes[0]).map { .failure(.failed($0)) } ?? .success(isNew))
+                }
+            } catch {
+                reply(.failure(error))
+            }
+        }
+    }
+}
+
+/// Call that proposes `AccountCommand.completeCredentials`.
+struct CompleteCredentialsCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 110
+
+    let user: String
+    let credentials: [ScramCredential]
+}
+
+extension CompleteCredentialsCall {
+    func encode(into writer: inout ByteWriter) { writer.write(user, credentials) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(user: try reader.read(), credentials: try reader.read())
+    }
+}

@@ -1,0 +1,131 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastGatewayCore
+import HoldfastRecords
+
+/// Reads one object in the JSON form of RabbitMQ. Unknown members are ignored, and null counts as missing.
+/// Errors never quote a value, which could be a secret.
+struct DefinitionFields {
+    private static let maximumDepth = 8
+
+    private let json: JSONValue
+
+    init(_ json: JSONValue) { self.json = json }
+
+    subscript(key: String) -> JSONValue? { json[key].flatMap { $0 == .null ? nil : $0 } }
+
+    func text(_ key: String, default fallback: String? = nil) throws(AdminError) -> String {
+        if let text = self[key].map(\.text) ?? fallback { return text }
+        throw .badRequest("'\(key)' is missing, or is not a text")
+    }
+
+    /// A name or a routing key. `\xNN` stands for one byte.
+    func name(_ key: String, default fallback: String? = nil) throws(AdminError) -> ByteString {
+        let name = ByteString(escaped: try text(key, default: fallback))
+        guard name.count <= 255 else { throw .badRequest("'\(key)' has more than 255 bytes") }
+        return name
+    }
+
+    func flag(_ key: String, default fallback: Bool = false) throws(AdminError) -> Bool {
+        guard let value = self[key] else { return fallback }
+        if let flag = value.flag ?? value.text.flatMap({ Bool($0) }) { return flag }
+        throw .badRequest("'\(key)' is not true or false")
+    }
+
+    func table(_ key: String) throws(AdminError) -> FieldTable {
+        // Older versions of RabbitMQ write an empty table as a list.
+        guard let value = self[key], value != .array([]) else { return FieldTable() }
+        if let table = try Self.field(value, depth: 0).table { return table }
+        throw .badRequest("'\(key)' is not a JSON object")
+    }
+
+    private static func field(_ value: JSONValue, depth: Int) throws(AdminError) -> FieldValue {
+        guard depth < maximumDepth else { throw .badRequest("an argument has more than \(maximumDepth) levels") }
+        switch value {
+        case .null: return .void
+        case .bool(let flag): return .bool(flag)
+        case .integer(let number): return .int64(number)
+        case .double(let number): return .double(bits: number.bitPattern)
+        case .string(let text): return .text(ByteString(escaped: text))
+        case .array(let all):
+            return .array(try all.map { item throws(AdminError) in try field(item, depth: depth + 1) })
+        case .object(let members):
+            var table = FieldTable()
+            for (key, value) in members {
+                let name = ByteString(escaped: key)
+                guard name.count <= 255 else { throw .badRequest("the name of an argument has more than 255 bytes") }
+                table.fields.append(.init(name: name, value: try field(value, depth: depth + 1)))
+            }
+            return .table(table)
+        }
+    }
+
+    // MARK: Users
+
+    func user(named name: String) throws(AdminError) -> UserDefinition {
+        let user = UserDefinition(name: name, password: try password(), tags: try tags())
+        do { try user.validate() } catch { throw AdminError(error) }
+        return user
+    }
+
+    private func tags() throws(AdminError) -> [String]? {
+        switch self["tags"] {
+        case nil: nil
+        case .string(let text): text.split { $0 == "," || $0 == " " }.map(String.init)
+        case .array(let list) where list.allSatisfy({ $0.text != nil }): list.compactMap(\.text).filter { !$0.isEmpty }
+        default: throw .badRequest("'tags' is not a list of texts")
+        }
+    }
+
+    private func password() throws(AdminError) -> UserDefinition.Password {
+        let (plain, hash) = (try text("password", default: ""), try text("password_hash", default: ""))
+        if !plain.isEmpty { return .text(ByteSlice(utf8: plain)) }
+        if hash.isEmpty { return self["password"] ?? self["password_hash"] == nil ? .keep : .none }
+        let algorithm = try text("hashing_algorithm", default: ScramMechanism.sha256.hashingAlgorithm)
+        guard let mechanism = ScramMechanism.allCases.first(where: { $0.hashingAlgorithm == algorithm }) else {
+            throw .badRequest("only password hashes by SHA-256 and SHA-512 are supported; set a new password")
+        }
+        guard let bytes = Base64.decode(hash) else { throw .badRequest("'password_hash' is not Base64") }
+        return .hash(PasswordHash(mechanism, bytes: bytes))
+    }
+
+    func permission(of user: String, in host: ByteString) throws(AdminError) -> Permission {
+        let permission = Permission(
+            user: user, host: host, configure: try text("configure"), write: try text("write"), read: try text("read"))
+        do { try permission.validate() } catch { throw AdminError(error) }
+        return permission
+    }
+}
+
+extension ScramMechanism {
+    fileprivate var hashingAlgorithm: String { "rabbit_password_hashing_sha" + (self == .sha256 ? "256" : "512") }
+}
+
+extension AccountTable {
+    /// A user in RabbitMQ's form. It contains the password hash, so only administrators may see it.
+    func definition(of user: String) -> Document {
+        let hash = self[user]?.hash
+        return [
+            "name": user, "password_hash": hash.map { Base64.encode($0.bytes) } ?? "",
+            "hashing_algorithm": (hash?.mechanism ?? .sha256).hashingAlgorithm, "tags": self[user]?.tags ?? [],
+            "limits": JSONValue.object([]),
+        ]
+    }
+}
+
+extension Permission {
+    var definition: Document { ["user": user, "vhost": host, "configure": configure, "write": write, "read": read] }
+}
+
+extension AdminError {
+    init(_ error: UserError) {
+        switch error {
+        case .invalid(let reason): self = .badRequest(reason)
+        case .unknownUser(let name): self.init(404, "not-found", "there is no user '\(name.prefix(255))'")
+        case .unknownVirtualHost(let name): self.init(404, "not-found", "no vhost '\(name.escaped)'")
+        case .noPermission: self.init(404, "not-found", "the user has no permission in this virtual host")
+        case .failed(let error): self.init(error)
+        }
+    }
+}
