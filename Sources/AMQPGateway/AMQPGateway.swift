@@ -28,7 +28,7 @@ package final class AMQPGateway: Gateway {
     package var onSessionLost: ((_ host: String, _ reason: String, _ abandoned: Int) -> Void)?
 
     /// All sessions, oldest first. Ended sessions stay here until `tick` removes them.
-    private var sessions: [AMQPSession] = []
+    private(set) var sessions: [AMQPSession] = []
     /// Sessions whose next frame must wait, for example until memory is free.
     private var stalled: [AMQPSession] = []
     /// Sessions that ran out of processing budget, in the order in which later event loop turns resume them.

@@ -51,6 +51,9 @@ static const unsigned char messages_js[] = {
 static const unsigned char openapi_incidents_json[] = {
 #embed "files/openapi/incidents.json"
 };
+static const unsigned char openapi_channels_json[] = {
+#embed "files/openapi/channels.json"
+};
 static const unsigned char openapi_json[] = {
 #embed "files/openapi.json"
 };
@@ -114,6 +117,7 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("messages.js", messages_js),
     FILE_OF("openapi/incidents.json", openapi_incidents_json),
     FILE_OF("openapi.json", openapi_json),
+    FILE_OF("openapi/channels.json", openapi_channels_json),
     FILE_OF("openapi/policies.json", openapi_policies_json),
     FILE_OF("overview.js", overview_js),
     FILE_OF("parts.css", parts_css),

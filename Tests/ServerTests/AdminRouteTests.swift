@@ -18,7 +18,7 @@ import Testing
     @Test func changesAndBackupsUsePOST() {
         for (path, route) in AdminRoute.all {
             let isProtected = route.target == .leaderThenApply
-                || path.hasPrefix("/backup/") || path.hasPrefix("/cluster/")
+                || path.hasPrefix("/backup/") || path.hasPrefix("/cluster/") || path.hasSuffix("/close")
             #expect((route.method == .post) == isProtected, "\(path)")
         }
     }

@@ -15,6 +15,8 @@ struct ConnectionParameters {
     /// `VirtualHost.createdAt`; nil if the virtual host was not in the log when the connection was opened.
     var hostCreatedAt: UInt64?
     var maximumChannels = 0
+    /// The client's description of itself, for operators.
+    var clientProperties = PackedTable([:])
     /// Whether the client understands `basic.cancel` from the server.
     var supportsCancel = false
     /// Whether the client understands `connection.blocked`.
@@ -73,6 +75,7 @@ extension AMQPSession {
             parameters.supportsBlocked = capabilities?["connection.blocked"] == .bool(true)
             parameters.supportsLoginFailure = capabilities?["authentication_failure_close"] == .bool(true)
             parameters.changesRunningPrefetch = properties["product"]?.text == "py-amqp"
+            parameters.clientProperties = PackedTable(properties)
             link.summary.setName((properties["connection_name"] ?? properties["product"])?.text?.bytes)
             try logIn(mechanism, response)
         case (.awaitsTuneOk, .connectionTuneOk(let channelMax, let frameMax, let heartbeat)):

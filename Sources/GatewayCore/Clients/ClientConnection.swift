@@ -16,6 +16,8 @@ package protocol ClientConnection: AnyObject {
     var queuedBytes: Int { get }
     /// The client's address, without the port.
     var clientHost: String { get }
+    /// The client's address with its port; nil if the client has no socket.
+    var clientAddress: String? { get }
     /// Called when the client has logged in. The connection then lifts the limits that hold before a login.
     func loginSucceeded()
 }
@@ -23,4 +25,5 @@ package protocol ClientConnection: AnyObject {
 extension ClientConnection {
     package func abort(reason: String) { close(reason: reason) }
     package func loginSucceeded() {}
+    package var clientAddress: String? { nil }
 }

@@ -69,6 +69,7 @@ package final class ClientLink {
     package var mustLogIn: Bool { login != nil }
     package var isMuted: Bool { mutedUntil > .zero }
     package var queuedBytes: Int { connection?.queuedBytes ?? 0 }
+    package var clientAddress: String? { connection?.clientAddress }
 
     func begin(_ session: any ClientSession) { self.session = session }
 

@@ -46,6 +46,10 @@ struct AdminRoute: Sendable {
 
         "/connections": AdminRoute(.get, .allNodes, isScan: true) { $0.connections.list },
         "/clients": AdminRoute(.get, .peer, isScan: true) { $0.connections.listLocal },
+        "/channels": AdminRoute(.get, .allNodes, isScan: true) { $0.channels.list },
+        "/client/channels": AdminRoute(.get, .peer, isScan: true) { $0.channels.listLocal },
+        "/connection/close": AdminRoute(.post, .local) { $0.channels.close },
+        "/client/close": AdminRoute(.post, .peer) { $0.channels.closeLocal },
 
         "/topics": AdminRoute(.get, .preferLeader, isScan: true) { $0.topics.list },
         "/topic": AdminRoute(.get, .preferLeader, isScan: true) { $0.topics.describe },
@@ -127,6 +131,7 @@ struct AdminRoute: Sendable {
 struct AdminResources {
     let overview: OverviewResource
     let connections: ConnectionResource
+    let channels: ChannelResource
     let topics: TopicResource
     let groups: GroupResource
     let halfMessages: HalfMessageResource
@@ -143,6 +148,7 @@ struct AdminResources {
     init(_ context: AdminContext, _ status: StatusReporter, _ lags: GroupLagReader) {
         overview = OverviewResource(context, status)
         connections = ConnectionResource(context)
+        channels = ChannelResource(context)
         topics = TopicResource(context)
         groups = GroupResource(context, lags)
         halfMessages = HalfMessageResource(context)

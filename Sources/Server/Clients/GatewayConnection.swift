@@ -99,4 +99,5 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
     var queuedBytes: Int { connection.queuedBytes }
 
     var clientHost: String { HostLimit.host(of: connection.peer) }
+    var clientAddress: String? { connection.peer }
 }

@@ -10,6 +10,7 @@ import uuid
 from pathlib import Path
 
 import confluent_kafka
+import pika
 import pytest
 
 from amqp_client import Client, Consumer, bodies
@@ -70,6 +71,22 @@ def test_the_description_names_exactly_the_routes_and_each_has_a_test(api):
     own = Path(__file__)
     source = own.read_text() + (own.parents[1] / "rocketmq" / "test_rocketmq_operation.py").read_text()
     assert not [path for path in served if not re.search(rf'(api\(|, )"{path}"', source)]
+
+
+def test_channels_are_listed_and_a_connection_of_another_node_is_closed(api):
+    other, name = next(node for node in api.node.cluster.nodes if node is not api.node), uuid.uuid4().hex
+    channel = pika.BlockingConnection(pika.ConnectionParameters(
+        other.host, other.amqp_port, client_properties={"connection_name": name})).channel()
+    channel.queue_declare(name, exclusive=True)
+    channel.basic_qos(prefetch_count=7)
+    channel.basic_publish("", name, b"held")
+    next(channel.consume(name))
+    [row] = api("/channels", search=name)["channels"]
+    assert {"node": other.number, "prefetch": 7, "unacked": 1, "consumers": 1, "queues": [name]}.items() <= row.items()
+    api("/connection/close", 404, connection=row["connection"])
+    api("/connection/close", node=other.number, connection=row["connection"], reason="it hangs")
+    with pytest.raises(pika.exceptions.ConnectionClosedByBroker, match="it hangs"):
+        next(channel.consume(name))
 
 
 def test_exchanges_are_declared_bound_and_deleted(api):

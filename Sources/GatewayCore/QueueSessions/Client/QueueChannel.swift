@@ -41,6 +41,8 @@ package final class Subscription {
     }
 
     package var tag: ByteString { description.tag }
+    package var options: ConsumerOptions { description.options }
+    package var prefetch: UInt16 { description.prefetch }
     /// Whether the queue is exclusive to the consumer's connection.
     package var ownsQueue: Bool { queue >= ExclusiveQueues.firstNumber }
 }
@@ -63,7 +65,7 @@ package final class QueueChannel {
     private var stagedSettlements: [(claim: Claim, disposition: Disposition)] = []
     private var unacked = UnackedDeliveries<Claim>()
     private var lastTag: UInt64 = 0
-    private var sharedPrefetch: UInt16 = 0
+    package private(set) var sharedPrefetch: UInt16 = 0
     private var subscriptions: [UInt64: Subscription] = [:]
     /// Subscription of the last delivery, to save a lookup.
     private var recent: Subscription?
