@@ -1,16 +1,28 @@
-// Open connections of all nodes. Connections that are alike share a row.
+// Open connections and AMQP channels of all nodes. Connections that are alike share a row.
 
-import { poll } from "./api.js";
+import { poll, post } from "./api.js";
 import { history } from "./chart.js";
 import { h } from "./dom.js";
-import { age, byteRate, count, plural } from "./format.js";
-import { badge, empty, flow, heading, listing, loaded, muted, notice, pageOfRows } from "./parts.js";
+import { age, byteRate, count, plural, printable } from "./format.js";
+import {
+  actionColumn, amount, badge, button, clientTabs, empty, flow, heading, listing, loaded, muted, notice, pageOfRows,
+} from "./parts.js";
+import { ask } from "./question.js";
+import { queueLink } from "./route.js";
 
 const keyOf = (row) => JSON.stringify([row.node, row.protocol, row.listener, row.tls, row.client, row.user, row.host]);
 
 // Name and tone of each protocol.
 const PROTOCOLS = { kafka: ["Kafka", "blue"], amqp: ["AMQP", "violet"], rocketmq: ["RocketMQ", "teal"] };
 const protocol = (row) => PROTOCOLS[row.protocol] ?? [row.protocol, "blue"];
+
+const login = ({ user }) => (user === "ANONYMOUS" ? muted("no login") : user);
+
+const omissions = ({ missing, cut }) => [
+  missing.length > 0
+    && notice("warning", "Some connections may be missing.", `No answer from node ${missing.join(", ")}.`),
+  cut && notice("warning", "A node has more clients than it lists.", "Search to see the others."),
+];
 
 function columns({ time, connections }) {
   const traffic = (name, tone) => (row) => {
@@ -27,7 +39,7 @@ function columns({ time, connections }) {
   return [
     { title: "Client", sort: "name", look: "name", cell: client },
     { title: "Protocol", wide: true, cell: (row) => badge(...protocol(row)) },
-    { title: "User", wide: true, cell: ({ user }) => (user === "ANONYMOUS" ? muted("no login") : user) },
+    { title: "User", wide: true, cell: login },
     { title: "Host", wide: true, cell: (row) => [row.host, " ", row.tls ? badge("TLS", "ok") : muted("· no TLS")] },
     { title: "Node", wide: true, cell: (row) => `Node ${row.node}` },
     { title: "Sockets", sort: "count", look: "number", wide: true, cell: (row) => count(row.count) },
@@ -41,10 +53,9 @@ export function connectionsView(overview) {
   const below = `${plural(overview.counts.connections, "connection")} · one row for each client and node`;
   return [
     heading({ title: "Connections", below }),
+    clientTabs(),
     loaded(poll("connections", pageOfRows("name")), (data) => [
-      data.missing.length > 0
-        && notice("warning", "Some connections may be missing.", `No answer from node ${data.missing.join(", ")}.`),
-      data.cut && notice("warning", "A node has more clients than it lists.", "Search to see the others."),
+      omissions(data),
       listing({
         what: "connections", total: data.total, rows: data.connections, columns: columns(data), key: keyOf,
         look: "compact", none: empty("No client is connected"),
@@ -52,3 +63,50 @@ export function connectionsView(overview) {
     ]),
   ];
 }
+
+const close = ({ node, connection, client }) => ask({
+  title: `Close the connection of ${client || connection}?`, confirm: "Close connection", isDangerous: true,
+  text: "All its channels end, and its unacked messages are requeued. Its exclusive queues are deleted.",
+  async run() {
+    await post("connection/close", { node, connection });
+    return "The connection is closed.";
+  },
+});
+
+const CHANNEL_COLUMNS = [
+  {
+    title: "Channel", look: "name",
+    cell: (row) => [h("strong", row.client || "no name"), row.vhost !== "/" && badge(`in ${row.vhost}`, "blue"),
+      h("p.muted", `${row.connection} (${row.number}) · node ${row.node}`)],
+  },
+  { title: "User", wide: true, cell: login },
+  {
+    title: "Mode", wide: true,
+    cell: (row) => [row.confirms && badge("confirms", "ok"), row.transactional && badge("transactions", "violet")],
+  },
+  {
+    title: "Consumes", look: "name", wide: true,
+    cell: ({ queues, vhost }) =>
+      [...new Set(queues)].map((name) => [h("a", { href: queueLink({ name, vhost }) }, printable(name)), " "]),
+  },
+  {
+    title: "Prefetch", look: "number", wide: true,
+    cell: ({ prefetch, globalPrefetch }) =>
+      (prefetch || globalPrefetch ? count(prefetch || globalPrefetch) : muted("no limit")),
+  },
+  { title: "Unacked", look: "number", cell: (row) => amount(row.unacked) },
+  actionColumn((row) =>
+    button("Close", () => close(row), { look: "small", "aria-label": `Close: ${row.client || row.connection}` })),
+];
+
+export const channelsView = () => [
+  heading({ title: "AMQP channels", below: "Those with the most unacked messages come first" }),
+  clientTabs(),
+  loaded(poll("channels", pageOfRows()), (data) => [
+    omissions(data),
+    listing({
+      what: "channels", total: data.total, rows: data.channels, columns: CHANNEL_COLUMNS,
+      key: (row) => `${row.node} ${row.connection} ${row.number}`, none: empty("No channel is open"),
+    }),
+  ]),
+];

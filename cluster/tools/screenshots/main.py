@@ -2,9 +2,11 @@
 
 import argparse
 import os
+import subprocess
 from pathlib import Path
 
 from arguments import whole
+from keys import keyed_environment
 from nodes import default_root, ephemeral_cluster, lock, require_binary, running_as
 from wire import WireError
 
@@ -53,6 +55,8 @@ def take_pictures(cluster, folder, seconds):
 
     leader = cluster.leader()
     first, second = (node for node in cluster.nodes if node is not leader)
+    policy = ["policy", "set", "bounded", "^(emails|invoices)$", '{"max-length": 100000, "overflow": "reject-publish"}']
+    subprocess.run([cluster.binary, *policy, "--admin", leader.admin], env=keyed_environment(cluster), check=True)
     with chromium() as browser:
         with open_shop(cluster, lasting=(leader, first)):
             tabs = {name: new_tab(browser) for name, _, _ in VIEWS}
