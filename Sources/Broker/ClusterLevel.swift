@@ -20,9 +20,11 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let sessions = ClusterLevel(rawValue: 6)
     /// Adds batches that several queues share.
     package static let sharedBatches = ClusterLevel(rawValue: 7)
+    /// Adds virtual hosts, policies, streams, and exchanges that delay or hash.
+    package static let policies = ClusterLevel(rawValue: 8)
 
     /// Levels that this build reads and writes.
-    package static let supported = first...sharedBatches
+    package static let supported = first...policies
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { "\(rawValue)" }
