@@ -32,6 +32,7 @@ extension AMQPGateway {
             ("channel_errors", "channels closed because of a client error", metrics.channelErrors),
             ("connection_errors", "connections closed because of a client error", metrics.connectionErrors),
             ("missed_heartbeats", "connections closed because of missed heartbeats", metrics.missedHeartbeats),
+            ("consumer_timeouts", "channels closed because an ack did not come in time", metrics.consumerTimeouts),
         ] {
             page.counter("holdfast_amqp_\(name)_total", help, count)
         }

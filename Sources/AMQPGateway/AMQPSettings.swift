@@ -67,6 +67,7 @@ package struct AMQPMetrics: Sendable {
     /// Number of connections closed because of a client error.
     package internal(set) var connectionErrors: UInt64 = 0
     package internal(set) var missedHeartbeats: UInt64 = 0
+    package internal(set) var consumerTimeouts: UInt64 = 0
 
     package init() {}
 }

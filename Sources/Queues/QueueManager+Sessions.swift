@@ -29,6 +29,9 @@ extension QueueManager {
     /// Session to which the queue is exclusive; nil for other queues.
     package func owner(of name: QueueName) -> QueueClient? { registry.queue(named: name)?.owner }
 
+    /// The queue's current consumer timeout, in milliseconds; nil if it has none.
+    package func consumerTimeout(of id: QueueID) -> Int64? { registry.loaded[id]?.settings.consumerTimeout }
+
     /// Deletes the exclusive queues of a connection that has ended.
     package func disconnect(_ client: QueueClient, _ cascade: Cascade = Cascade()) {
         lifecycle.disconnect(client, cascade)

@@ -81,13 +81,20 @@ extension RoutableMessage: BinaryCodable {
 }
 
 extension ConsumerOptions: BinaryCodable {
+    /// Encodes the options. The first byte has `isExclusive`, and a bit for each optional field at the end.
     package func encode(into writer: inout ByteWriter) {
-        writer.write(isExclusive, acknowledges, priority, Int64(maximumPropertyBytes))
+        var flags: UInt8 = isExclusive ? 1 : 0
+        if timeout != nil { flags |= 2 }
+        writer.write(flags, acknowledges, priority, Int64(maximumPropertyBytes))
+        if let timeout { writer.int64(timeout) }
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        (isExclusive, acknowledges, priority) = (try reader.read(), try reader.read(), try reader.read())
+        let flags = try reader.uint8()
+        if flags > 3 { throw .badValue("flags of a consumer", Int64(flags)) }
+        (isExclusive, acknowledges, priority) = (flags & 1 != 0, try reader.read(), try reader.read())
         maximumPropertyBytes = Int(try reader.int64())
+        if flags & 2 != 0 { timeout = try reader.int64() }
     }
 }
 

@@ -83,6 +83,8 @@ package struct ConsumerOptions: Equatable, Sendable {
     package var priority: Int64 = 0
     /// Maximum size of a message's properties that the client can receive, in bytes.
     package var maximumPropertyBytes = Int.max
+    /// The consumer's own `QueueSettings.consumerTimeout`. It needs `ClusterLevel.policies`.
+    package var timeout: Int64?
 
     package init() {}
 }

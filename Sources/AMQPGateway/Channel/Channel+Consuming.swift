@@ -31,6 +31,7 @@ extension Channel {
         guard arguments["x-stream-offset"] == nil else {
             throw AMQPError(.preconditionFailed, "invalid arg 'x-stream-offset': queue '\(queue.name)' is not a stream")
         }
+        if gateway.hub.broker.level >= .policies { consumerOptions.timeout = arguments.consumerTimeout }
         if let value = arguments["x-priority"] {
             guard let priority = value.integer else {
                 throw AMQPError(.preconditionFailed, "invalid arg 'x-priority' for queue '\(queue.name)'")
@@ -159,6 +160,13 @@ extension Channel {
             throw AMQPError(.preconditionFailed, "unknown delivery tag \(tag)")
         }
         updateConsumerBytes()
+    }
+
+    func onTimedOut(milliseconds: Int64) {
+        guard state == .open else { return }
+        gateway.metrics.consumerTimeouts += 1
+        let text = "delivery acknowledgement on channel \(number) timed out. Timeout value used: \(milliseconds) ms"
+        fail(AMQPError(.preconditionFailed, text), method: 0)
     }
 
     func recover(requeue: Bool) throws(AMQPError) {

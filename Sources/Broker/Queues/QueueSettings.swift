@@ -51,6 +51,8 @@ package struct QueueSettings: Equatable, Sendable {
     /// Maximum number of redeliveries of a message after failed deliveries; nil for no limit.
     package private(set) var deliveryLimit: Int64?
     package private(set) var hasSingleActiveConsumer = false
+    /// Time in which a client must settle a delivery; nil for no limit.
+    package private(set) var consumerTimeout: Int64?
     /// Settings with which the queue's topic begins: those of deduplication.
     package private(set) var topicSettings: [ConfigChange] = []
     /// The first invalid argument; nil if all are valid. Invalid arguments are ignored.
@@ -66,6 +68,7 @@ package struct QueueSettings: Equatable, Sendable {
                 invalidArgument = invalidArgument ?? error
             }
         }
+        consumerTimeout = arguments.consumerTimeout
         if deadLetterKey != nil, deadLetterExchange == nil, invalidArgument == nil {
             invalidArgument = InvalidArgumentError(
                 argument: "x-dead-letter-routing-key", expected: "x-dead-letter-exchange, too")
@@ -108,6 +111,11 @@ package struct QueueSettings: Equatable, Sendable {
         default: throw field.invalid(expected: "no such argument, because the queue is not a stream")
         }
     }
+}
+
+extension FieldTable {
+    /// The argument `x-consumer-timeout`, in milliseconds. As in RabbitMQ, an invalid value is no error.
+    package var consumerTimeout: Int64? { self["x-consumer-timeout"]?.integer.flatMap { $0 > 0 ? $0 : nil } }
 }
 
 extension FieldTable.Field {

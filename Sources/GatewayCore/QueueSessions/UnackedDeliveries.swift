@@ -7,7 +7,7 @@ protocol TaggedDelivery {
 /// The deliveries of a channel that wait for their ack, in the order of their tags.
 struct UnackedDeliveries<Element: TaggedDelivery> {
     private struct Slot {
-        let delivery: Element
+        var delivery: Element
         var isGap = false
     }
 
@@ -22,6 +22,10 @@ struct UnackedDeliveries<Element: TaggedDelivery> {
     var all: [Element] { slots.compactMap { $0.isGap ? nil : $0.delivery } }
 
     mutating func append(_ delivery: Element) { slots.append(Slot(delivery: delivery)) }
+
+    mutating func updateEach(_ body: (inout Element) -> Void) {
+        for position in head..<slots.count where !slots[position].isGap { body(&slots[position].delivery) }
+    }
 
     /// Inserts removed deliveries again, in tag order.
     mutating func restore(_ deliveries: [Element]) {

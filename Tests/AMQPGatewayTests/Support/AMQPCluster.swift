@@ -70,6 +70,18 @@ final class AMQPCluster {
         settle()
     }
 
+    var follower: Machine? { nodes.members.first { $0 !== leader } }
+
+    /// Kills the leader, and waits until the sessions of the other nodes go on.
+    func killLeader() throws {
+        nodes.crash(leader, losesPower: false)
+        settle()
+        let hubs = nodes.members.compactMap(\.gateways)
+        guard nodes.run(until: { hubs.allSatisfy { $0.proxy.queues.detachedCount == 0 } }) else {
+            throw TestError("the sessions have found no leader")
+        }
+    }
+
     /// Cuts the leader off from all other nodes.
     func isolateLeader() { setLinks(of: leader, up: false) }
 

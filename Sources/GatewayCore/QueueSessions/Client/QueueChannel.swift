@@ -26,6 +26,8 @@ package protocol QueueChannelDelegate: AnyObject {
     func onDelivery(_ delivery: ChannelDelivery, for subscription: Subscription)
     /// Called when a subscription has ended because its queue is deleted.
     func onCancelled(_ subscription: Subscription)
+    /// Called when the client has not settled a delivery within its consumer timeout. The channel must be closed.
+    func onTimedOut(milliseconds: Int64)
 }
 
 /// A consumer on its client's node.
@@ -191,6 +193,11 @@ package final class QueueChannel {
             return
         }
         delegate?.onCancelled(subscription)
+    }
+
+    func onTimedOut(_ tag: UInt64, after milliseconds: Int64) {
+        guard unacked.contains(tag) || stagedSettlements.contains(where: { $0.claim.tag == tag }) else { return }
+        delegate?.onTimedOut(milliseconds: milliseconds)
     }
 
     func fail(at number: UInt64, _ refusal: QueueRefusal, inCommit: Bool) {

@@ -273,6 +273,7 @@ package final class QueueConnection {
             }
             wake()
         case (.attached, .cancelled(let channel, let consumer)): channels[channel]?.onCancelled(consumer)
+        case (.attached, .timedOut(let channel, let tag, let time)): channels[channel]?.onTimedOut(tag, after: time)
         default: break
         }
     }

@@ -9,6 +9,8 @@ final class LeaderChannel {
         let receipt: Receipt
         /// Consumer whose prefetch the delivery uses; nil if it uses none.
         let consumer: LeaderConsumer?
+        /// Time of the first `checkTimeouts` after the delivery. So a delivery need not read the clock.
+        var seenAt = Instant.distantFuture
     }
 
     let id: UInt64
@@ -96,6 +98,24 @@ final class LeaderChannel {
             consumer.description.prefetch = count
             consumer.wake()
         }
+    }
+
+    /// Reports the first delivery that has exceeded a consumer timeout. Returns the number of checked deliveries.
+    func checkTimeouts(now: Instant) -> Int {
+        var queue = (id: QueueID.max, timeout: Int64.max)
+        var event: SessionEvent?
+        unacked.updateEach { delivery in
+            delivery.seenAt = min(delivery.seenAt, now)
+            guard event == nil, delivery.seenAt < now, delivery.receipt.needsAck else { return }
+            if case let new = delivery.receipt.queue, new != queue.id {
+                queue = (new, manager.consumerTimeout(of: new) ?? .max)
+            }
+            let timeout = min(queue.timeout, delivery.consumer?.description.options.timeout ?? .max)
+            guard (now - delivery.seenAt).wholeMilliseconds >= timeout else { return }
+            event = .timedOut(channel: id, tag: delivery.tag, milliseconds: timeout)
+        }
+        if let event { session.send(event) }
+        return unacked.count
     }
 
     // MARK: Transactions

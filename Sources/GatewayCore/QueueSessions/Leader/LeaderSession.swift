@@ -69,7 +69,7 @@ final class LeaderSession {
     }
 
     var server: SessionServer { link.server }
-    private var sortedChannels: [LeaderChannel] { channels.values.sorted { $0.id < $1.id } }
+    var sortedChannels: [LeaderChannel] { channels.values.sorted { $0.id < $1.id } }
 
     private func channel(_ id: UInt64) -> LeaderChannel {
         if let known = channels[id] { return known }

@@ -28,6 +28,7 @@ final class SessionServer {
     /// Sessions that are tried again in the next turn of the event loop.
     private var stalled: [LeaderSession] = []
     private var deferred: [() -> Void] = []
+    private var consumerTimeouts = ConsumerTimeouts()
     private var routeUsage = SharedUsage<String>()
 
     init(_ hub: GatewayHub) { self.hub = hub }
@@ -75,6 +76,7 @@ final class SessionServer {
         deferred = []
         for work in due { work() }
         clock = clock + elapsed
+        if hub.broker.level >= .policies { consumerTimeouts.check(sessions, now: Instant(sinceStart: clock)) }
         endAbsentSessions(manager)
     }
 

@@ -36,6 +36,8 @@ enum SessionEvent: Equatable {
     case deliveries([ChannelDelivery])
     /// The consumer's queue is deleted.
     case cancelled(channel: UInt64, consumer: UInt64)
+    /// The delivery has exceeded a consumer timeout. This event needs `ClusterLevel.policies`.
+    case timedOut(channel: UInt64, tag: UInt64, milliseconds: Int64)
 }
 
 extension ChannelDelivery: BinaryCodable {
@@ -69,7 +71,7 @@ extension ChannelDelivery: BinaryCodable {
 
 extension SessionEvent: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
-        case attached = 1, expired, committed, settled, blocked, response, refusal, deliveries, cancelled
+        case attached = 1, expired, committed, settled, blocked, response, refusal, deliveries, cancelled, timedOut
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -86,6 +88,7 @@ extension SessionEvent: BinaryCodable {
             writer.write(Tag.deliveries, UInt32(deliveries.count))
             for position in deliveries.indices { deliveries[position].encode(into: &writer) }
         case .cancelled(let channel, let consumer): writer.write(Tag.cancelled, channel, consumer)
+        case .timedOut(let channel, let tag, let milliseconds): writer.write(Tag.timedOut, channel, tag, milliseconds)
         }
     }
 
@@ -101,6 +104,8 @@ extension SessionEvent: BinaryCodable {
         case .refusal: self = .refusal(number: try reader.read(), try reader.read())
         case .deliveries: self = .deliveries(try ChannelDelivery.list(from: &reader))
         case .cancelled: self = .cancelled(channel: try reader.read(), consumer: try reader.read())
+        case .timedOut:
+            self = .timedOut(channel: try reader.read(), tag: try reader.read(), milliseconds: try reader.read())
         }
     }
 }
