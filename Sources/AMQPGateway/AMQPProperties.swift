@@ -1,4 +1,5 @@
 import HoldfastAMQPWire
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastQueues
 import HoldfastRecords
@@ -23,6 +24,14 @@ package struct AMQPProperties: ProtocolProperties {
     package var recordKey: ByteSlice? { decoded.recordKey }
     package var headers: FieldTable? { decoded.headers }
     package var extraRoutingKeys: [ByteString]? { decoded.headers?["CC"].map { Self.keys(in: $0.array ?? []) } }
+
+    package var routing: RoutingProperties {
+        var result = RoutingProperties()
+        result.hashable["correlation_id"] = decoded.correlationID.map { .text($0) }
+        result.hashable["message_id"] = decoded.messageID.map { .text($0) }
+        result.hashable["timestamp"] = decoded.timestamp.map { .timestamp($0) }
+        return result
+    }
 
     /// Routing keys in the value of a `CC` or `BCC` header. Skips texts over 255 bytes, the maximum for a routing key.
     private static func keys(in list: [FieldValue]) -> [ByteString] {

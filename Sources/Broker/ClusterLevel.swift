@@ -59,6 +59,7 @@ extension Command {
             case .quotas: .quotas
             case .queues(.update(let update)) where update.steps.contains(where: { $0.priorities != nil }):
                 .transactionsV2
+            case .routing(.declare(let exchange)): exchange.type.level
             case .queues, .routing: .queues
             }
         return needed > level ? .levelTooLow(needed: needed, current: level) : nil

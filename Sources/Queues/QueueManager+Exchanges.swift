@@ -10,6 +10,7 @@ extension QueueManager {
         let name = new.name
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             if name.name.isEmpty { throw .defaultExchange }
+            if let error = Command.routing(.declare(new)).refusal(at: context.broker.level) { throw .broker(error) }
             var new = new
             new.arguments = try validated(new.arguments, of: .exchange(name))
             let existing = context.broker.routing[name]
@@ -63,9 +64,7 @@ extension QueueManager {
         log.perform(on: [source, source.sibling(request.destination)], reply) { [self] () throws(QueueError) in
             let exchange = try registry.existing(exchange: source)
             let binding = try makeBinding(for: request, by: client)
-            if exchange.type == .headers, let error = binding.invalidMatchArgument {
-                throw .invalidArgument(.exchange(source), error)
-            }
+            if let error = exchange.invalidArgument(of: binding) { throw .invalidArgument(.exchange(source), error) }
             if context.broker.routing.bindings.contains(binding, from: source) { return reply(.success(())) }
             let payer = context.broker.payer(for: binding, from: source) ?? ""
             try requireMemory(binding.memoryBytes, in: context.broker.routing.usage, for: payer)

@@ -4,6 +4,7 @@ import HoldfastRecords
 /// Rule by which an exchange chooses bindings (AMQP 0-9-1, section 3.1.3).
 package enum ExchangeType: UInt8, CaseIterable, Sendable, BinaryCodable {
     case direct, fanout, topic, headers
+    case consistentHash
 
     package var name: String {
         switch self {
@@ -11,8 +12,12 @@ package enum ExchangeType: UInt8, CaseIterable, Sendable, BinaryCodable {
         case .fanout: "fanout"
         case .topic: "topic"
         case .headers: "headers"
+        case .consistentHash: "x-consistent-hash"
         }
     }
+
+    /// Lowest cluster level that has this type.
+    package var level: ClusterLevel { rawValue > Self.headers.rawValue ? .policies : .queues }
 }
 
 /// An exchange as a client has declared it (AMQP 0-9-1, `exchange.declare`).
@@ -34,7 +39,8 @@ package struct ExchangeDeclaration: Equatable, Sendable {
     package var isInternal: Bool
     /// Exchange that gets the messages for which this one has no binding.
     package private(set) var alternate: ByteString?
-    private var owned: OwnedArguments
+    private(set) var typeArguments: ExchangeTypeArguments?
+    private var owned: OwnedArguments { didSet { typeArguments = ExchangeTypeArguments(type, arguments) } }
 
     package init(
         name: QueueName, type: ExchangeType, isDurable: Bool, isAutoDelete: Bool, isInternal: Bool,
@@ -47,6 +53,7 @@ package struct ExchangeDeclaration: Equatable, Sendable {
         self.isInternal = isInternal
         alternate = arguments[Self.alternateArgument]?.text
         owned = OwnedArguments(arguments, owner: owner)
+        typeArguments = ExchangeTypeArguments(type, arguments)
     }
 
     /// Declaration of one of the `standard` exchanges; nil for other names.
@@ -71,7 +78,7 @@ package struct ExchangeDeclaration: Equatable, Sendable {
     package var invalidArgument: InvalidArgumentError? {
         do throws(InvalidArgumentError) {
             for field in arguments.fields where field.name == Self.alternateArgument { _ = try field.shortText() }
-            return nil
+            return typeArguments?.invalid
         } catch {
             return error
         }
@@ -90,6 +97,7 @@ extension ExchangeDeclaration: BinaryCodable {
         isAutoDelete = try reader.read()
         isInternal = try reader.read()
         owned = try reader.read()
+        typeArguments = ExchangeTypeArguments(type, arguments)
         alternate = owned.packed.table[Self.alternateArgument]?.text
     }
 }

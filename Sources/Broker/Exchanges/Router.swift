@@ -45,7 +45,7 @@ package struct Router: Sendable {
     /// Follows bindings and alternate exchanges from `first`. Each exchange is visited once, so a cycle does no harm.
     package mutating func route(
         from first: ExchangeDeclaration, keys: [ByteString], headers: @autoclosure () -> FieldTable?,
-        _ table: RoutingTable
+        properties: @autoclosure () -> RoutingProperties? = nil, _ table: RoutingTable
     ) -> Targets {
         if changedAt != table.changedAt {
             changedAt = table.changedAt
@@ -54,17 +54,19 @@ package struct Router: Sendable {
         var targets = Targets()
         var search = BindingSearch(maximumSteps: maximumSteps)
         var prepared: MessageHeaders?
+        var known: RoutingProperties?
         var visited: Set<ByteString> = []
         var waiting: [ByteString] = []
         var next: ExchangeDeclaration? = first
         while let exchange = next, !search.isOverBudget {
-            if exchange.type == .headers, prepared == nil {
+            if exchange.typeArguments?.hashed != nil, known == nil { known = properties() ?? RoutingProperties() }
+            if exchange.type == .headers || exchange.typeArguments?.hashesHeader == true, prepared == nil {
                 let headers = headers()
                 prepared = MessageHeaders(headers)
                 search.steps += headers?.fields.count ?? 0
             }
             search.found.removeAll(keepingCapacity: true)
-            find(in: exchange, keys, prepared, table, &search)
+            find(in: exchange, keys, prepared, known, table, &search)
             if !deleting.isEmpty { search.found.removeAll(where: isDeleting) }
             if search.found.isEmpty, let alternate = exchange.alternate { search.found.append(.exchange(alternate)) }
             for destination in search.found {
@@ -89,14 +91,20 @@ package struct Router: Sendable {
     }
 
     private mutating func find(
-        in exchange: ExchangeDeclaration, _ keys: [ByteString], _ headers: MessageHeaders?, _ table: RoutingTable,
-        _ search: inout BindingSearch
+        in exchange: ExchangeDeclaration, _ keys: [ByteString], _ headers: MessageHeaders?,
+        _ properties: RoutingProperties?, _ table: RoutingTable, _ search: inout BindingSearch
     ) {
         guard let source = table.bindings.endpointOfExchange[exchange.name] else { return }
         switch exchange.type {
         case .fanout: table.bindings.findAll(from: source, &search)
         case .headers: table.bindings.find(headers: headers ?? .init(nil), from: source, &search)
         case .direct: for key in keys { table.bindings.find(key: key, from: source, &search) }
+        case .consistentHash:
+            var value = keys.first.map(FieldValue.text)
+            if let arguments = exchange.typeArguments, let name = arguments.hashed {
+                value = arguments.hashesHeader ? headers?.valueOfName[name] : properties?.hashable[name]
+            }
+            table.bindings.find(hashOf: value ?? .void, from: source, deleting: deleting, &search)
         case .topic:
             for key in keys where !search.isOverBudget {
                 find(CacheKey(exchange: exchange.name, key: key), from: source, table, &search)

@@ -146,7 +146,7 @@ extension FieldValue {
     /// byte array with the same bytes. But no integer equals a floating-point number.
     package func isEquivalent(to other: FieldValue) -> Bool { normalized == other.normalized }
 
-    private var normalized: FieldValue {
+    var normalized: FieldValue {
         switch self {
         case .bytes(let bytes): return .text(bytes)
         case .float(let bits):

@@ -28,7 +28,8 @@ extension Command {
     static let exchangeDeclare = Command(
         "exchange declare", "create a durable exchange, unless it exists",
         flags: [
-            exchangeFlag, Flag("type", "direct|fanout|topic|headers", "how it routes", default: "direct"),
+            exchangeFlag,
+            Flag("type", "TYPE", "direct, fanout, topic, headers or x-consistent-hash", default: "direct"),
             Flag(switch: "internal", "only other exchanges may send to it"), .argument,
         ] + exchangeFlags
     ) { arguments throws(CommandError) in

@@ -158,8 +158,8 @@ final class DeadLetterMover {
         if let exchange, context.environment.policy?.isDenied(queue.user, exchange: exchange.name) == true {
             return ([], .denied)
         }
-        let (keys, headers) = (letter.keys + letter.history.hiddenKeys, letter.properties.headers)
-        let found = router.targets(of: exchange, keys: keys, headers: headers, host: queue.name.host) {
+        let keys = letter.keys + letter.history.hiddenKeys
+        let found = router.targets(of: exchange, keys: keys, properties: letter.properties, host: queue.name.host) {
             !letter.history.keysAreDenied && context.mayWrite(queue.user, to: $0)
         }
         guard let found, letter.history.visited.count <= Self.maximumHops else { return ([], .tooCostly) }

@@ -21,7 +21,7 @@ final class MessageRouter {
         let exchange = name.name.isEmpty ? nil : try registry.existing(exchange: name)
         if exchange?.isInternal == true { throw .internalExchange(name) }
         let keys = given.allKeys
-        let found = targets(of: exchange, keys: keys, headers: headers(of: given.message), host: host) {
+        let found = targets(of: exchange, keys: keys, properties: properties(of: given.message), host: host) {
             publisher?.mayWrite(to: $0) ?? true
         }
         guard let found else { throw .tooCostlyToRoute(maximumQueues: context.settings.maximumQueuesPerMessage) }
@@ -46,14 +46,14 @@ final class MessageRouter {
         return bytes > limit ? .tooCostlyToKeep(bytes: bytes, limit: limit) : nil
     }
 
-    /// Decodes the headers for a headers exchange. Invalid properties, which no gateway accepts, have no headers.
-    private func headers(of message: QueueMessage) -> FieldTable? {
+    /// Decodes the properties for an exchange that needs them; nil for invalid ones, which no gateway accepts.
+    func properties(of message: QueueMessage) -> (any ProtocolProperties)? {
         let format = context.environment.format
         guard case .success(let properties) = Result(catching: { try format.init(message.properties) }) else {
             return nil
         }
         context.charge(Steps.coding(properties.attributes, bytes: message.properties.count))
-        return properties.headers
+        return properties
     }
 
     /// Encodes the `MessageHistory` that is needed if the message becomes a dead letter. Returns nil if none is needed.
@@ -81,11 +81,13 @@ final class MessageRouter {
     /// this for the sender. If the default exchange is reached as an alternate exchange, the first exchange's owner
     /// needs the right, too. `isDenied` is true if a queue was left out for lack of rights.
     func targets(
-        of exchange: ExchangeDeclaration?, keys: [ByteString], headers: @autoclosure () -> FieldTable?,
+        of exchange: ExchangeDeclaration?, keys: [ByteString], properties: @autoclosure () -> (any ProtocolProperties)?,
         host: ByteString, isAllowed: (QueueName) -> Bool
     ) -> (queues: [QueueID], isDenied: Bool)? {
         let found = exchange.map {
-            registry.router.route(from: $0, keys: keys, headers: headers(), context.broker.routing)
+            registry.router.route(
+                from: $0, keys: keys, headers: properties()?.headers, properties: properties()?.routing,
+                context.broker.routing)
         }
         var (queues, steps, isDenied) = (found?.queues ?? [], found?.steps ?? 0, false)
         defer { context.charge(steps) }

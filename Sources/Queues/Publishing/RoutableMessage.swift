@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 
@@ -31,6 +32,7 @@ package protocol ProtocolProperties {
     var attributes: MessageAttributes { get }
     var recordKey: ByteSlice? { get }
     var headers: FieldTable? { get }
+    var routing: RoutingProperties { get }
     /// Additional routing keys, such as those of AMQP's header `CC`; nil if the publisher gave none.
     var extraRoutingKeys: [ByteString]? { get }
 
