@@ -8,6 +8,7 @@ import HoldfastRecords
 /// ("Sender-selected Distribution"), and `x-death` ("Dead Letter Exchanges"). It needs no listener and no session.
 package struct AMQPProperties: ProtocolProperties {
     private static let deathsHeader: ByteString = "x-death"
+    private static let delayHeader: ByteString = "x-delay"
     private static let unroutedHeader: ByteString = "x-dlq-reason"
     /// Maximum number of routing keys in the header `CC` or `BCC`.
     private static let maximumKeys = 1_000
@@ -30,7 +31,32 @@ package struct AMQPProperties: ProtocolProperties {
         result.hashable["correlation_id"] = decoded.correlationID.map { .text($0) }
         result.hashable["message_id"] = decoded.messageID.map { .text($0) }
         result.hashable["timestamp"] = decoded.timestamp.map { .timestamp($0) }
+        result.delay = delay
         return result
+    }
+
+    /// The header `x-delay`, in milliseconds; 0 if it is no number. Clients also send fractions and texts.
+    private var delay: Int64 {
+        let number: Double? =
+            switch decoded.headers?[Self.delayHeader] {
+            case .float(let bits): Double(Float(bitPattern: bits))
+            case .double(let bits): Double(bitPattern: bits)
+            case .text(let text), .bytes(let text): Int64(text.description).map { Double($0) }
+            case let other: other?.integer.map { Double($0) }
+            }
+        guard let number, number > 0 else { return 0 }
+        return Int64(exactly: number.rounded(.up)) ?? .max
+    }
+
+    /// Negates `x-delay`, as RabbitMQ's plugin does. Removes it if the new value does not fit.
+    package mutating func endDelay() {
+        let negated = -delay
+        var value = FieldValue.int64(negated)
+        if case .int32 = decoded.headers?[Self.delayHeader] { value = .int32(Int32(clamping: negated)) }
+        decoded.headers?[Self.delayHeader] = value
+        if encodeIfFitting() { return }
+        decoded.headers?[Self.delayHeader] = nil
+        encodeIfFitting()
     }
 
     /// Routing keys in the value of a `CC` or `BCC` header. Skips texts over 255 bytes, the maximum for a routing key.

@@ -57,6 +57,7 @@ extension BrokerState {
         case .configuration(let command): apply(command)
         case .clock(let command): apply(command)
         case .queues(let command): apply(command, &changes)
+        case .routing(.declare(let exchange)) where exchange.type == .delayed: declare(delayed: exchange)
         case .routing(let command): routing.apply(command, directory, index: appliedIndex)
         }
     }

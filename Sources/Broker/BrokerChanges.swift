@@ -77,6 +77,8 @@ extension Command {
     /// Parts of the state that the command may change. Changes of single partitions are not included.
     var changedParts: BrokerChanges.Parts {
         switch self {
+        // A delayed exchange brings internal queues.
+        case .routing(.declare(let exchange)) where exchange.type == .delayed: .topics
         case .records, .producers, .clock, .queues(.update), .queues(.declareExclusive), .routing: []
         case .queues(.declare), .queues(.declareInternal): .topics
         case .topics: [.topics, .offsets]

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
@@ -21,6 +22,8 @@ package final class QueueEnvironment: QueueServiceFactory {
     package var maximumAttemptRanges = 500_000
     var waitingEvents = WaitingEvents()
     var refusingTopics: [RefusingTopic] = []
+    /// Delayed exchange that has postponed a due message, and the time by which that message has been tried again.
+    package internal(set) var postponingExchange: (name: QueueName, reason: UnroutedReason, until: Instant)?
 
     package init(clock: any Clock, entropy: any Entropy, format: any ProtocolProperties.Type) {
         (self.clock, self.entropy, self.format) = (clock, entropy, format)

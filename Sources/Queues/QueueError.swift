@@ -56,6 +56,7 @@ package enum QueueError: Error, Equatable, Sendable {
     case tooManyExclusiveQueues(limit: Int)
     case tooCostlyToRoute(maximumQueues: Int)
     case copiesTooLarge(bytes: Int, limit: Int)
+    case excessiveDelay
     case tooCostlyToKeep(bytes: Int, limit: Int)
     case transactionTooLarge(bytes: Int, limit: Int)
     case tooManyMessagesInTransaction(limit: Int)
@@ -108,6 +109,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .tooCostlyToRoute(let limit):
             "the message is too costly to route: it meets too many bindings, or over \(limit) queues"
         case .copiesTooLarge(let bytes, let limit): "the copies of this message take \(bytes) bytes, more than \(limit)"
+        case .excessiveDelay: "a message may wait for one year, in \(DelayedCopies.maximumExchanges) delayed exchanges"
         case .tooCostlyToKeep(let bytes, let limit):
             "the copies of this message with a TTL, a byte limit or a dead-letter exchange take \(bytes) bytes, "
                 + "more than \(limit)"

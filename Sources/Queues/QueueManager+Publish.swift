@@ -74,7 +74,7 @@ extension QueueManager {
         return publications.map { given in
             var publication = given
             publication?.queues.removeAll { registry.queue($0) == nil || router.isBeingDeleted($0) }
-            return publication?.queues.isEmpty == true ? nil : publication
+            return publication?.isUnroutable == true ? nil : publication
         }
     }
 
@@ -97,7 +97,7 @@ extension QueueManager {
         let (maximumBytes, maximumQueues) =
             (context.settings.maximumQueueEntryBytes, context.settings.maximumQueuesPerMessage / 2)
         if bytes > maximumBytes { throw .transactionTooLarge(bytes: bytes, limit: maximumBytes) }
-        try requireFitting(copies: publications.reduce(0) { $0 + $1.queues.count })
+        try requireFitting(copies: publications.reduce(0) { $0 + $1.copyCount })
         let (repeats, ids) = RepeatFilter.apply(to: &publications, context)
         var added: [QueueID: MessageCount] = [:]
         for publication in publications {

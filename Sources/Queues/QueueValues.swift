@@ -135,7 +135,7 @@ package struct Publication: Sendable {
     /// Size in bytes below which a copy costs about as much as a reference to a shared batch.
     private static let smallBytes = 512
 
-    /// Target queues; empty if the message is unroutable.
+    /// Target queues; empty if the message is unroutable, or only delayed.
     package var queues: [QueueID]
     var message: QueueMessage
     /// Key of the message's record.
@@ -147,6 +147,7 @@ package struct Publication: Sendable {
     let priority: UInt8?
     /// Whether the cluster level allows the queues to share one stored copy.
     var mayShare = false
+    var delayed: DelayedCopies?
 
     init(_ message: QueueMessage, _ attributes: MessageAttributes, key: ByteSlice?, to queues: [QueueID]) {
         self.queues = queues
@@ -159,6 +160,12 @@ package struct Publication: Sendable {
     /// Exchange to which the message was published.
     package var exchange: ByteString { message.exchange }
 
+    package var isUnroutable: Bool { queues.isEmpty && delayed == nil }
+    /// Memory of the message's routes, in bytes.
+    package var routeBytes: Int { 8 * queues.count + (delayed?.headerBytes ?? 0) }
+    var copyCount: Int { queues.count + (delayed?.envelopes.count ?? 0) }
+    private var delayedBytes: Int { delayed.map { size * $0.envelopes.count + $0.headerBytes } ?? 0 }
+
     /// Approximate size of one copy, in bytes.
     package var size: Int {
         message.body.count + message.properties.count + message.exchange.count + message.routingKey.count
@@ -166,7 +173,7 @@ package struct Publication: Sendable {
     }
 
     /// Size that counts for quotas, in bytes. Each queue counts in full: it reads and delivers the message by itself.
-    package var chargedBytes: Int { size * queues.count }
+    package var chargedBytes: Int { size * queues.count + delayedBytes }
 
     var isShared: Bool { mayShare && queues.count > 1 }
     /// Whether the message may be copied even if `isShared`, to keep the batches of its queues whole.
@@ -174,6 +181,6 @@ package struct Publication: Sendable {
 
     /// Approximate size in the log for all queues together, in bytes. A small message may need less.
     package var byteCount: Int {
-        isShared && !isSmall ? size + Self.overhead * (queues.count - 1) : size * queues.count
+        delayedBytes + (isShared && !isSmall ? size + Self.overhead * (queues.count - 1) : size * queues.count)
     }
 }

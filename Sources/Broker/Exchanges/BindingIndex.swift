@@ -157,7 +157,7 @@ package struct BindingIndex: Sendable {
             case .queue(let id): id
             case .exchange(let name): register(exchange.name.sibling(name))
             }
-        let anchors = exchange.type == .headers ? anchors(for: HeadersRule(binding.arguments), from: source) : []
+        let anchors = exchange.routingType == .headers ? anchors(for: HeadersRule(binding.arguments), from: source) : []
         lastNumber += 1
         let entry = Entry(
             exchange, binding, from: source, to: target, anchors: anchors, number: lastNumber, payer: payer)

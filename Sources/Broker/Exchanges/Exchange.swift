@@ -5,6 +5,8 @@ import HoldfastRecords
 package enum ExchangeType: UInt8, CaseIterable, Sendable, BinaryCodable {
     case direct, fanout, topic, headers
     case consistentHash
+    /// Keeps a message for its `RoutingProperties.delay`, and then routes it like the type in `x-delayed-type`.
+    case delayed
 
     package var name: String {
         switch self {
@@ -13,6 +15,7 @@ package enum ExchangeType: UInt8, CaseIterable, Sendable, BinaryCodable {
         case .topic: "topic"
         case .headers: "headers"
         case .consistentHash: "x-consistent-hash"
+        case .delayed: "x-delayed-message"
         }
     }
 

@@ -5,6 +5,8 @@ import HoldfastRecords
 package struct RoutingProperties {
     /// Values that `hash-property` can name.
     package var hashable = FieldTable()
+    /// Time for which a delayed exchange keeps the message, in milliseconds. Only a positive value has an effect.
+    package var delay: Int64 = 0
 
     package init() {}
 }
@@ -14,18 +16,27 @@ struct ExchangeTypeArguments: Equatable, Sendable {
     /// Header or property that is hashed in place of the routing key.
     private(set) var hashed: ByteString?
     private(set) var hashesHeader = false
+    fileprivate var routingType: ExchangeType
     /// At most one error, in an array so that the declarations of other exchanges stay small.
     private var errors: [InvalidArgumentError] = []
 
     /// Parses the arguments; nil for a standard type.
     init?(_ type: ExchangeType, _ arguments: @autoclosure () -> FieldTable) {
         guard type.level == .policies else { return nil }
+        routingType = type
         do { try parse(arguments()) } catch { errors = [error] }
     }
 
     var invalid: InvalidArgumentError? { errors.first }
 
     private mutating func parse(_ arguments: FieldTable) throws(InvalidArgumentError) {
+        if routingType == .delayed {
+            let types = ExchangeType.allCases.filter { $0 != .delayed }
+            let field = FieldTable.Field(name: "x-delayed-type", value: arguments["x-delayed-type"] ?? .void)
+            let name = try field.choice(of: types.map(\.name))
+            routingType = types.first { $0.name == name } ?? routingType
+        }
+        guard routingType == .consistentHash else { return }
         for field in arguments.fields where field.name == "hash-header" || field.name == "hash-property" {
             guard hashed == nil else { throw field.invalid(expected: "only one of hash-header and hash-property") }
             (hashed, hashesHeader) = (try field.shortText(), field.name == "hash-header")
@@ -35,10 +46,13 @@ struct ExchangeTypeArguments: Equatable, Sendable {
 }
 
 extension ExchangeDeclaration {
+    /// Rule by which the exchange chooses bindings.
+    var routingType: ExchangeType { typeArguments?.routingType ?? type }
+
     /// Reason why this exchange cannot use a binding; nil if it can.
     package func invalidArgument(of binding: Binding) -> InvalidArgumentError? {
-        if type == .headers { return binding.invalidMatchArgument }
-        guard type == .consistentHash, binding.weight == nil else { return nil }
+        if routingType == .headers { return binding.invalidMatchArgument }
+        guard routingType == .consistentHash, binding.weight == nil else { return nil }
         return InvalidArgumentError(argument: "routing_key", expected: "a weight from 1 to \(UInt32.max)")
     }
 }

@@ -10,6 +10,9 @@ package struct Router: Sendable {
         /// Owners of the exchanges whose alternate exchange is the default exchange, and that have passed the message
         /// to it. If there are any, the caller must also route to the queues that the routing keys name.
         package var ownersUsingDefault: [ByteString] = []
+        /// Delayed exchanges that route the message after `delay` milliseconds.
+        package var delaying: [QueueName] = []
+        package var delay: Int64 = 0
         /// Cost of the routing. A step is about a tenth of a microsecond.
         package var steps = 0
         /// Whether routing was stopped because it needed too many steps. The lists are then incomplete.
@@ -45,7 +48,7 @@ package struct Router: Sendable {
     /// Follows bindings and alternate exchanges from `first`. Each exchange is visited once, so a cycle does no harm.
     package mutating func route(
         from first: ExchangeDeclaration, keys: [ByteString], headers: @autoclosure () -> FieldTable?,
-        properties: @autoclosure () -> RoutingProperties? = nil, _ table: RoutingTable
+        properties: @autoclosure () -> RoutingProperties = .init(), _ table: RoutingTable
     ) -> Targets {
         if changedAt != table.changedAt {
             changedAt = table.changedAt
@@ -59,8 +62,15 @@ package struct Router: Sendable {
         var waiting: [ByteString] = []
         var next: ExchangeDeclaration? = first
         while let exchange = next, !search.isOverBudget {
-            if exchange.typeArguments?.hashed != nil, known == nil { known = properties() ?? RoutingProperties() }
-            if exchange.type == .headers || exchange.typeArguments?.hashesHeader == true, prepared == nil {
+            next = nil
+            defer { while next == nil, let name = waiting.popLast() { next = table[first.name.sibling(name)] } }
+            if exchange.type == .delayed || exchange.typeArguments?.hashed != nil, known == nil { known = properties() }
+            if exchange.type == .delayed, let delay = known?.delay, delay > 0 {
+                targets.delaying.append(exchange.name)
+                targets.delay = delay
+                continue
+            }
+            if exchange.routingType == .headers || exchange.typeArguments?.hashesHeader == true, prepared == nil {
                 let headers = headers()
                 prepared = MessageHeaders(headers)
                 search.steps += headers?.fields.count ?? 0
@@ -78,8 +88,6 @@ package struct Router: Sendable {
                     if name != first.name.name, visited.insert(name).inserted { waiting.append(name) }
                 }
             }
-            next = nil
-            while next == nil, let name = waiting.popLast() { next = table[first.name.sibling(name)] }
         }
         (targets.steps, targets.isOverBudget) = (search.steps, search.isOverBudget)
         if !search.isOverBudget { targets.queues.sortUniquely() }
@@ -95,7 +103,8 @@ package struct Router: Sendable {
         _ properties: RoutingProperties?, _ table: RoutingTable, _ search: inout BindingSearch
     ) {
         guard let source = table.bindings.endpointOfExchange[exchange.name] else { return }
-        switch exchange.type {
+        switch exchange.routingType {
+        case .delayed: break
         case .fanout: table.bindings.findAll(from: source, &search)
         case .headers: table.bindings.find(headers: headers ?? .init(nil), from: source, &search)
         case .direct: for key in keys { table.bindings.find(key: key, from: source, &search) }

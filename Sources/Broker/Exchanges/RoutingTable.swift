@@ -12,7 +12,7 @@ package struct RoutingTable: Sendable {
     private(set) var exchanges = ChunkedArray<ExchangeDeclaration>()
     package private(set) var bindings = BindingIndex()
     /// Log index of the last change.
-    private(set) var changedAt: UInt64 = 0
+    package private(set) var changedAt: UInt64 = 0
 
     /// Memory of exchanges and bindings, by the user to whom it is charged.
     package var usage: SharedUsage<ByteString> { bindings.usage }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension BrokerState {
     mutating func apply(_ command: QueueCommand, _ changes: inout BrokerChanges) -> ApplyResult {
         switch command {
@@ -17,6 +19,19 @@ extension BrokerState {
             for change in update.sessions { sessions.apply(change) }
             return .produced(rejected: rejected)
         }
+    }
+
+    /// Creates a delayed exchange, and all missing delay queues. So a publish never has to wait for its delay queue.
+    mutating func declare(delayed exchange: ExchangeDeclaration) -> ApplyResult {
+        for name in Self.delayQueues {
+            if case .refused(let error) = directory.declareInternal(name) { return .refused(error) }
+        }
+        return routing.apply(.declare(exchange), directory, index: appliedIndex)
+    }
+
+    /// All results of `InternalQueueName.delay`.
+    private static let delayQueues = [(59, TimeUnit.seconds), (59, .minutes), (24, .hours)].flatMap { count, unit in
+        (1...count).map { ByteString("delay-\($0.converted(from: unit, to: .seconds))") }
     }
 
     private func hasTaken(_ topic: UInt32, _ refusing: Set<UInt32>) -> Bool {

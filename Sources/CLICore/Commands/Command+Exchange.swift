@@ -29,7 +29,9 @@ extension Command {
         "exchange declare", "create a durable exchange, unless it exists",
         flags: [
             exchangeFlag,
-            Flag("type", "TYPE", "direct, fanout, topic, headers or x-consistent-hash", default: "direct"),
+            Flag(
+                "type", "TYPE", "direct, fanout, topic, headers, x-consistent-hash or x-delayed-message",
+                default: "direct"),
             Flag(switch: "internal", "only other exchanges may send to it"), .argument,
         ] + exchangeFlags
     ) { arguments throws(CommandError) in

@@ -26,6 +26,7 @@ struct DeadLetter {
     private(set) var keys: [ByteString]
     /// Whether the properties include the last `DeadLetterEvent`. False if they would have become too large.
     private(set) var isAnnotated = true
+    var delayed: DelayedCopies?
 
     /// Decodes a stored or published message. `message` and `history` were decoded once before, so they must be valid.
     init(_ message: QueueMessage, history stored: ByteSlice?, format: any ProtocolProperties.Type) {
@@ -85,7 +86,7 @@ struct DeadLetter {
 
     func publication(to queues: [QueueID]) -> Publication {
         var publication = Publication(message, properties.attributes, key: properties.recordKey, to: queues)
-        publication.history = history.encode()
+        (publication.history, publication.delayed) = (history.encode(), delayed)
         return publication
     }
 }

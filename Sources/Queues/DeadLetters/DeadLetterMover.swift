@@ -127,8 +127,10 @@ final class DeadLetterMover {
             letter.history.keysAreDenied = !context.mayWrite(queue.user, to: queue.name.sibling(key))
         }
         var (targets, unrouted) = ([LeaderQueue](), isConverted ? UnroutedReason.headersTooLarge : .unreadable)
-        if reason != .undeliverable, letter.isAnnotated { (targets, unrouted) = route(letter, of: queue, reason) }
-        guard targets.isEmpty else { return admit(letter, of: queue, to: targets, nil) }
+        if reason != .undeliverable, letter.isAnnotated { (targets, unrouted) = route(&letter, of: queue, reason) }
+        let awaitsRoom = unrouted == .targetFull && reason.isLimit && queue.settings.isAtLeastOnce
+        if targets.isEmpty, unrouted == .tooCostly || awaitsRoom { letter.delayed = nil }
+        guard targets.isEmpty, letter.delayed == nil else { return admit(letter, of: queue, to: targets, nil) }
         if reason.isLimit {
             switch (unrouted, queue.settings.isAtLeastOnce) {
             case (.missingExchange, true), (.noRoute, true), (.targetFull, true): return .wait(unrouted)
@@ -150,7 +152,7 @@ final class DeadLetterMover {
 
     /// Finds the queues that accept a dead letter. If the list is empty, the `UnroutedReason` says why.
     private func route(
-        _ letter: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason
+        _ letter: inout DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason
     ) -> ([LeaderQueue], UnroutedReason) {
         guard let name = queue.settings.deadLetterExchange else { return ([], .noExchange) }
         let exchange = context.broker.routing[queue.name.sibling(name)]
@@ -163,6 +165,17 @@ final class DeadLetterMover {
             !letter.history.keysAreDenied && context.mayWrite(queue.user, to: $0)
         }
         guard let found, letter.history.visited.count <= Self.maximumHops else { return ([], .tooCostly) }
+        if !found.delaying.isEmpty {
+            var history = letter.history
+            if history.payer.isEmpty { history.payer = queue.user }
+            context.charge(Steps.request * keys.count)
+            for key in keys where !context.mayWrite(queue.user, to: queue.name.sibling(key)) {
+                history.keysAreDenied = true
+            }
+            letter.delayed = DelayedCopies(found.delaying, delay: found.delay, history, context)
+            let bytes = address(letter, to: found.queues.compactMap(registry.queue)).byteCount
+            if letter.delayed == nil || bytes > context.settings.maximumQueueEntryBytes { return ([], .tooCostly) }
+        }
         if found.queues.isEmpty { return ([], found.isDenied ? .denied : .noRoute) }
         // All dead letters that descend from one message share the limits of one publish. Otherwise, 11 full queues
         // that dead-letter to each other would make 40 million copies.

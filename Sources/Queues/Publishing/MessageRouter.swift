@@ -27,6 +27,11 @@ final class MessageRouter {
         guard let found else { throw .tooCostlyToRoute(maximumQueues: context.settings.maximumQueuesPerMessage) }
         var publication = Publication(given.message, given.attributes, key: given.recordKey, to: found.queues)
         publication.history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host, for: found.queues)
+        if !found.delaying.isEmpty {
+            let history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host)
+            publication.delayed = DelayedCopies(found.delaying, delay: found.delay, history, context)
+            if publication.delayed == nil { throw .excessiveDelay }
+        }
         publication.mayShare = context.broker.level >= .sharedBatches
         let limit = context.settings.maximumQueueEntryBytes
         if publication.byteCount > limit { throw .copiesTooLarge(bytes: publication.byteCount, limit: limit) }
@@ -47,7 +52,7 @@ final class MessageRouter {
     }
 
     /// Decodes the properties for an exchange that needs them; nil for invalid ones, which no gateway accepts.
-    func properties(of message: QueueMessage) -> (any ProtocolProperties)? {
+    private func properties(of message: QueueMessage) -> (any ProtocolProperties)? {
         let format = context.environment.format
         guard case .success(let properties) = Result(catching: { try format.init(message.properties) }) else {
             return nil
@@ -64,14 +69,22 @@ final class MessageRouter {
         guard publisher != nil || targets.count > 1 || !hidden.isEmpty else { return nil }
         let copies = targets.count { registry.queue($0)?.settings.deadLetterExchange != nil }
         guard copies > 0 else { return nil }
+        var history = history(of: publisher, keys, hidden: hidden, host: host)
+        history.copies = UInt32(copies)
+        return history == MessageHistory() ? nil : history.encode()
+    }
+
+    private func history(
+        of publisher: (any Publisher)?, _ keys: [ByteString], hidden: [ByteString], host: ByteString
+    ) -> MessageHistory {
         var history = MessageHistory()
-        (history.copies, history.hiddenKeys) = (UInt32(copies), hidden)
+        history.hiddenKeys = hidden
         if let publisher {
             context.charge(Steps.request * keys.count)
             history.payer = publisher.payer ?? ""
             history.keysAreDenied = !keys.allSatisfy { publisher.mayWrite(to: QueueName(host: host, name: $0)) }
         }
-        return history == MessageHistory() ? nil : history.encode()
+        return history
     }
 
     /// Routes a message through `exchange`, or through the default exchange if that is nil. Returns the target queues;
@@ -83,10 +96,10 @@ final class MessageRouter {
     func targets(
         of exchange: ExchangeDeclaration?, keys: [ByteString], properties: @autoclosure () -> (any ProtocolProperties)?,
         host: ByteString, isAllowed: (QueueName) -> Bool
-    ) -> (queues: [QueueID], isDenied: Bool)? {
+    ) -> (queues: [QueueID], isDenied: Bool, delaying: [QueueName], delay: Int64)? {
         let found = exchange.map {
             registry.router.route(
-                from: $0, keys: keys, headers: properties()?.headers, properties: properties()?.routing,
+                from: $0, keys: keys, headers: properties()?.headers, properties: properties()?.routing ?? .init(),
                 context.broker.routing)
         }
         var (queues, steps, isDenied) = (found?.queues ?? [], found?.steps ?? 0, false)
@@ -104,7 +117,8 @@ final class MessageRouter {
             }
             queues.sortUniquely()
         }
-        return queues.count > context.settings.maximumQueuesPerMessage ? nil : (queues, isDenied)
+        if queues.count > context.settings.maximumQueuesPerMessage { return nil }
+        return (queues, isDenied, found?.delaying ?? [], found?.delay ?? 0)
     }
 
     func isBeingDeleted(_ id: QueueID) -> Bool {

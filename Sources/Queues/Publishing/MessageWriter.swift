@@ -106,10 +106,23 @@ final class MessageWriter {
         log.append(publication, headers: copies.headers, id: id, to: queue) { arrivalTime }
     }
 
-    /// Stores the copy that the message's queues share.
+    /// Stores the copy that the message's queues share, and the copies of delayed exchanges.
     func finish(_ publication: Publication, _ copies: Copies) {
+        if let delayed = publication.delayed { store(publication, delayed) }
         if copies.targets.isEmpty { return }
         log.append(publication, headers: copies.headers, to: copies.targets) { arrivalTime }
+    }
+
+    private func store(_ publication: Publication, _ delayed: DelayedCopies) {
+        let header = RecordHeader(name: QueueMessage.envelopeHeader, value: publication.message.envelope)
+        for envelope in delayed.envelopes {
+            // A late timestamp only delays the message, so the leader's own clock counts, too.
+            let record = Record(
+                offset: 0, timestamp: max(arrivalTime, context.wallMilliseconds), key: nil,
+                value: publication.message.body, headers: [header, delayed.history, envelope])
+            context.charge(Steps.queue + Steps.copying(record.sizeInBatch))
+            log.append(record, id: nil, to: delayed.queue)
+        }
     }
 
     // MARK: Moving
@@ -120,7 +133,9 @@ final class MessageWriter {
     {
         log.ensureCapacity(for: publication.byteCount)
         store(publication)
-        log.settle(moved: queue.summary(of: stored), in: queue, to: publication.queues.map { UInt32($0) }, reason)
+        var targets = publication.queues.map { UInt32($0) }
+        if let delayed = publication.delayed { targets.append(delayed.queue.topic) }
+        log.settle(moved: queue.summary(of: stored), in: queue, to: targets, reason)
     }
 
     /// Appends a record to a partition of an ordinary topic, and settles a message in the same entry. Throws, and

@@ -40,6 +40,8 @@ package protocol ProtocolProperties {
     mutating func record(_ event: DeadLetterEvent) -> Bool
     /// Adds a header that says why the message goes to `dlq.<queue>`, unless the headers would be too large.
     mutating func record(_ reason: UnroutedReason)
+    /// Records that the message has waited, so that no exchange delays it again.
+    mutating func endDelay()
     /// Fills in the header with which a spool asks which earlier messages of its transaction have reached no queue.
     mutating func record(unrouted: [Bool])
 

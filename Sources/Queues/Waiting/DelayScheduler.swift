@@ -29,6 +29,7 @@ final class DelayScheduler {
 
     private let context: QueueContext
     private let mover: WaitingMover
+    let exchanges: DelayedExchanges
     private var queues: [DelayQueue] = []
     /// Number of the broker's internal queues that were looked at.
     private var knownCount = 0
@@ -37,7 +38,9 @@ final class DelayScheduler {
     /// Whether a message may have become due, or a read has ended.
     var isDue = false
 
-    init(_ context: QueueContext, _ mover: WaitingMover) { (self.context, self.mover) = (context, mover) }
+    init(_ context: QueueContext, _ mover: WaitingMover, _ exchanges: DelayedExchanges) {
+        (self.context, self.mover, self.exchanges) = (context, mover, exchanges)
+    }
 
     func close() { queues = [] }
 
@@ -117,6 +120,7 @@ final class DelayScheduler {
     }
 
     private func release(_ message: WaitingMessage, of queue: InternalQueue) -> Bool {
+        if let name = message.envelope.exchange { return exchanges.release(message, of: queue, by: name) }
         let result = mover.release(message, of: queue)
         if result == .stored { context.environment.waitingEvents.released += 1 }
         return result != .waiting

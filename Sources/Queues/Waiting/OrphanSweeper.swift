@@ -17,6 +17,8 @@ final class OrphanSweeper {
     private var next: Int64 = 0
     /// Whether a topic may have been deleted since the last sweep began.
     var needsSweep = true
+    /// `RoutingTable.changedAt` when the last sweep began. A later change may have deleted a delayed exchange.
+    private var routingChangedAt: UInt64 = 0
     /// Whether the sweep may be able to go on.
     var isDue = false
 
@@ -28,8 +30,8 @@ final class OrphanSweeper {
         isDue = false
         if !context.areWritesBlocked {
             (remaining, next, needsSweep) = ([], 0, true)
-        } else if remaining.isEmpty, needsSweep {
-            needsSweep = false
+        } else if remaining.isEmpty, needsSweep || routingChangedAt != context.broker.routing.changedAt {
+            (needsSweep, routingChangedAt) = (false, context.broker.routing.changedAt)
             remaining = delays.messages + [InternalQueueName.open, InternalQueueName.parked].compactMap(store.queue)
         }
         if remaining.isEmpty { return reader.evict() }
@@ -46,6 +48,7 @@ final class OrphanSweeper {
             case .pending: return
             case .gap, .invalid, .failed: break
             case .message(let message):
+                delays.exchanges.dropIfOrphaned(message, of: queue)
                 if mover.dropIfOrphaned(offset, of: queue, target: message.envelope.target) {
                     store.recount(message, of: queue)
                 }

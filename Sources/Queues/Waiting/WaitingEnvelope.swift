@@ -55,8 +55,13 @@ package struct WaitingEnvelope: Equatable, Sendable {
 
     private static let headerName = "hf.wait"
 
+    /// Partition that gets the record. With `exchange`, it is the record's first delay queue, which is never deleted.
     let target: PartitionKey
-    let event: Event
+    var event: Event
+    /// Delayed exchange that routes the record, from `ClusterLevel.policies` on.
+    var exchange: QueueName?
+    /// Queues that were full when `exchange` routed the record. The others have their copies.
+    var fullQueues: [QueueID] = []
 
     package init(target: PartitionKey, _ event: Event) { (self.target, self.event) = (target, event) }
 
@@ -95,7 +100,9 @@ package struct WaitingEnvelope: Equatable, Sendable {
 extension WaitingEnvelope: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch event {
-        case .age(let milliseconds, let refusals): writer.write(target, 1 as UInt8, milliseconds, refusals)
+        case .age(let milliseconds, let refusals):
+            writer.write(target, UInt8(exchange == nil ? 1 : 4), milliseconds, refusals)
+            if let exchange { writer.write(exchange, fullQueues) }
         case .time(let time): writer.write(target, 2 as UInt8, time)
         case .end(let origin):
             writer.write(target, 3 as UInt8, origin.producerGroup, origin.transactionID, origin.node, origin.firstCheck)
@@ -114,6 +121,9 @@ extension WaitingEnvelope: BinaryCodable {
                 producerGroup: try reader.read(), transactionID: try reader.read(), node: try reader.read(),
                 firstCheck: try reader.read() as Bool ? try time() : nil, owner: try reader.read())
             self.init(target: target, .end(origin))
+        case 4:
+            self.init(target: target, .age(milliseconds: try time(), refusals: try reader.read()))
+            (exchange, fullQueues) = (try QueueName(from: &reader), try reader.read())
         case let kind: throw .badValue("kind of waiting message", Int64(kind))
         }
     }

@@ -17,7 +17,7 @@ final class WaitingMover {
     }
 
     /// Longest wait before a refused message is tried again, in milliseconds.
-    private static let maximumBackoff: Int64 = 3_600_000
+    static let maximumBackoff: Int64 = 3_600_000
     /// Maximum number of refusing topics that operators are told.
     private static let maximumRefusingTopics = 10
 
@@ -37,7 +37,7 @@ final class WaitingMover {
     var plausibleTime: Int64 { writer.arrivalTime }
     /// Time at which a record that is stored now begins to wait, in milliseconds since 1970. A late value only delays
     /// the record, so the leader's own clock counts, too.
-    private var arrivalTime: Int64 { max(plausibleTime, context.wallMilliseconds) }
+    var arrivalTime: Int64 { max(plausibleTime, context.wallMilliseconds) }
 
     /// Begins a piece of work. It gets a part of the turn's budget, so that the other queues are served, too.
     func beginWork() {
@@ -110,8 +110,9 @@ final class WaitingMover {
         _ message: WaitingMessage, of queue: InternalQueue, to name: ByteString, _ event: WaitingEnvelope.Event
     ) -> Bool {
         guard let key = key(of: name) else { return false }
-        var record = message.record
-        record.headers.append(WaitingEnvelope(target: message.envelope.target, event).header)
+        var (record, envelope) = (message.record, message.envelope)
+        envelope.event = event
+        record.headers.append(envelope.header)
         move(record, id: nil, of: queue, to: key, timestamp: arrivalTime)
         return true
     }

@@ -50,6 +50,14 @@ extension AdminHandler {
                 "Change the topic's settings with 'holdfast topic configure'. The message is kept, and is tried again "
                     + "within an hour.")
         }
+        if replica.isLeader, counts.delayed > 0, let late = replica.queueEnvironment.postponingExchange,
+            late.until > hub.now
+        {
+            raise(
+                "delayed-message-waits",
+                "A due message of exchange '\(late.name.name.escaped)' waits, because \(late.reason.rawValue).",
+                "Remove the cause. The message is kept, and is tried again within an hour.")
+        }
         return alarms
     }
 

@@ -15,7 +15,7 @@ enum {
     BASIC_QOS = METHOD(60, 10), BASIC_CONSUME = METHOD(60, 20), BASIC_PUBLISH = METHOD(60, 40),
     BASIC_RETURN = METHOD(60, 50), BASIC_DELIVER = METHOD(60, 60), BASIC_ACK = METHOD(60, 80),
     BASIC_NACK = METHOD(60, 120), CONFIRM_SELECT = METHOD(85, 10), TX_SELECT = METHOD(90, 10),
-    TX_COMMIT = METHOD(90, 20), QUEUE_BIND = METHOD(50, 20),
+    TX_COMMIT = METHOD(90, 20), QUEUE_BIND = METHOD(50, 20), EXCHANGE_DECLARE = METHOD(40, 10),
 };
 
 struct client {
@@ -162,6 +162,8 @@ static inline struct client *open_client(const char *port) {
 
 /// Exchange for all publishes. The empty name is the default exchange.
 static const char *exchange = "";
+/// Header x-delay for the next publishes; 0 for none.
+static uint64_t delay_milliseconds;
 
 /// Publishes a persistent, mandatory message.
 static inline void send_message(struct client *client, const char *queue, const uint8_t *body, size_t size) {
@@ -174,7 +176,13 @@ static inline void send_message(struct client *client, const char *queue, const 
     begin_frame(client, HEADER_FRAME, 1);
     put_number(client, METHOD(60, 0), 4);
     put_number(client, size, 8);
-    put_number(client, has_ids() ? 0x108002 : 0x100002, 3);  // delivery-mode 2, and perhaps message-id
+    // The flags are for headers, delivery-mode and message-id.
+    put_number(client, (delay_milliseconds ? 0x2000 : 0) | 0x1000 | (has_ids() ? 0x80 : 0), 2);
+    if (delay_milliseconds) {
+        put_bytes(client, "\0\0\0\x0d\7x-delayI", 13);
+        put_number(client, delay_milliseconds, 4);
+    }
+    put_number(client, 2, 1);
     if (has_ids()) put_text(client, next_id(), 1);
     end_frame(client);
     begin_frame(client, BODY_FRAME, 1);

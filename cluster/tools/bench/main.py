@@ -19,6 +19,7 @@ from bench.against import Against
 from bench.comparison import compare
 from bench.costs import Costs, resident_megabytes
 from bench.dedup import Dedup
+from bench.delayed import Delayed
 from bench.fan_out import FanOut
 from bench.fetch_sessions import FetchSessions
 from bench.limits import Limits
@@ -69,8 +70,8 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, Dedup, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage, Remedies,
-            RocketMQ, TLS):
+class Bench(Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
+            Remedies, RocketMQ, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -390,12 +391,15 @@ def parse(arguments):
     parser.add_argument("--picture", type=Path, metavar="FILE",
                         help="SVG file that the section curve writes (default .cluster/bench-curve.svg)")
     parser.add_argument("--messages", type=at_least_one,
-                        help="messages of the sections backlog and rocketmq-waiting (default 1000000, quick 50000)")
+                        help="messages of the sections backlog, delayed and rocketmq-waiting "
+                             "(default 1000000, quick 50000)")
     parser.add_argument("--queues", type=at_least_one, help="queues of the section queues (default 100000, quick 1000)")
     parser.add_argument("--limit", type=at_least_one, default=30, metavar="SECONDS",
                         help="time in which a broker may create the queues of the section queues; a restart may take "
                              "twice as long (default 30)")
-    parser.add_argument("--seconds", type=at_least_one, help="duration of the section sustained (default 60, quick 5)")
+    parser.add_argument("--seconds", type=at_least_one,
+                        help="duration of the section sustained (default 60, quick 5); shortest delay of the section "
+                             "delayed (default 45, quick 8)")
     parser.add_argument("--gigabytes", type=positive,
                         help="GB that the sections memory, restart, spool and unacked write (default 2, quick 0.2)")
     parser.add_argument("--entries", type=whole,

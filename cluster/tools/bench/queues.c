@@ -8,6 +8,8 @@
 //        queues consume PORT QUEUE COUNT ACK_EVERY
 //        queues take PORT QUEUE COUNT
 //        queues hold PORT QUEUE COUNT
+//        queues delay PORT QUEUE COUNT MILLISECONDS
+//        queues await PORT QUEUE COUNT
 // `declare` and `publish` stop after COUNT or after MILLISECONDS, whichever comes first.
 #include "amqp.h"
 
@@ -173,6 +175,59 @@ static void hold(const char *port, const char *queue, uint64_t count) {
     call(client, CHANNEL_CLOSE, 7);
 }
 
+/// Body of a delayed message. `due` is a time of `now_nanoseconds`.
+struct delayed { uint64_t number, due; uint8_t padding[84]; };
+
+/// Publishes through a delayed exchange with the queue's name. The delays are spread from 1 to 1.5 times `shortest`.
+static void delay(const char *port, const char *queue, uint64_t count, uint64_t shortest) {
+    static const char fanout[] = "\2\0\0\0\x1a\x0ex-delayed-typeS\0\0\0\6fanout";  // durable, and the arguments
+    struct client *client = open_client(port);
+    begin_method(client, EXCHANGE_DECLARE);
+    put_number(client, 0, 2);
+    put_text(client, queue, 1);
+    put_text(client, "x-delayed-message", 1);
+    put_bytes(client, fanout, sizeof fanout - 1);
+    end_frame(client);
+    begin_method(client, QUEUE_BIND);
+    put_number(client, 0, 2);
+    put_text(client, queue, 1);
+    put_text(client, exchange = queue, 1);
+    put_number(client, 0, 6);
+    end_frame(client);
+    call(client, CONFIRM_SELECT, 1);
+    uint64_t began = now_nanoseconds();
+    for (uint64_t number = 1; number <= count; number++) {
+        delay_milliseconds = shortest + (uint64_t)random() % (shortest / 2 + 1);
+        struct delayed body = {number, now_nanoseconds() + delay_milliseconds * 1000000, {0}};
+        send_message(client, "", (const uint8_t *)&body, sizeof body);
+        if (number % PREFETCH && number < count) continue;
+        while (number_at(await(client, BASIC_ACK).bytes, 8) < number) continue;
+    }
+    report(count, began, "");
+}
+
+/// Receives the messages of `delay`. Fails if one is early, repeated or missing.
+static void await_delayed(const char *port, const char *queue, uint64_t count) {
+    uint8_t *has_arrived = calloc(count + 1, 1);
+    uint64_t *lateness = malloc(count * sizeof *lateness), began = now_nanoseconds();
+    if (!has_arrived || !lateness) fail("no memory");
+    struct client *client = subscribe(port, queue, 0);
+    for (uint64_t i = 0; i < count; i++) {
+        struct delayed body;
+        await(client, BASIC_DELIVER);
+        next_frame(client);
+        memcpy(&body, next_frame(client).bytes, sizeof body);
+        uint64_t now = now_nanoseconds();
+        if (now < body.due) fail("message %lu is early", (unsigned long)body.number);
+        if (body.number > count || has_arrived[body.number]++) fail("a message is unknown or repeated");
+        lateness[i] = now - body.due;
+    }
+    char more[128];
+    snprintf(more, sizeof more, ", \"earliest_us\": %.0f, \"latest_us\": %.0f",
+             percentile_microseconds(lateness, count, 0), percentile_microseconds(lateness, count, 1));
+    report(count, began, more);
+}
+
 int main(int count, char **words) {
     uint64_t numbers[4] = {0};
     for (int i = 4; i < count && i < 8; i++) numbers[i - 4] = number_argument("argument", words[i]);
@@ -192,6 +247,10 @@ int main(int count, char **words) {
         consume(words[2], words[3], numbers[0], numbers[1]);
     } else if (count == 5 && !strcmp(words[1], "hold")) {
         hold(words[2], words[3], numbers[0]);
+    } else if (count == 6 && !strcmp(words[1], "delay")) {
+        delay(words[2], words[3], numbers[0], numbers[1]);
+    } else if (count == 5 && !strcmp(words[1], "await")) {
+        await_delayed(words[2], words[3], numbers[0]);
     } else {
         fail("usage: queues COMMAND PORT QUEUE COUNT ...; see queues.c");
     }

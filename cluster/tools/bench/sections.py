@@ -150,6 +150,9 @@ SECTIONS = {
     "rocketmq-waiting": Section(
         "a million delayed and 100,000 half messages: memory, and the time when the million is due",
         lambda arguments: stored(arguments.messages * 1500 / 1e9)),
+    "delayed": Section(
+        "a million messages wait in a delayed exchange while all nodes are killed; none may be lost or early",
+        lambda arguments: stored(arguments.messages * 700 / 1e9)),
     "loads": Section(
         "the same loads for each broker: one in flight, 200 connections, 1,000 in flight, batches, consumers",
         lambda arguments: stored(0.8 * arguments.load_seconds), against=True),

@@ -121,7 +121,7 @@ final class LeaderChannel {
     // MARK: Transactions
 
     func stage(_ publication: Publication, _ options: PublishOptions) throws(QueueError) {
-        let bytes = 8 * publication.queues.count
+        let bytes = publication.routeBytes
         try session.chargeRoutes(bytes)
         routeBytes += bytes
         staged.append((publication, options))

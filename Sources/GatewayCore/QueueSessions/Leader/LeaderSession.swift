@@ -219,7 +219,7 @@ final class LeaderSession {
         do {
             let publication = try publisher.route(message, options)
             if isStaged { return try channel.stage(publication, options) }
-            if publication.queues.isEmpty {
+            if publication.isUnroutable {
                 countUnrouted(publication, options)
                 record(number, .unrouted)
             } else if !manager.publish(publication, as: OperationID(id, number)) {

@@ -1,0 +1,162 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// The copies of one message that delayed exchanges keep. Each is a record with three headers: those of a
+/// `QueueMessage` with a history, and a `WaitingEnvelope`.
+final class DelayedCopies: Sendable {
+    static let maximumExchanges = 16
+    private static let maximumDelay = Duration.days(366)
+
+    /// Delay queue in which the copies begin.
+    let queue: PartitionKey
+    let history: RecordHeader
+    let envelopes: [RecordHeader]
+
+    /// Makes one copy for each exchange; nil if they exceed a limit. `delay` is in milliseconds.
+    init?(_ exchanges: [QueueName], delay: Int64, _ history: MessageHistory, _ context: QueueContext) {
+        guard exchanges.count <= Self.maximumExchanges, delay <= Self.maximumDelay.wholeMilliseconds,
+            let queue = context.broker.internalQueue(named: InternalQueueName.delay(within: delay))
+        else { return nil }
+        var history = history
+        history.copies = UInt32(clamping: Int(history.copies) * exchanges.count)
+        (self.queue, self.history) = (queue, RecordHeader(name: QueueMessage.historyHeader, value: history.encode()))
+        var envelope = WaitingEnvelope(target: queue, .age(milliseconds: delay, refusals: 0))
+        envelopes = exchanges.map {
+            envelope.exchange = $0
+            return envelope.header
+        }
+    }
+
+    /// Size of all histories and envelopes, in bytes.
+    var headerBytes: Int { envelopes.reduce(0) { $0 + ($1.value?.count ?? 0) + (history.value?.count ?? 0) } }
+}
+
+/// Routes the due messages of delayed exchanges, with the limits, rights and quota of a publish. A message that a
+/// client would get back with a nack or an error is postponed instead.
+final class DelayedExchanges {
+    private let context: QueueContext
+    private let monitor: QueueMonitor
+    private let registry: QueueRegistry
+    private let log: QueueLog
+    private let router: MessageRouter
+    private let writer: MessageWriter
+    private let mover: WaitingMover
+
+    init(
+        _ context: QueueContext, _ monitor: QueueMonitor, _ registry: QueueRegistry, _ log: QueueLog,
+        _ router: MessageRouter, _ writer: MessageWriter, _ mover: WaitingMover
+    ) {
+        (self.context, self.monitor, self.registry, self.log) = (context, monitor, registry, log)
+        (self.router, self.writer, self.mover) = (router, writer, mover)
+    }
+
+    /// Drops a message before its time if its exchange is deleted. That is only for low disks: an application may
+    /// declare the exchange again.
+    func dropIfOrphaned(_ message: WaitingMessage, of queue: InternalQueue) {
+        guard let name = message.envelope.exchange, context.broker.routing[name] == nil else { return }
+        monitor.countDrop(.unroutable, at: name)
+        mover.settle(message.record.offset, of: queue)
+    }
+
+    /// Stores, postpones or drops a due message, in the entry that settles it. Returns false if nothing has changed.
+    func release(_ message: WaitingMessage, of queue: InternalQueue, by exchange: QueueName) -> Bool {
+        var (record, envelope, refusals) = (message.record, message.envelope, UInt8.zero)
+        if case .age(_, let count) = envelope.event { refusals = min(count, 32) }
+        let backoff = min(1_000 << Int64(refusals), WaitingMover.maximumBackoff)
+        guard let next = mover.key(of: InternalQueueName.delay(within: backoff)) else { return false }
+        do {
+            if let reason = try store(record, by: exchange, full: &envelope.fullQueues) {
+                envelope.event = .age(milliseconds: backoff, refusals: refusals + 1)
+                record.headers.append(envelope.header)
+                mover.append(record, to: next, timestamp: mover.arrivalTime)
+                let (environment, until) = (context.environment, context.now + .milliseconds(backoff) + .seconds(3))
+                environment.waitingEvents.refusals += 1
+                if until > environment.postponingExchange?.until ?? .zero {
+                    environment.postponingExchange = (exchange, reason, until)
+                }
+            }
+            mover.settle(record.offset, of: queue)
+        } catch {
+            mover.setAside(record.offset, of: queue)
+        }
+        return true
+    }
+
+    /// Adds a message to its queues, and leaves room for `record` in the entry. Returns the reason if some queues must
+    /// get the message later. `full` is `WaitingEnvelope.fullQueues`.
+    private func store(_ record: Record, by name: QueueName, full: inout [QueueID]) throws(DecodeError)
+        -> UnroutedReason?
+    {
+        var message = QueueMessage.empty
+        _ = try message.replace(envelope: record.headers.first?.value ?? .empty, body: record.value ?? .empty)
+        let stored = record.headers.last?.value ?? .empty
+        var history = try MessageHistory(stored)
+        var properties = try context.environment.format.init(message.properties)
+        properties.endDelay()
+        message.properties = properties.encoded
+        var publication = Publication(message, properties.attributes, key: properties.recordKey, to: full)
+        context.charge(Steps.request + 3 * Steps.coding(properties.attributes, bytes: message.properties.count))
+        context.charge(Steps.decoding(bytes: stored.count) / 4 + Steps.message * full.count)
+        log.ensureCapacity(for: record.sizeInBatch)
+        if full.isEmpty, let exchange = context.broker.routing[name] {
+            let extraKeys = history.ignoresExtraKeys ? [] : properties.extraRoutingKeys ?? []
+            let found = router.targets(
+                of: exchange, keys: [message.routingKey] + extraKeys + history.hiddenKeys, properties: properties,
+                host: name.host, isAllowed: { _ in !history.keysAreDenied })
+            guard let found else { return .tooCostly }
+            publication.queues = found.queues
+        }
+        publication.queues.removeAll { registry.queue($0) == nil || router.isBeingDeleted($0) }
+        guard !publication.queues.isEmpty else {
+            monitor.countDrop(.unroutable, at: name)
+            return nil
+        }
+        let (copies, count, limits) = (Int(history.copies), publication.queues.count, context.settings)
+        let passingOn = publication.queues.count { registry.queue($0)?.settings.deadLetterExchange != nil }
+        history.copies = UInt32(clamping: copies * max(passingOn, 1))
+        (publication.history, publication.mayShare) = (history == MessageHistory() ? nil : history.encode(), true)
+        if publication.byteCount > limits.maximumQueueEntryBytes { return .tooLarge }
+        if count > 1 {
+            let isExcessive = router.excessiveWork(for: publication, copies: copies) != nil
+            if isExcessive || copies * count > limits.maximumQueuesPerMessage { return .tooCostly }
+            if charge(0, to: history.payer) > 0 { return .overQuota }
+        }
+        return store(publication, history, besides: record.sizeInBatch + 8 * count, full: &full)
+    }
+
+    private func store(_ given: Publication, _ history: MessageHistory, besides bytes: Int, full: inout [QueueID])
+        -> UnroutedReason?
+    {
+        var (publication, filter) = (given, RepeatFilter())
+        var (ids, repeats, waiting) = ([NewID?](), [QueueID](), [QueueID]())
+        publication.queues = []
+        for queue in given.queues.compactMap(registry.queue) {
+            // A dead letter is never a repeat.
+            switch history.origin == nil ? filter.check(given.message.properties, in: queue.id, context) : .new(nil) {
+            case .repeated: repeats.append(queue.id)
+            case .new where !writer.hasCapacity(in: queue, for: given.message): waiting.append(queue.id)
+            case .new(let id):
+                publication.queues.append(queue.id)
+                ids.append(id)
+            }
+        }
+        let total = publication.byteCount + (waiting.isEmpty ? 0 : bytes)
+        if total > context.settings.maximumQueueEntryBytes { return .targetFull }
+        log.ensureCapacity(for: total)
+        for queue in repeats { log.addRepeat(in: UInt32(queue)) }
+        writer.store(publication, ids: ids)
+        // The publish has paid for the last copy.
+        _ = charge(max(publication.chargedBytes - (waiting.isEmpty ? publication.size : 0), 0), to: history.payer)
+        full = waiting
+        guard waiting.isEmpty else { return .targetFull }
+        context.environment.waitingEvents.released += 1
+        return nil
+    }
+
+    /// Charges a user's quota. Returns the throttle time, in milliseconds.
+    private func charge(_ bytes: Int, to user: ByteString) -> Int {
+        user.isEmpty ? 0 : context.environment.policy?.chargeProduce(bytes, to: user) ?? 0
+    }
+}

@@ -1,0 +1,110 @@
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+struct DelayedExchangeTests {
+    /// Declares the exchange "e", and binds `queues` to it with the key "q".
+    private static func declare(_ queues: ByteString..., type: ByteString = "direct", with more: FieldTable = [:])
+        -> ByteSlice
+    {
+        var arguments = more
+        arguments["x-delayed-type"] = .text(type)
+        let exchange = ByteSlice.methods(.exchangeDeclare(name: "e", type: "x-delayed-message", arguments: arguments))
+        return .joined([exchange] + queues.map { .methods(.queueBind(queue: $0, exchange: "e", key: "q")) })
+    }
+
+    private static func publish(
+        _ body: String, after delay: FieldValue = .int32(1000), to key: ByteString = "q", by exchange: ByteString = "e"
+    ) -> ByteSlice {
+        .publish(body, to: key, by: exchange, isMandatory: true) {
+            ($0.headers, $0.messageID) = (["x-delay": delay], ByteString(String(body.prefix(9))))
+        }
+    }
+
+    @Test(arguments: [0, 2940, 2960, 2980, 3000]) func aMessageIsRoutedOnceWhenItIsDue(killAfter: Int) throws {
+        let cluster = try AMQPCluster(count: 3)
+        let client = try cluster.connect(to: cluster.follower, declaring: "q")
+        try client.call(Self.declare(), .consume(), .methods(.confirmSelect(noWait: true)))
+        try client.expect([.ack(tag: 1, multiple: false)], for: Self.publish("a", after: .int32(3000)))
+        try client.call(Self.declare("q"))
+        cluster.nodes.run(milliseconds: killAfter)
+        try cluster.killLeader()
+        if killAfter == 0 { try client.expect([]) }
+        cluster.nodes.run(milliseconds: 3000)
+        let replies = try client.replies()
+        #expect(replies.delivered == ["a"] && replies.first?.properties.headers == ["x-delay": .int32(-3000)])
+    }
+
+    @Test func everyWayToTheExchangeDelays() throws {
+        let cluster = try AMQPCluster()
+        let client = try cluster.connect(declaring: "q")
+        try client.declare("dead", [], ["x-message-ttl": .int8(0), "x-dead-letter-exchange": .text("e")])
+        try client.call(Self.declare("q", type: "headers"))
+        try client.call(.methods(.exchangeBind(destination: "e", source: "amq.topic", key: "#")))
+        let replies = try client.call(
+            .methods(.txSelect), Self.publish("rolled back"), .methods(.txRollback),
+            Self.publish("bound", after: .text("1000"), by: "amq.topic"), Self.publish("dead", to: "dead", by: ""),
+            Self.publish("two queues", after: .double(bits: 61_000.0.bitPattern)), .publish("plain", by: "e"),
+            Self.publish("negative", after: .int8(-5)), Self.publish("year", after: .int64(31_000_000_000)),
+            .methods(.txCommit), .consume("q", .noAck))
+        #expect(replies.delivered == ["plain", "negative"])
+        for (wait, bodies) in [(900, []), (200, ["bound", "dead"]), (59_800, []), (1200, ["two queues"])] {
+            cluster.nodes.run(milliseconds: wait)
+            #expect(try client.replies().delivered == bodies)
+        }
+        #expect(try client.ending(after: Self.publish("never", after: .int64(.max))) == "channel 406")
+        #expect(try cluster.connect().ending(after: Self.declare(type: "x-delayed-message")) == "channel 406")
+    }
+
+    @Test func aFullQueueGetsItsCopyLaterAndDropsAreCounted() throws {
+        let cluster = try AMQPCluster()
+        let (client, replica) = (try cluster.connect(declaring: "q"), cluster.gateway.hub.replica)
+        try client.declare("one", [], ["x-max-length": .int8(1), "x-overflow": .text("reject-publish")])
+        try client.declare("once", [], ["x-dedup-window-ms": .int32(60_000)])
+        try client.call(Self.declare("q", "one", "once"))
+        try client.call(Self.publish("a"), Self.publish("a"), Self.publish("b", to: ""))
+        cluster.nodes.run(milliseconds: 2500)
+        #expect(try client.drain() == ["a", "a"] && client.drain("one") == ["a"] && client.drain("once") == ["a"])
+        #expect(replica.queueEnvironment.postponingExchange?.reason == .targetFull)
+        cluster.nodes.run(milliseconds: 2000)
+        #expect(try client.drain() == [] && client.drain("one") == ["a"])
+        #expect(replica.leader?.queues?.drops == [.unroutable: 1] && cluster.gateway.hub.waitingCounts.delayed == 0)
+    }
+
+    @Test func lowDisksKeepMessagesUntilTheirExchangeIsDeleted() throws {
+        let cluster = try AMQPCluster(node: { $0.minimumFreeBytes = 64 << 10 })
+        let (client, hub) = (try cluster.connect(declaring: "q"), cluster.gateway.hub)
+        try client.call(Self.declare("q"), Self.publish("a", after: .int32(2000)))
+        cluster.leader.disk.capacity = cluster.leader.disk.usedBytes + 60 << 10
+        cluster.nodes.run(milliseconds: 3000)
+        #expect(hub.waitingCounts.delayed == 1)
+        try client.call(.methods(.exchangeDelete(name: "e", ifUnused: false)))
+        #expect(hub.replica.leader?.queues?.drops == [.unroutable: 1] && hub.waitingCounts.delayed == 0)
+    }
+
+    @Test func thePublishersRightsAndQuotaApply() throws {
+        let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.allowsWithoutACL) = (true, true) })
+        let rule = AclRule(principal: "User:bank", host: "*", operation: .all, isDenial: false)
+        cluster.apply(.access(.add([.init(resource: .init(type: .topic, name: "pay", isPrefix: false), rule: rule)])))
+        let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
+        cluster.apply(.quotas(.set(QuotaEntity(user: .named("slow"), client: nil), changes: [change])))
+        let bank = try cluster.connect(declaring: "pay", "a", "b", "c", "d", user: "bank")
+        try bank.call(Self.declare("a", "b", "c", "d", with: ["alternate-exchange": .text("")]))
+        try bank.call(Self.publish("ok", to: "pay"))
+        let large = Self.publish(String(repeating: "x", count: 4000))
+        try cluster.connect(user: "slow").call(Self.publish("forged", to: "pay"), large, large)
+        cluster.nodes.run(milliseconds: 6000)
+        #expect(try bank.drain("pay") == ["ok"] && cluster.gateway.hub.waitingCounts.delayed > 0)
+        cluster.nodes.run(milliseconds: 35_000)
+        #expect(try bank.drain("a").count == 2)
+    }
+}
