@@ -60,6 +60,8 @@ extension Command {
             case .queues(.update(let update)) where update.steps.contains(where: { $0.priorities != nil }):
                 .transactionsV2
             case .routing(.declare(let exchange)): exchange.type.level
+            case .queues(.declare(let queue, _)) where level < .policies && QueueSettings(queue.arguments).isStream:
+                .policies
             case .queues, .routing: .queues
             }
         return needed > level ? .levelTooLow(needed: needed, current: level) : nil

@@ -44,6 +44,9 @@ package enum QueueError: Error, Equatable, Sendable {
     case internalExchange(QueueName)
     case inUse(QueueResource)
     case notEmpty(QueueName)
+    /// A stream lacks `feature`, which other queues have.
+    case notForStreams(QueueName, feature: String)
+    case notAStream(QueueName)
     case invalidArgument(QueueResource, InvalidArgumentError)
     case argumentsTooLarge(bytes: Int, limit: Int)
     /// A declaration differs from the existing queue or exchange in `field`. `received` and `current` are the two
@@ -95,6 +98,8 @@ package enum QueueError: Error, Equatable, Sendable {
         case .internalExchange(let name): "\(QueueResource.exchange(name)) takes messages only from other exchanges"
         case .inUse(let resource): "\(resource) is in use"
         case .notEmpty(let name): "\(QueueResource.queue(name)) is not empty"
+        case .notForStreams(let name, let feature): "\(feature) not supported by stream \(QueueResource.queue(name))"
+        case .notAStream(let name): "invalid arg 'x-stream-offset': \(QueueResource.queue(name)) is not a stream"
         case .invalidArgument(let resource, let error):
             "invalid argument '\(error.argument)' for \(resource): expected \(error.expected)"
         case .argumentsTooLarge(let bytes, let limit): "the arguments take \(bytes) bytes, more than \(limit)"

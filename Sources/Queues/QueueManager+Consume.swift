@@ -14,6 +14,7 @@ extension QueueManager {
     ) {
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
+            if options.streamStart != nil, !queue.settings.isStream { throw .notAStream(name) }
             if options.isExclusive, !queue.marks.contains(.hadExclusiveConsumer) {
                 // The mark must be committed before the client relies on being the only consumer.
                 log.add(.hadExclusiveConsumer, to: queue)
@@ -41,12 +42,24 @@ extension QueueManager {
     func add(_ consumer: any QueueConsumer, _ options: ConsumerOptions, to queue: LeaderQueue, wasActive: Bool) {
         queue.priorityScan.resetGoal()
         queue.consumers.add(consumer, options, wasActive: wasActive)
+        if queue.settings.isStream { return streams.open(for: consumer, options, of: queue) }
         queue.usage.keptUntil = .zero
         if queue.declaration.isAutoDelete { log.add(.wasConsumed, to: queue) }
         // Raise the limit now. Otherwise the first delivery would wait for a second commit, and arrive after its
         // confirm.
         log.raiseDeliveredLimit(of: queue)
         scheduler.markDue(queue)
+    }
+
+    /// Removes a consumer. Returns false if the queue does not have it.
+    func remove(_ consumer: any QueueConsumer, from queue: LeaderQueue) -> Bool {
+        queue.consumers.member(for: consumer)?.closeCursor(reader)
+        return queue.consumers.remove(consumer)
+    }
+
+    /// Position at which a new consumer begins, in a form that holds for later leaders; nil unless it reads a stream.
+    package func streamStart(of consumer: any QueueConsumer, in id: QueueID) -> StreamStart? {
+        registry.loaded[id]?.consumers.member(for: consumer)?.cursor?.consumers.first?.options.streamStart
     }
 
     /// Whether a consumer will soon get messages: it has credit, and its queue has ready or uncommitted messages.
@@ -70,7 +83,7 @@ extension QueueManager {
 
     /// Ends a subscription. The client keeps its unacked messages.
     package func cancel(_ consumer: any QueueConsumer, of id: QueueID, _ cascade: Cascade = Cascade()) {
-        guard let queue = registry.loaded[id], queue.consumers.remove(consumer) else { return }
+        guard let queue = registry.loaded[id], remove(consumer, from: queue) else { return }
         queue.usage.lastAt = context.now
         context.charge(Steps.message)
         scheduler.markDue(queue)
@@ -100,6 +113,7 @@ extension QueueManager {
     ) {
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
+            try queue.refuseInStream("basic.get")
             dispatcher.enqueue(.get(options, dispatcher.timeout(for: queue), reply), for: queue)
         }
     }
@@ -127,6 +141,7 @@ extension QueueManager {
         guard let queue = registry.loaded[receipt.queue], !router.isBeingDeleted(queue.id) else {
             throw .broker(.unknownTopic)
         }
+        try queue.refuseInStream("move")
         try writer.move(receipt.message, of: queue, to: partition, as: record)
         queue.alarm.onRemoved(receipt.offset..<receipt.offset + 1)
         queue.traffic.counters.acked += 1
@@ -138,6 +153,7 @@ extension QueueManager {
     package func redrive(_ name: QueueName, limit: Int, _ reply: @escaping QueueReply<(moved: Int, left: Int)>) {
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: 0)
+            try queue.refuseInStream("redrive")
             if context.areWritesBlocked { throw .lowDisk }
             dispatcher.enqueue(.redrive(Redrive(limit: limit, end: queue.messages.end, reply)), for: queue)
         }

@@ -7,7 +7,9 @@ extension QueueManager {
     /// nothing. With `onlyRecent`, only the queues that were served in the last turn are checked.
     package func checkInvariants(onlyRecent: Bool = false) -> String? {
         guard isOpen else { return nil }
-        if let broken = scheduler.checkInvariants() ?? reader.checkInvariants(registry.loaded.values) { return broken }
+        var readers = Array(registry.loaded.values)
+        for queue in readers where queue.settings.isStream { readers += queue.consumers.members.compactMap(\.cursor) }
+        if let broken = scheduler.checkInvariants() ?? reader.checkInvariants(readers) { return broken }
         // The order of a dictionary differs between processes, so the queue with the smallest id is reported.
         var first: (queue: LeaderQueue, broken: String)?
         for queue in registry.loaded.values where !onlyRecent || queue.schedule.servedInTurn + 1 >= context.budget.turn

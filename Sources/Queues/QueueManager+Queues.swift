@@ -26,6 +26,7 @@ extension QueueManager {
                 throw .broker(error)
             }
             declaration.arguments = arguments
+            if settings.isStream { try streams.validate(declaration, isExclusive: isExclusive) }
             if registry.queue(named: name) != nil {
                 let queue = try registry.existing(queue: name, for: client)
                 try Self.require(declaration, isExclusive: isExclusive, isEquivalentTo: queue)
@@ -62,6 +63,9 @@ extension QueueManager {
         let check = EquivalenceCheck(resource: .queue(queue.name))
         if !isExclusive { try check.require("durable", new.isDurable, queue.declaration.isDurable) }
         try check.require("auto_delete", new.isAutoDelete, queue.declaration.isAutoDelete)
+        if QueueSettings(new.arguments).isStream != queue.settings.isStream {
+            try check.require(["x-queue-type"], new.arguments, queue.declaration.arguments)
+        }
         try check.require(QueueSettings.compared, new.arguments, queue.declaration.arguments)
     }
 
@@ -87,6 +91,7 @@ extension QueueManager {
     ) {
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
+            try queue.refuseInStream("queue.purge")
             try dispatcher.afterServing(queue, reply) { [self] () throws(QueueError) in
                 try check?(queue.id)
                 purge(queue, as: operation, reply)

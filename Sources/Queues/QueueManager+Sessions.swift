@@ -56,10 +56,11 @@ extension QueueManager {
     /// it is settled, deleted or about to become a dead letter.
     package func claim(_ receipt: Receipt) -> Bool {
         context.charge(Steps.message)
-        guard let queue = registry.queue(receipt.queue), queue.messages.ready.contains(receipt.offset) else {
-            return false
+        guard let queue = registry.queue(receipt.queue) else { return false }
+        if !queue.settings.isStream {
+            guard queue.messages.ready.contains(receipt.offset) else { return false }
+            queue.messages.take(receipt.message)
         }
-        queue.messages.take(receipt.message)
         if !queue.assigned.offsets.isEmpty { queue.assigned.offsets.remove(receipt.offset) }
         if receipt.needsAck { queue.unacked.count += 1 }
         scheduler.markDue(queue)
@@ -70,7 +71,7 @@ extension QueueManager {
     package func unclaim(_ receipt: Receipt) {
         guard let queue = registry.loaded[receipt.queue] else { return }
         dispatcher.endDelivery(receipt, from: queue)
-        queue.messages.requeue(receipt.message, receipt.attempts)
+        if !queue.settings.isStream { queue.messages.requeue(receipt.message, receipt.attempts) }
     }
 
     /// Adds a consumer that a leader has accepted earlier. Returns false if its queue is deleted.
@@ -85,7 +86,7 @@ extension QueueManager {
 
     /// Removes a consumer that will probably be added again. Unlike `cancel`, this keeps an auto-delete queue.
     package func suspend(_ consumer: any QueueConsumer, of id: QueueID) {
-        guard let queue = registry.loaded[id], queue.consumers.remove(consumer) else { return }
+        guard let queue = registry.loaded[id], remove(consumer, from: queue) else { return }
         context.charge(Steps.message)
         queue.usage = (context.now, context.now + QueueRegistry.gracePeriod)
         scheduler.markDue(queue)

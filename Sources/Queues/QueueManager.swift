@@ -21,6 +21,7 @@ package final class QueueManager: QueueService {
     let writer: MessageWriter
     let deadLetters: DeadLetterMover
     let dispatcher: Dispatcher
+    let streams: StreamDispatcher
     let delays: DelayScheduler
     package let halfMessages: HalfMessageStore
     let checker: HalfMessageChecker
@@ -40,6 +41,7 @@ package final class QueueManager: QueueService {
         writer = MessageWriter(context, scheduler, registry, log, scanner, time: time)
         deadLetters = DeadLetterMover(context, scheduler, monitor, registry, reader, log, lifecycle, router, writer)
         dispatcher = Dispatcher(context, scheduler, monitor, registry, reader, log, scanner, lifecycle, deadLetters)
+        streams = StreamDispatcher(context, scheduler, registry, reader, log)
         let mover = WaitingMover(context, log, writer)
         let exchanges = DelayedExchanges(context, monitor, registry, log, router, writer, mover)
         delays = DelayScheduler(context, mover, exchanges)
@@ -137,6 +139,10 @@ package final class QueueManager: QueueService {
         for _ in 0..<scheduler.dueCount {
             guard isOpen, !context.isBudgetSpent, let (queue, isConfirmed) = scheduler.takeDue() else { return }
             context.charge(Steps.queue)
+            guard !queue.settings.isStream else {
+                streams.serve(queue, mayDeliver: isConfirmed || isJustConfirmed)
+                continue
+            }
             dispatcher.serve(queue, mayDeliver: isConfirmed || isJustConfirmed)
         }
     }

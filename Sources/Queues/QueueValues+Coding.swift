@@ -85,16 +85,38 @@ extension ConsumerOptions: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         var flags: UInt8 = isExclusive ? 1 : 0
         if timeout != nil { flags |= 2 }
+        if streamStart != nil { flags |= 4 }
         writer.write(flags, acknowledges, priority, Int64(maximumPropertyBytes))
         if let timeout { writer.int64(timeout) }
+        streamStart?.encode(into: &writer)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         let flags = try reader.uint8()
-        if flags > 3 { throw .badValue("flags of a consumer", Int64(flags)) }
+        if flags > 7 { throw .badValue("flags of a consumer", Int64(flags)) }
         (isExclusive, acknowledges, priority) = (flags & 1 != 0, try reader.read(), try reader.read())
         maximumPropertyBytes = Int(try reader.int64())
         if flags & 2 != 0 { timeout = try reader.int64() }
+        if flags & 4 != 0 { streamStart = try StreamStart(from: &reader) }
+    }
+}
+
+extension StreamStart: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .offset(let offset, let time): writer.write(1 as UInt8, offset, time)
+        case .age(let milliseconds): writer.write(2 as UInt8, milliseconds)
+        case .last: writer.uint8(3)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        switch try reader.uint8() {
+        case 1: self = .offset(try reader.int64(), time: try reader.int64())
+        case 2: self = .age(milliseconds: try reader.int64())
+        case 3: self = .last
+        case let kind: throw .badValue("start of a stream", Int64(kind))
+        }
     }
 }
 

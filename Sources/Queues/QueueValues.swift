@@ -85,6 +85,8 @@ package struct ConsumerOptions: Equatable, Sendable {
     package var maximumPropertyBytes = Int.max
     /// The consumer's own `QueueSettings.consumerTimeout`. It needs `ClusterLevel.policies`.
     package var timeout: Int64?
+    /// Position in a stream; nil for its end, and for other queues. It needs `ClusterLevel.policies`.
+    package var streamStart: StreamStart?
 
     package init() {}
 }

@@ -28,9 +28,7 @@ extension Channel {
         if name == Self.replyQueue { return try consumeReplies(tag, consumerOptions, noWait: noWait) }
         let queue = named(try queueName(name))
         try require(.read, .queue, queue.name)
-        guard arguments["x-stream-offset"] == nil else {
-            throw AMQPError(.preconditionFailed, "invalid arg 'x-stream-offset': queue '\(queue.name)' is not a stream")
-        }
+        consumerOptions.streamStart = try streamStart(in: arguments)
         if gateway.hub.broker.level >= .policies { consumerOptions.timeout = arguments.consumerTimeout }
         if let value = arguments["x-priority"] {
             guard let priority = value.integer else {
@@ -122,7 +120,8 @@ extension Channel {
     // MARK: Deliveries
 
     func onDelivery(_ delivery: ChannelDelivery, for subscription: Subscription) {
-        let message = delivery.content.message
+        var message = delivery.content.message
+        if subscription.readsStream { message.properties = streamProperties(of: delivery.content) }
         send(
             .deliver(
                 consumer: subscription.tag, tag: delivery.tag, isRedelivered: delivery.content.isRedelivered,
@@ -134,17 +133,18 @@ extension Channel {
         updateConsumerBytes()
         gateway.metrics.delivered += 1
         gateway.metrics.deliveredBytes += UInt64(message.body.count)
-        var properties = failures > 0 ? Self.counting(failures, in: message.properties) : message.properties
+        var properties = message.properties
+        if failures > 0 { properties = Self.adding("x-delivery-count", Int64(failures), to: properties) }
         if properties.count > session.maximumPropertyBytes { properties = message.properties }
         session.output.content(properties: properties, body: message.body, channel: number)
     }
 
-    /// Returns the properties with the header `x-delivery-count` added, or unchanged if they cannot be decoded.
-    private static func counting(_ failures: Int, in bytes: ByteSlice) -> ByteSlice {
+    /// Returns the properties with a header added, or unchanged if they cannot be decoded.
+    static func adding(_ header: ByteString, _ number: Int64, to bytes: ByteSlice) -> ByteSlice {
         do {
             var properties = try MessageProperties(bytes)
             var headers = properties.headers ?? [:]
-            headers["x-delivery-count"] = .int64(Int64(failures))
+            headers[header] = .int64(number)
             properties.headers = headers
             return properties.encode()
         } catch {

@@ -19,6 +19,15 @@ extension Broker {
             return .records(.delete(PartitionKey(topic: number, partition: UInt32(position)), before: start))
         }
     }
+
+    /// First offset that a stream keeps, by the rules of a topic. Its timestamps are the times of storing.
+    package func retentionStart(ofStream key: PartitionKey, _ settings: QueueSettings, at time: Int64?) -> Int64 {
+        var limit = RetentionLimit(bytes: settings.retentionBytes ?? .max)
+        if let time, let age = settings.retentionMilliseconds, !holdsExpiry(of: key) {
+            (limit.oldest, limit.lastIndex) = (time - age, .max)
+        }
+        return partition(key)?.retentionStart(limit) ?? 0
+    }
 }
 
 private struct RetentionLimit {
@@ -27,6 +36,8 @@ private struct RetentionLimit {
     /// Log index of the last entry that was stored at least `retention.ms` ago; 0 if there is none.
     var lastIndex: UInt64 = 0
     var bytes = Int64.max
+
+    init(bytes: Int64) { self.bytes = bytes }
 
     init(_ settings: TopicSettings, at time: Int64?, _ state: BrokerState) {
         if let time, settings.retentionMilliseconds >= 0, time > settings.retentionMilliseconds {

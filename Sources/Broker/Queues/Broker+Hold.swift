@@ -24,6 +24,7 @@ extension Broker {
             let settings = QueueSettings(queue.declaration.arguments)
             let losesMessages =
                 settings.messageLifetime != nil || queue.marks.contains(.hasExpiry) || queue.declaration.isAutoDelete
+                || settings.retentionMilliseconds != nil
             let hasMessages = partition.logStartOffset < partition.endOffset
             return settings.unusedLifetime != nil || losesMessages && hasMessages ? queue.declaration.name : nil
         }

@@ -21,13 +21,10 @@ package struct QueueSettings: Equatable, Sendable {
     package static let compared: [ByteString] = [
         "x-expires", "x-message-ttl", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-max-length",
         "x-max-length-bytes", "x-overflow", "x-max-priority", "x-single-active-consumer", "x-delivery-limit",
-        "x-dead-letter-strategy", "x-dedup-window-ms", "x-dedup-id",
+        "x-dead-letter-strategy", "x-dedup-window-ms", "x-dedup-id", "x-max-age",
     ]
-    /// Arguments that only RabbitMQ streams have. They are refused: a client that sets them expects retention by age or
-    /// size, which queues do not have.
-    private static let forStreams: [ByteString] = [
-        "x-max-age", "x-stream-max-segment-size-bytes", "x-initial-cluster-size",
-    ]
+    /// Arguments that have no effect in a stream, and that other queues refuse.
+    private static let forStreams: [ByteString] = ["x-stream-max-segment-size-bytes", "x-initial-cluster-size"]
     /// Default delivery limit of a queue that is declared as `quorum`. Other queues have no limit by default.
     package static let defaultDeliveryLimit: Int64 = 20
 
@@ -44,6 +41,12 @@ package struct QueueSettings: Equatable, Sendable {
     /// Priority of a message without the property `priority`.
     private var defaultPriority: UInt8 = 0
     package private(set) var isQuorum = false
+    /// Whether consumers read by offset, and only retention removes messages.
+    package private(set) var isStream = false
+    /// Age from which a stream drops messages; nil for no limit.
+    package private(set) var retentionMilliseconds: Int64?
+    /// Stored size above which a stream drops messages; nil for no limit.
+    package private(set) var retentionBytes: Int64?
     package private(set) var deadLetterExchange: ByteString?
     package private(set) var deadLetterKey: ByteString?
     /// Whether a dead letter without a target waits, instead of being dropped (`x-dead-letter-strategy`).
@@ -63,7 +66,8 @@ package struct QueueSettings: Equatable, Sendable {
         for name in arguments.isEmpty ? [] : ["x-queue-type"] + Self.compared + Self.forStreams {
             guard let value = arguments[name] else { continue }
             do throws(InvalidArgumentError) {
-                try set(FieldTable.Field(name: name, value: value))
+                let field = FieldTable.Field(name: name, value: value)
+                if isStream { try set(ofStream: field) } else { try set(field) }
             } catch {
                 invalidArgument = invalidArgument ?? error
             }
@@ -77,8 +81,22 @@ package struct QueueSettings: Equatable, Sendable {
 
     package var hasLengthLimit: Bool { maximumLength != nil || maximumBytes != nil }
 
+    package var hasRetention: Bool { retentionMilliseconds != nil || retentionBytes != nil }
+
     /// Effective priority of a message whose property `priority` is `given`.
     package func priority(of given: UInt8?) -> UInt8 { min(given ?? defaultPriority, maximumPriority) }
+
+    private mutating func set(ofStream field: FieldTable.Field) throws(InvalidArgumentError) {
+        switch field.name {
+        case "x-max-length-bytes": retentionBytes = try field.integer(in: 0...Int64.max)
+        case "x-max-age":
+            retentionMilliseconds = field.value.interval
+            if retentionMilliseconds == nil { throw field.invalid(expected: "a number with Y, M, D, h, m or s") }
+        case "x-dedup-window-ms", "x-dedup-id": try set(field)
+        case let name where Self.forStreams.contains(name): break
+        default: throw field.invalid(expected: "no such argument, because the queue is a stream")
+        }
+    }
 
     private mutating func set(_ field: FieldTable.Field) throws(InvalidArgumentError) {
         let longest = MessageProperties.maximumLifetime
@@ -99,7 +117,8 @@ package struct QueueSettings: Equatable, Sendable {
             topicSettings.append(.init(name: DedupSettings.windowName, value: "\(try field.integer(in: 0...longest))"))
         case "x-dedup-id": topicSettings.append(.init(name: DedupSettings.idName, value: "\(try field.shortText())"))
         case "x-queue-type":
-            isQuorum = try field.choice(of: ["quorum", "classic", "undefined"]) == "quorum"
+            let type = try field.choice(of: ["quorum", "classic", "stream", "undefined"])
+            (isQuorum, isStream) = (type == "quorum", type == "stream")
             // Quorum queues have the priorities of RabbitMQ 4.3. RabbitMQ 4.2 has only two: up to 4, and above 4.
             if isQuorum { (deliveryLimit, maximumPriority, defaultPriority) = (Self.defaultDeliveryLimit, 31, 4) }
         case "x-overflow":
@@ -142,6 +161,22 @@ extension FieldTable.Field {
 }
 
 extension FieldValue {
+    /// Milliseconds of a text such as "7D"; nil for other values. A month has 30 days, and a year 365.
+    package var interval: Int64? {
+        guard let text = text?.description, let count = UInt32(text.dropLast()), count > 0 else { return nil }
+        let unit: Duration? =
+            switch text.last {
+            case "Y": .days(365)
+            case "M": .days(30)
+            case "D": .days(1)
+            case "h": .hours(1)
+            case "m": .seconds(60)
+            case "s": .seconds(1)
+            default: nil
+            }
+        return unit.map { ($0 * Int(count)).wholeMilliseconds }
+    }
+
     /// Whether two values mean the same. As in RabbitMQ, the width of a number does not matter, and a text equals a
     /// byte array with the same bytes. But no integer equals a floating-point number.
     package func isEquivalent(to other: FieldValue) -> Bool { normalized == other.normalized }

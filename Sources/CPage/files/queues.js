@@ -40,13 +40,16 @@ function deadLetterQueue({ vhost, arguments: rules }) {
 const feederOf = (answer, queue) =>
   answer.queues.find((other) => other.vhost === queue.vhost && deadLetterQueue(other)?.name === queue.name);
 
+const isStream = (queue) => queue.arguments["x-queue-type"] === "stream";
+
 const badges = (queue) => [
   queue.vhost !== "/" && badge(`in ${printable(queue.vhost)}`, "blue"), queue.exclusive && badge("exclusive"),
-  queue.autoDelete && badge("auto-delete"), queue.alarm && badge("alarm", "warning"),
+  queue.autoDelete && badge("auto-delete"), isStream(queue) && badge("stream"),
+  queue.alarm && badge("alarm", "warning"),
 ];
 
 const fillsUp = (answer, queue) => rateOf(answer, queue, "published").mean > 0 && queue.consumers === 0
-  && queue.oldestMilliseconds >= LONG_WAIT_MILLISECONDS;
+  && queue.oldestMilliseconds >= LONG_WAIT_MILLISECONDS && !isStream(queue);
 
 /** Queues of `answer` that fill up without a consumer, as { label, address, text }. */
 export const queueConcerns = (answer) => answer.queues.filter((queue) => fillsUp(answer, queue)).map((queue) => ({

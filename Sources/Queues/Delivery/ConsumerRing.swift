@@ -6,6 +6,8 @@ struct ConsumerRing {
         /// The consumer; nil after it was removed.
         fileprivate(set) var consumer: (any QueueConsumer)?
         let options: ConsumerOptions
+        /// The consumer's own view of a stream; see `StreamDispatcher`.
+        var cursor: LeaderQueue?
 
         init(consumer: any QueueConsumer, options: ConsumerOptions) {
             self.consumer = consumer
@@ -41,6 +43,10 @@ struct ConsumerRing {
     var count: Int { memberOfConsumer.count }
     var hasExclusive: Bool { exclusiveCount > 0 }
     var all: [any QueueConsumer] { levels.flatMap { $0.members.compactMap(\.consumer) } }
+    var members: [Member] { levels.flatMap(\.members) }
+    var first: Member? { levels.first?.members.first }
+
+    func member(for consumer: any QueueConsumer) -> Member? { memberOfConsumer[ObjectIdentifier(consumer)] }
 
     /// Adds a consumer. `wasActive` is true for a restored consumer that has got messages before.
     mutating func add(_ consumer: any QueueConsumer, _ options: ConsumerOptions, wasActive: Bool = false) {

@@ -308,7 +308,7 @@ final class Dispatcher {
 
     func settle(_ receipt: Receipt, _ disposition: Disposition) {
         if context.isBudgetSpent, disposition == .requeue || disposition == .fail,
-            let queue = registry.loaded[receipt.queue]
+            let queue = registry.loaded[receipt.queue], !queue.settings.isStream
         {
             queue.unacked.pendingRequeues.append((receipt, disposition))
             return scheduler.markDue(queue)
@@ -322,6 +322,7 @@ final class Dispatcher {
         guard let queue = registry.loaded[first.queue] else { return }
         endDelivery(first, count: count, from: queue)
         if first.needsAck { queue.traffic.counters.acked += UInt64(count) }
+        if queue.settings.isStream { return }
         log.settle(first.offset..<first.offset + Int64(count), in: queue)
     }
 
@@ -340,6 +341,7 @@ final class Dispatcher {
         if disposition == .ack { return acknowledge(1, from: receipt) }
         guard let queue = registry.loaded[receipt.queue] else { return }
         endDelivery(receipt, from: queue)
+        if queue.settings.isStream { return }
         var attempts = receipt.attempts
         switch disposition {
         case .reject: return deadLetters.add(receipt.message, of: queue, .rejected)

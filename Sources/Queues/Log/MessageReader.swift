@@ -64,6 +64,8 @@ final class MessageReader {
     private var waiting = Deque<LeaderQueue>()
     /// Queues that may have cached messages, in the order in which they were first cached.
     private var evictionOrder = Deque<LeaderQueue>()
+    /// Length of `evictionOrder` after the last `prune`. It also has the cursors of streams.
+    private var prunedCount = 0
     /// Size of the cached messages of all queues, in bytes.
     private var cachedBytes = 0
 
@@ -213,7 +215,9 @@ final class MessageReader {
 
     /// Removes deleted queues from `evictionOrder` if they are the majority. `queueCount` is the number of live queues.
     func prune(queueCount: Int) {
-        if evictionOrder.count > 2 * queueCount { evictionOrder.removeAll(where: \.isDeleted) }
+        guard evictionOrder.count > 2 * max(queueCount, prunedCount) else { return }
+        evictionOrder.removeAll(where: \.isDeleted)
+        prunedCount = evictionOrder.count
     }
 
     func close() { (usedPermits, waiting, evictionOrder, cachedBytes) = (0, [], [], 0) }

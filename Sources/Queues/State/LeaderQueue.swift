@@ -103,7 +103,7 @@ final class LeaderQueue {
     /// Whether the queue needs work even without clients: for expiry, length limits, priorities or automatic deletion.
     var hasBackgroundWork: Bool {
         mayExpire || settings.hasLengthLimit || settings.unusedLifetime != nil || declaration.isAutoDelete
-            || hasPriorities || owner != nil
+            || hasPriorities || owner != nil || settings.hasRetention
     }
 
     /// Whether the queue would exceed a length limit with `count` more ready messages, whose bodies have `bytes`.

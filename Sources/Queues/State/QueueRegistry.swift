@@ -101,13 +101,15 @@ final class QueueRegistry {
     /// Forgets a deleted queue, and tells its clients.
     private func remove(_ queue: LeaderQueue) {
         guard !queue.isDeleted else { return }
-        let unsettled = queue.messages.ready.count + Int64(queue.unacked.count) + queue.unstable
+        let held = queue.settings.isStream ? 0 : queue.unacked.count
+        let unsettled = queue.messages.ready.count + Int64(held) + queue.unstable
         monitor.countDrop(.deleted, in: queue, count: unsettled + queue.pendingDeadLetters)
         queue.isDeleted = true
         (loaded[queue.id], recent) = (nil, nil)
         router.deleting.remove(queue.id)
         if queueOfName[queue.name] === queue { queueOfName[queue.name] = nil }
         reader.onDeleted(queue)
+        for member in queue.consumers.members { member.closeCursor(reader) }
         monitor.onDeleted(queue)
         let consumers = queue.consumers.all
         context.charge(Steps.queue + Steps.message * consumers.count)

@@ -56,6 +56,12 @@ final class QueueScheduler {
         due.append(queue)
     }
 
+    /// Like `markDue`. With `isConfirmed`, the queue needs no further read barrier for its next deliveries.
+    func markDue(_ queue: LeaderQueue, isConfirmed: Bool) {
+        if isConfirmed { queue.schedule.isConfirmed = true }
+        markDue(queue)
+    }
+
     /// Schedules the queue to be served within `wait`. Ticks may come late, so the timer fires early and is then set
     /// again.
     func schedule(_ queue: LeaderQueue, afterMilliseconds wait: some BinaryInteger) {

@@ -183,3 +183,15 @@ def test_a_reader_does_not_take_the_name_of_a_deleted_queue(amqp, cluster, new_q
     asker = producer(cluster)
     wait_until(lambda: asker.list_topics(queue, SECONDS).topics[queue].error is None, SECONDS, "the automatic topic")
     amqp.channel.queue_declare(queue, durable=True, arguments={"x-message-ttl": 60_000})
+
+
+def test_both_protocols_read_a_stream_by_the_same_offsets(amqp, cluster, new_queue):
+    stream, values = new_queue(queue_type="stream"), [b"by AMQP", b"compressed" * 100]
+    amqp.publish(stream, values[0])
+    write(producer(cluster, **{"compression.type": "zstd"}), stream, values[1])
+    for offset in (0, 1):
+        consumer = Consumer(amqp, stream, prefetch=10, arguments={"x-stream-offset": offset})
+        assert bodies(consumer.wait(2 - offset)) == values[offset:]
+        consumer.channel.basic_ack(multiple=True)
+        consumer.channel.close()
+    assert [(record.offset(), record.value()) for record in read(cluster, stream, 2)] == list(enumerate(values))

@@ -38,11 +38,13 @@ package final class Subscription {
     fileprivate var wasActive = false
     fileprivate var isLeaving = false
 
-    fileprivate init(_ description: ConsumerDescription, of queue: QueueID, named name: QueueName) {
-        (self.description, self.queue, queueName) = (description, queue, name)
+    fileprivate init(_ description: ConsumerDescription, _ response: QueueResponse, named name: QueueName) {
+        (self.description, self.queue, queueName) = (description, response.queue, name)
+        self.description.options.streamStart = response.streamStart
     }
 
     package var tag: ByteString { description.tag }
+    package var readsStream: Bool { description.options.streamStart != nil }
     /// Whether the queue is exclusive to the consumer's connection.
     package var ownsQueue: Bool { queue >= ExclusiveQueues.firstNumber }
 }
@@ -153,7 +155,7 @@ package final class QueueChannel {
         let description = ConsumerDescription(id: connection.newID(), tag: tag, options: options, prefetch: prefetch)
         connection.beginConsuming()
         request(.consume(name, description)) { [self] response in
-            let result = response.map { Subscription(description, of: $0.queue, named: name) }
+            let result = response.map { Subscription(description, $0, named: name) }
             if case .success(let subscription) = result { subscriptions[description.id] = subscription }
             completion(result)
         }
@@ -184,6 +186,8 @@ package final class QueueChannel {
         if recent?.description.id != delivery.consumer { recent = subscriptions[delivery.consumer] }
         guard let recent, accept(delivery) else { return }
         recent.wasActive = true
+        // The next leader goes on from here.
+        if recent.readsStream { recent.description.options.streamStart = .offset(delivery.content.receipt.offset &+ 1) }
         delegate?.onDelivery(delivery, for: recent)
     }
 

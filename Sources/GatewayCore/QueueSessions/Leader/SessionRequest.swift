@@ -111,7 +111,7 @@ struct SessionRequest {
                 if others.allSatisfy(isEnding) { return retry() }
             case .failure: break
             }
-            respond(result.map { QueueResponse(queue: $0) })
+            respond(result.map { QueueResponse(queue: $0, streamStart: manager.streamStart(of: consumer, in: $0)) })
         }
     }
 

@@ -8,7 +8,7 @@ package struct ConsumerDescription: Equatable {
     let id: UInt64
     /// Name of the consumer, for operators.
     let tag: ByteString
-    let options: ConsumerOptions
+    var options: ConsumerOptions
     /// Maximum number of unacked deliveries; 0 if the client has set none.
     var prefetch: UInt16
 }
@@ -55,6 +55,8 @@ package struct QueueResponse: Equatable {
     var queue: QueueID = 0
     /// Message that a `get` has taken.
     package var delivery: ChannelDelivery?
+    /// Position of a new consumer of a stream.
+    var streamStart: StreamStart?
 }
 
 extension ConsumerDescription: BinaryCodable {
@@ -122,12 +124,20 @@ extension QueueRequest: BinaryCodable {
 }
 
 extension QueueResponse: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(messages, consumers, queue, delivery) }
+    package func encode(into writer: inout ByteWriter) {
+        guard let streamStart else { return writer.write(messages, consumers, queue, delivery) }
+        writer.write(messages, consumers, queue, 2 as UInt8, streamStart)
+    }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         messages = try reader.read()
         consumers = try reader.read()
         queue = try reader.read()
-        delivery = try ChannelDelivery?(from: &reader)
+        switch try reader.uint8() {
+        case 0: break
+        case 1: delivery = try ChannelDelivery(from: &reader)
+        case 2: streamStart = try StreamStart(from: &reader)
+        case let kind: throw .badValue("kind of response", Int64(kind))
+        }
     }
 }

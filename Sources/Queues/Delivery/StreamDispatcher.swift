@@ -1,0 +1,156 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// First message that a consumer of a stream gets. A position outside the stream stands for its nearer end.
+package enum StreamStart: Equatable, Sendable {
+    /// The first message from this offset on that has arrived at `time` or later, in milliseconds since 1970.
+    case offset(Int64, time: Int64 = 0)
+    case age(milliseconds: Int64)
+    case last
+}
+
+/// Serves streams. All messages of a stream stay ready until retention removes them.
+///
+/// Each consumer has a *cursor*: a `LeaderQueue` outside the registry, whose ready messages are those that the consumer
+/// has yet to get. So cursors share turns, read barriers, read permits and memory with all queues.
+final class StreamDispatcher {
+    /// Maximum number of messages of one cursor that are handled before the next queue gets its turn.
+    private static let messagesPerVisit = 1_024
+
+    private let context: QueueContext
+    private let scheduler: QueueScheduler
+    private let registry: QueueRegistry
+    private let reader: MessageReader
+    private let log: QueueLog
+
+    init(
+        _ context: QueueContext, _ scheduler: QueueScheduler, _ registry: QueueRegistry, _ reader: MessageReader,
+        _ log: QueueLog
+    ) {
+        (self.context, self.scheduler, self.registry) = (context, scheduler, registry)
+        (self.reader, self.log) = (reader, log)
+    }
+
+    func validate(_ stream: QueueDeclaration, isExclusive: Bool) throws(QueueError) {
+        let level = context.broker.level
+        if level < .policies { throw .broker(.levelTooLow(needed: .policies, current: level)) }
+        guard isExclusive || stream.isAutoDelete || !stream.isDurable else { return }
+        throw .notForStreams(stream.name, feature: "exclusive, auto-delete and non-durable")
+    }
+
+    /// Makes the cursor of a consumer that the stream has just got.
+    func open(for consumer: any QueueConsumer, _ options: ConsumerOptions, of stream: LeaderQueue) {
+        registry.refresh(stream)
+        var (offset, time) = (stream.messages.end, Int64.zero)
+        switch options.streamStart {
+        case nil: break
+        case .last: offset -= 1
+        case .offset(let first, let earliest): (offset, time) = (first, earliest)
+        case .age(let age): (offset, time) = (0, context.wallMilliseconds &- age)
+        }
+        offset = min(max(offset, 0), stream.messages.end)
+        // The index in memory gives a lower bound. The cursor passes over the older messages behind it.
+        if time > 0, let partition = context.broker.partition(stream.key) {
+            switch partition.search(reaching: time, from: offset) {
+            case .found(let range): offset = max(offset, range.baseOffset)
+            case .sealed(let place): offset = place.offset
+            case .none: (offset, time) = (stream.messages.end, 0)
+            }
+        }
+        var (messages, declaration, options) = (ReadyMessages(), stream.declaration, options)
+        messages.extend(to: offset)
+        _ = messages.takeAll()
+        (declaration.arguments, options.streamStart) = (["x-queue-type": .text("stream")], .offset(offset, time: time))
+        let cursor = LeaderQueue(id: stream.id, declaration, owner: nil, messages, now: context.now)
+        cursor.consumers.add(consumer, options)
+        stream.consumers.member(for: consumer)?.cursor = cursor
+        context.charge(2 * Steps.queue)
+        scheduler.markDue(stream)
+    }
+
+    /// Serves a stream or a cursor. With `mayDeliver`, a majority has just confirmed that this node leads.
+    func serve(_ queue: LeaderQueue, mayDeliver: Bool) {
+        guard !queue.isDeleted, let stream = registry.loaded[queue.id] else { return }
+        registry.refresh(stream)
+        reader.finishRead(of: queue)
+        defer { reader.releasePermit(of: queue) }
+        guard queue !== stream else { return serve(stream: stream, mayDeliver: mayDeliver) }
+        deliver(from: queue, of: stream, mayDeliver: mayDeliver)
+        if queue.messages.ready.isEmpty { reader.evict(queue) }
+        if !queue.schedule.awaitsReadBarrier { queue.consumers.woken.popLast()?.onServed() }
+    }
+
+    private func serve(stream: LeaderQueue, mayDeliver: Bool) {
+        if stream.settings.hasRetention { applyRetention(to: stream) }
+        while let consumer = stream.consumers.woken.popLast() {
+            stream.consumers.member(for: consumer)?.cursor?.consumers.woken = [consumer]
+        }
+        for member in stream.consumers.members {
+            context.charge(2)
+            guard let cursor = member.cursor else { continue }
+            cursor.messages.extend(to: stream.messages.end)
+            let hasDemand = !cursor.messages.ready.isEmpty && member.consumer?.hasCapacity == true
+            if hasDemand || !cursor.consumers.woken.isEmpty { scheduler.markDue(cursor, isConfirmed: mayDeliver) }
+        }
+        // An absent session may have an exclusive consumer, so no new one may subscribe yet.
+        if registry.sessions.withholds(stream) { return registry.sessions.wait(stream) }
+        while !context.isBudgetSpent, let operation = stream.waiters.operations.popFirst() { operation.run(nil) }
+        if !stream.waiters.operations.isEmpty { scheduler.markDue(stream) }
+    }
+
+    private func applyRetention(to stream: LeaderQueue) {
+        guard let first = stream.messages.ready.first else { return }
+        scheduler.schedule(stream, afterMilliseconds: context.settings.tasks.retentionCheckMilliseconds)
+        let time = context.replica.clusterClock.agreedMilliseconds
+        let start = context.broker.retentionStart(ofStream: stream.key, stream.settings, at: time)
+        context.charge(Steps.queue)
+        guard start > first else { return }
+        log.ensureCapacity(for: PendingQueueUpdate.settleBytes)
+        log.skip(first..<start, in: stream)
+    }
+
+    private func deliver(from cursor: LeaderQueue, of stream: LeaderQueue, mayDeliver: Bool) {
+        guard let member = cursor.consumers.first, let consumer = member.consumer,
+            case .offset(_, let time) = member.options.streamStart
+        else { return }
+        for _ in 0..<Self.messagesPerVisit {
+            guard let next = cursor.messages.ready.first, consumer.hasCapacity else { return }
+            guard mayDeliver else { return scheduler.awaitReadBarrier(cursor) }
+            let offset = stream.messages.ready.first(from: next) ?? stream.messages.end
+            switch offset > next ? .gap(next..<offset) : reader.lookUp(next, in: cursor) {
+            // Only a queue in the registry has a timer, which a failed read needs.
+            case .pending: return scheduler.scheduleRetry(stream)
+            case .gap(let offsets): cursor.messages.take(gap: offsets)
+            case .message(let stored):
+                let (summary, needsAck) = (stream.summary(of: stored), member.options.acknowledges)
+                cursor.messages.take(summary)
+                if stored.timestamp < time, cursor.traffic.counters.delivered == 0 { break }
+                cursor.traffic.counters.delivered += 1
+                stream.traffic.onDelivered(isRedelivered: false, now: context.now)
+                if needsAck { stream.unacked.count += 1 }
+                // The session decodes the properties to add the offset.
+                context.charge(Steps.message + Steps.decoding(bytes: stored.message.properties.count))
+                let receipt = Receipt(queue: stream.id, message: summary, attempts: .init(), needsAck: needsAck)
+                consumer.deliver(Delivery(message: stored.message, receipt: receipt, isRedelivered: false))
+            }
+            if context.isBudgetSpent { break }
+        }
+        scheduler.markDue(cursor)
+    }
+}
+
+extension ConsumerRing.Member {
+    func closeCursor(_ reader: MessageReader) {
+        guard let cursor = cursor.take() else { return }
+        (cursor.isDeleted, cursor.consumers) = (true, ConsumerRing(hasSingleActive: false))
+        reader.onDeleted(cursor)
+    }
+}
+
+extension LeaderQueue {
+    func refuseInStream(_ feature: String) throws(QueueError) {
+        if settings.isStream { throw .notForStreams(name, feature: feature) }
+    }
+}
