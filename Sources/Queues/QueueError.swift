@@ -48,6 +48,9 @@ package enum QueueError: Error, Equatable, Sendable {
     case internalExchange(QueueName)
     case inUse(QueueResource)
     case notEmpty(QueueName)
+    /// A stream lacks `feature`, which other queues have.
+    case notForStreams(QueueName, feature: String)
+    case notAStream(QueueName)
     case invalidArgument(QueueResource, InvalidArgumentError)
     case argumentsTooLarge(bytes: Int, limit: Int)
     /// A declaration differs from the existing queue or exchange in `field`. `received` and `current` are the two
@@ -60,6 +63,7 @@ package enum QueueError: Error, Equatable, Sendable {
     case tooManyExclusiveQueues(limit: Int)
     case tooCostlyToRoute(maximumQueues: Int)
     case copiesTooLarge(bytes: Int, limit: Int)
+    case excessiveDelay
     case tooCostlyToKeep(bytes: Int, limit: Int)
     case transactionTooLarge(bytes: Int, limit: Int)
     case tooManyMessagesInTransaction(limit: Int)
@@ -103,6 +107,8 @@ package enum QueueError: Error, Equatable, Sendable {
         case .internalExchange(let name): "\(QueueResource.exchange(name)) takes messages only from other exchanges"
         case .inUse(let resource): "\(resource) is in use"
         case .notEmpty(let name): "\(QueueResource.queue(name)) is not empty"
+        case .notForStreams(let name, let feature): "\(feature) not supported by stream \(QueueResource.queue(name))"
+        case .notAStream(let name): "invalid arg 'x-stream-offset': \(QueueResource.queue(name)) is not a stream"
         case .invalidArgument(let resource, let error):
             "invalid argument '\(error.argument)' for \(resource): expected \(error.expected)"
         case .argumentsTooLarge(let bytes, let limit): "the arguments take \(bytes) bytes, more than \(limit)"
@@ -117,6 +123,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .tooCostlyToRoute(let limit):
             "the message is too costly to route: it meets too many bindings, or over \(limit) queues"
         case .copiesTooLarge(let bytes, let limit): "the copies of this message take \(bytes) bytes, more than \(limit)"
+        case .excessiveDelay: "a message may wait for one year, in \(DelayedCopies.maximumExchanges) delayed exchanges"
         case .tooCostlyToKeep(let bytes, let limit):
             "the copies of this message with a TTL, a byte limit or a dead-letter exchange take \(bytes) bytes, "
                 + "more than \(limit)"

@@ -22,6 +22,7 @@ package final class QueueManager: QueueService {
     let writer: MessageWriter
     let deadLetters: DeadLetterMover
     let dispatcher: Dispatcher
+    let streams: StreamDispatcher
     let delays: DelayScheduler
     package let halfMessages: HalfMessageStore
     let checker: HalfMessageChecker
@@ -43,8 +44,10 @@ package final class QueueManager: QueueService {
         writer = MessageWriter(context, scheduler, registry, log, scanner, time: time)
         deadLetters = DeadLetterMover(context, scheduler, monitor, registry, reader, log, lifecycle, router, writer)
         dispatcher = Dispatcher(context, scheduler, monitor, registry, reader, log, scanner, lifecycle, deadLetters)
+        streams = StreamDispatcher(context, scheduler, registry, reader, log)
         let mover = WaitingMover(context, log, writer)
-        delays = DelayScheduler(context, mover)
+        let exchanges = DelayedExchanges(context, monitor, registry, log, router, writer, mover)
+        delays = DelayScheduler(context, mover, exchanges)
         halfMessages = HalfMessageStore(context, log, mover)
         checker = HalfMessageChecker(context, log, mover, halfMessages)
         orphans = OrphanSweeper(context, mover, delays, halfMessages)
@@ -144,6 +147,10 @@ package final class QueueManager: QueueService {
         for _ in 0..<scheduler.dueCount {
             guard isOpen, !context.isBudgetSpent, let (queue, isConfirmed) = scheduler.takeDue() else { return }
             context.charge(Steps.queue)
+            guard !queue.settings.isStream else {
+                streams.serve(queue, mayDeliver: isConfirmed || isJustConfirmed)
+                continue
+            }
             dispatcher.serve(queue, mayDeliver: isConfirmed || isJustConfirmed)
         }
     }

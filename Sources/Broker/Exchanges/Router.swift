@@ -10,6 +10,9 @@ package struct Router: Sendable {
         /// Owners of the exchanges whose alternate exchange is the default exchange, and that have passed the message
         /// to it. If there are any, the caller must also route to the queues that the routing keys name.
         package var ownersUsingDefault: [ByteString] = []
+        /// Delayed exchanges that route the message after `delay` milliseconds.
+        package var delaying: [QueueName] = []
+        package var delay: Int64 = 0
         /// Cost of the routing. A step is about a tenth of a microsecond.
         package var steps = 0
         /// Whether routing was stopped because it needed too many steps. The lists are then incomplete.
@@ -46,7 +49,8 @@ package struct Router: Sendable {
     /// `alternate` finds the alternate exchange of an exchange without that argument, and adds its cost to `steps`.
     package mutating func route(
         from first: ExchangeDeclaration, keys: [ByteString], headers: @autoclosure () -> FieldTable?,
-        _ table: RoutingTable, alternate: (QueueName, _ steps: inout Int) -> ByteString? = { _, _ in nil }
+        properties: @autoclosure () -> RoutingProperties = .init(), _ table: RoutingTable,
+        alternate: (QueueName, _ steps: inout Int) -> ByteString? = { _, _ in nil }
     ) -> Targets {
         if changedAt != table.changedAt {
             changedAt = table.changedAt
@@ -55,17 +59,26 @@ package struct Router: Sendable {
         var targets = Targets()
         var search = BindingSearch(maximumSteps: maximumSteps)
         var prepared: MessageHeaders?
+        var known: RoutingProperties?
         var visited: Set<ByteString> = []
         var waiting: [ByteString] = []
         var next: ExchangeDeclaration? = first
         while let exchange = next, !search.isOverBudget {
-            if exchange.type == .headers, prepared == nil {
+            next = nil
+            defer { while next == nil, let name = waiting.popLast() { next = table[first.name.sibling(name)] } }
+            if exchange.type == .delayed || exchange.typeArguments?.hashed != nil, known == nil { known = properties() }
+            if exchange.type == .delayed, let delay = known?.delay, delay > 0 {
+                targets.delaying.append(exchange.name)
+                targets.delay = delay
+                continue
+            }
+            if exchange.routingType == .headers || exchange.typeArguments?.hashesHeader == true, prepared == nil {
                 let headers = headers()
                 prepared = MessageHeaders(headers)
                 search.steps += headers?.fields.count ?? 0
             }
             search.found.removeAll(keepingCapacity: true)
-            find(in: exchange, keys, prepared, table, &search)
+            find(in: exchange, keys, prepared, known, table, &search)
             if !deleting.isEmpty { search.found.removeAll(where: isDeleting) }
             if search.found.isEmpty, let name = exchange.alternate ?? alternate(exchange.name, &search.steps) {
                 search.found.append(.exchange(name))
@@ -79,8 +92,6 @@ package struct Router: Sendable {
                     if name != first.name.name, visited.insert(name).inserted { waiting.append(name) }
                 }
             }
-            next = nil
-            while next == nil, let name = waiting.popLast() { next = table[first.name.sibling(name)] }
         }
         (targets.steps, targets.isOverBudget) = (search.steps, search.isOverBudget)
         if !search.isOverBudget { targets.queues.sortUniquely() }
@@ -92,14 +103,21 @@ package struct Router: Sendable {
     }
 
     private mutating func find(
-        in exchange: ExchangeDeclaration, _ keys: [ByteString], _ headers: MessageHeaders?, _ table: RoutingTable,
-        _ search: inout BindingSearch
+        in exchange: ExchangeDeclaration, _ keys: [ByteString], _ headers: MessageHeaders?,
+        _ properties: RoutingProperties?, _ table: RoutingTable, _ search: inout BindingSearch
     ) {
         guard let source = table.bindings.endpointOfExchange[exchange.name] else { return }
-        switch exchange.type {
+        switch exchange.routingType {
+        case .delayed: break
         case .fanout: table.bindings.findAll(from: source, &search)
         case .headers: table.bindings.find(headers: headers ?? .init(nil), from: source, &search)
         case .direct: for key in keys { table.bindings.find(key: key, from: source, &search) }
+        case .consistentHash:
+            var value = keys.first.map(FieldValue.text)
+            if let arguments = exchange.typeArguments, let name = arguments.hashed {
+                value = arguments.hashesHeader ? headers?.valueOfName[name] : properties?.hashable[name]
+            }
+            table.bindings.find(hashOf: value ?? .void, from: source, deleting: deleting, &search)
         case .topic:
             for key in keys where !search.isOverBudget {
                 find(CacheKey(exchange: exchange.name, key: key), from: source, table, &search)

@@ -22,7 +22,7 @@ extension Broker {
     package mutating func holdExpiry() -> [QueueName] {
         // Only a leader knows which policy applies. So a policy with a time counts for its whole virtual host.
         let timedHosts = Set(virtualHosts.all.filter { host in
-            host.policies.lazy.map(\.definition).contains { $0["message-ttl"] ?? $0["expires"] != nil }
+            host.policies.lazy.map(\.definition).contains { $0["message-ttl"] ?? $0["expires"] ?? $0["max-age"] != nil }
         }.map(\.name))
         let names = topicNumbers.compactMap { number -> QueueName? in
             guard let queue = queue(ofTopic: number), let partition = partition(PartitionKey(queue: number)) else {
@@ -32,6 +32,7 @@ extension Broker {
             let settings = QueueSettings(queue.declaration.arguments)
             let losesMessages =
                 settings.messageLifetime != nil || queue.marks.contains(.hasExpiry) || queue.declaration.isAutoDelete
+                || settings.retentionMilliseconds != nil
             let hasMessages = partition.logStartOffset < partition.endOffset
             return settings.unusedLifetime != nil || losesMessages && hasMessages ? queue.declaration.name : nil
         }

@@ -309,7 +309,7 @@ final class Dispatcher {
 
     func settle(_ receipt: Receipt, _ disposition: Disposition) {
         if context.isBudgetSpent, disposition != .ack, let queue = registry.loaded[receipt.queue],
-            disposition != .reject || registry.hasOldPolicy(queue)
+            disposition != .reject || registry.hasOldPolicy(queue), !queue.settings.isStream
         {
             queue.unacked.pendingRequeues.append((receipt, disposition))
             return scheduler.markDue(queue)
@@ -323,6 +323,7 @@ final class Dispatcher {
         guard let queue = registry.loaded[first.queue] else { return }
         endDelivery(first, count: count, from: queue)
         if first.needsAck { queue.traffic.counters.acked += UInt64(count) }
+        if queue.settings.isStream { return }
         log.settle(first.offset..<first.offset + Int64(count), in: queue)
     }
 
@@ -342,6 +343,7 @@ final class Dispatcher {
         guard let queue = registry.loaded[receipt.queue] else { return }
         registry.updatePolicy(of: queue)
         endDelivery(receipt, from: queue)
+        if queue.settings.isStream { return }
         var attempts = receipt.attempts
         switch disposition {
         case .reject: return deadLetters.add(receipt.message, of: queue, .rejected)
