@@ -76,7 +76,7 @@ export const policiesView = () => [
         title: "Policy", look: "name",
         cell: ({ name, vhost }) => [h("strong", printable(name)), vhost !== "/" && badge(`in ${vhost}`, "blue")],
       },
-      { title: "Pattern", look: "name", cell: (row) => h("code", printable(row.pattern)) },
+      { title: "Pattern", wide: true, cell: (row) => h("code", printable(row.pattern)) },
       { title: "Applies to", wide: true, cell: (row) => TARGETS[row.applyTo] },
       { title: "Definition", wide: true, cell: (row) => members(row.definition) },
       { title: "Priority", look: "number", wide: true, cell: (row) => count(row.priority) },

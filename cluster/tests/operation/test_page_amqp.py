@@ -19,7 +19,8 @@ pytestmark = [pytest.mark.slow(seconds=20), pytest.mark.xdist_group("page-amqp")
 
 @pytest.fixture(scope="module")
 def cluster():
-    options = ("--amqp-hung-consumer-ms", "300")
+    options = ("--amqp-hung-consumer-ms", "300", "--authorization", "true", "--super-users", "User:ANONYMOUS",
+               "--amqp-login", "false")
     cluster = ephemeral_cluster("test-page-amqp", next_offset(), require_binary(), serve_options=options)
     try:
         with Client(cluster.leader().amqp_port) as client:
