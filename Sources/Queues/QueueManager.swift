@@ -149,6 +149,7 @@ package final class QueueManager: QueueService {
             context.charge(Steps.queue)
             guard !queue.settings.isStream else {
                 streams.serve(queue, mayDeliver: isConfirmed || isJustConfirmed)
+                registry.loaded[queue.id].map(monitor.updateAlarm)
                 continue
             }
             dispatcher.serve(queue, mayDeliver: isConfirmed || isJustConfirmed)

@@ -5,7 +5,7 @@ extension Broker {
     /// `time` is in milliseconds since 1970.
     ///
     /// The count for `maximumLength` is exact. The index has neither the time nor the body size of each message, so the
-    /// other counts may be too high.
+    /// other counts may be too high. That for `maximumBytes` is too low if Kafka producers have compressed the records.
     package func countOverLimits(
         _ settings: QueueSettings, of key: PartitionKey, ready: OffsetRanges, time: Int64
     ) -> Int64 {

@@ -24,11 +24,6 @@ package enum DeadLetterQueue {
             owner: source.owner)
     }
 
-    /// Whether the queue has the name and the argument that the leader gives to such a queue.
-    package static func isFallback(_ name: QueueName, _ arguments: FieldTable) -> Bool {
-        name.name.bytes.starts(with: marker) && arguments[sourceArgument] != nil
-    }
-
     /// Parses the topic name of a dead-letter queue; nil for other names. `source` is the topic name of the source
     /// queue. `markerEnd` is the length of the name up to the end of "dlq.", in bytes.
     fileprivate static func parse(_ topic: String) -> (source: String, markerEnd: Int)? {
@@ -50,6 +45,15 @@ package enum DeadLetterQueue {
 }
 
 extension Broker {
+    /// Whether the leader has made this queue as a `DeadLetterQueue`. A queue from before `ClusterLevel.policies` has
+    /// no argument that tells, so its name decides.
+    package func isFallbackQueue(_ name: QueueName, _ arguments: FieldTable) -> Bool {
+        guard name.name.bytes.starts(with: DeadLetterQueue.marker), mayBeDeadLetterQueue(name.topicName)
+        else { return false }
+        return arguments[DeadLetterQueue.sourceArgument] != nil
+            || arguments.isEmpty && number(ofQueue: name) ?? .max < virtualHosts.firstNewTopic
+    }
+
     package func mayBeDeadLetterQueue(_ topic: String) -> Bool {
         topic.utf8.count <= QueueName.maximumTopicLength && DeadLetterQueue.parse(topic) != nil
     }

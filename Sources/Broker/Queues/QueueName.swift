@@ -23,6 +23,9 @@ package struct QueueName: Hashable, Comparable, Sendable {
         return String(decoding: whole, as: UTF8.self)
     }
 
+    /// Whether a spool keeps its messages or its progress in this queue.
+    package var belongsToSpool: Bool { name.bytes.starts(with: "holdfast.spool.".utf8) }
+
     /// Returns `name` in the same virtual host as this name.
     package func sibling(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }
 

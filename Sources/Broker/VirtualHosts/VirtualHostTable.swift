@@ -16,6 +16,8 @@ package struct VirtualHostTable: Sendable {
     /// Log index at which the last deletion of a virtual host has begun.
     package private(set) var deletedAt: UInt64 = 0
     package private(set) var policyCount = 0
+    /// Number of the first topic or queue that was created at `ClusterLevel.policies`.
+    fileprivate(set) var firstNewTopic: UInt32 = 0
 
     init() { insert("/", index: 0) }
 
@@ -98,7 +100,7 @@ package struct VirtualHostTable: Sendable {
     }
 
     func encode(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(adopted, policiesChangedAt, deletedAt)
+        snapshot.writer.write(adopted, policiesChangedAt, deletedAt, firstNewTopic)
         snapshot.list(Array(all))
     }
 
@@ -106,6 +108,7 @@ package struct VirtualHostTable: Sendable {
         adopted = try reader.read()
         policiesChangedAt = try reader.read()
         deletedAt = try reader.read()
+        firstNewTopic = try reader.read()
         for host in try reader.read() as [VirtualHost] {
             guard all.last.map({ $0.name < host.name }) ?? true else { throw .badValue("order of virtual hosts", 0) }
             all.insert(host, at: all.endIndex)
@@ -139,6 +142,7 @@ extension BrokerState {
 
     /// Adds the virtual hosts of all queues and exchanges, when the cluster reaches `ClusterLevel.policies`.
     mutating func addUsedVirtualHosts() {
+        virtualHosts.firstNewTopic = directory.nextNumber
         for host in directory.queuesOfHost.owners + routing.exchanges.map(\.name.host) {
             virtualHosts.insert(host, index: 0)
         }

@@ -59,7 +59,8 @@ extension Command {
             let effect = try admin.post("/policy/\(action)", members + [("dryRun", .bool(true))])
             let text = QueueText.effect(ofPolicy: effect)
             if arguments.has("dry-run") { return try admin.print(effect, or: text + "nothing was changed\n") }
-            if ["dropped", "deadLettered", "expiringQueues"].contains(where: { effect[$0]?.int != 0 }) {
+            let counts = ["dropped", "deadLettered", "expiringQueues"].map { effect[$0]?.int }
+            if counts != [0, 0, 0] || effect["exact"]?.flag != true {
                 _ = try admin.print(effect, or: text + "nothing was changed; to go on, add --yes\n")
                 return 1
             }
@@ -72,9 +73,8 @@ extension Command {
 
 extension QueueText {
     static func effect(ofPolicy effect: JSONValue) -> String {
-        let messages = { (name: String) in
-            (effect["exact"]?.flag == true || effect[name]?.int == 0 ? "" : "up to ") + cell(effect[name])
-        }
+        let isExact = effect["exact"]?.flag == true
+        let messages = { (name: String) in (isExact ? "" : "about ") + cell(effect[name]) }
         var rows = [
             ["queues that change", cell(effect["queues"])], ["exchanges that change", cell(effect["exchanges"])],
             ["messages to drop", messages("dropped")], ["messages to dead-letter", messages("deadLettered")],
@@ -85,5 +85,6 @@ extension QueueText {
             rows.append([title, words.map(cell).joined(separator: ", ")])
         }
         return TextTable(rows: rows).text
+            + (isExact ? "" : "These are estimates. Unacked messages and compressed Kafka records can add to them.\n")
     }
 }

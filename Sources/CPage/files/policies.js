@@ -22,11 +22,12 @@ const small = (label, name, onclick) => button(label, onclick, { look: "small", 
 /** The second question about a change of a policy. It shows what the change would do. */
 async function preview(path, request, confirm, done) {
   const effect = await post(path, { ...request, dryRun: true });
-  const messages = (number) => `${effect.exact || !number ? "" : "up to "}${plural(number, "message")}`;
+  const messages = (number) => `${effect.exact ? "" : "about "}${plural(number, "message")}`;
   const list = (label, words) => words?.length > 0 && [label, words.join(", ")];
   return {
     title: `${confirm} ${request.name}?`, confirm, isDangerous: effect.dropped + effect.expiringQueues > 0,
-    text: effect.dropped ? `This drops ${messages(effect.dropped)}. It cannot be undone.` : "This drops no message.",
+    text: [`This drops ${messages(effect.dropped)} at once.`, effect.dropped > 0 && " It cannot be undone.",
+      !effect.exact && " Unacked messages and compressed Kafka records can add to this estimate."],
     fields: () => facts([
       ["Queues that change", count(effect.queues)], ["Exchanges that change", count(effect.exchanges)],
       ["Dead letters", messages(effect.deadLettered)],

@@ -41,7 +41,7 @@ final class QueueMonitor {
         // A spool (the local store-and-forward buffer) routinely drops messages from its own queues. That is no data
         // loss.
         let isRoutine = context.settings.isSpool || reason == .maximumLength && queue.settings.maximumLength == 1
-        if isRoutine, queue.name.name.hasPrefix("holdfast.spool.") { return }
+        if isRoutine, queue.name.belongsToSpool { return }
         // The counters of a deleted queue are in `otherCounters` already.
         if queue.isDeleted { otherCounters.add(count, reason) } else { queue.traffic.counters.add(count, reason) }
         drops[reason, default: 0] += UInt64(count)

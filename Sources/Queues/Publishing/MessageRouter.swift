@@ -70,9 +70,10 @@ final class MessageRouter {
         let copies = targets.count { id in
             registry.queue(id).map { $0.settings.deadLetterExchange != nil || registry.hasOldPolicy($0) } ?? false
         }
-        guard copies > 0 else { return nil }
+        // A policy may add a dead-letter exchange later, which then needs the hidden keys.
+        guard copies > 0 || !hidden.isEmpty else { return nil }
         var history = history(of: publisher, keys, hidden: hidden, host: host)
-        history.copies = UInt32(copies)
+        history.copies = UInt32(max(copies, 1))
         return history == MessageHistory() ? nil : history.encode()
     }
 

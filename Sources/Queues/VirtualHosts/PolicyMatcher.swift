@@ -75,12 +75,13 @@ final class PolicyMatcher {
         return .none
     }
 
-    /// Searches for the policy of a queue. `dlq.<queue>` has none: it keeps the messages that have no other place.
+    /// Searches for the policy of a queue. The queues that Holdfast makes for itself have none.
     func match(_ queue: QueueDeclaration, in list: List, steps: inout Int) -> Match {
-        guard !list.isEmpty, !queue.name.name.hasPrefix(Self.replyPrefix) else { return .none }
+        guard !list.isEmpty, !queue.name.name.hasPrefix(Self.replyPrefix), !queue.name.belongsToSpool
+        else { return .none }
         let arguments = queue.arguments
         steps += Steps.queue + Steps.decoding(bytes: queue.argumentBytes)
-        if DeadLetterQueue.isFallback(queue.name, arguments) { return .none }
+        if context.broker.isFallbackQueue(queue.name, arguments) { return .none }
         return match(queue.name, QueueType(arguments), in: list, steps: &steps)
     }
 

@@ -8,18 +8,19 @@ package final class PolicyPreview {
     /// Numbers of the queues and exchanges whose policy would change.
     package private(set) var queues = 0
     package private(set) var exchanges = 0
-    /// Number of messages that would be dropped: by a limit without a dead-letter exchange that has a binding, or with
+    /// Number of messages that would be dropped: by a limit whose dead letters have no queue without limits, or with
     /// an unused queue that expires.
     package private(set) var dropped: Int64 = 0
     package private(set) var deadLettered: Int64 = 0
     /// Number of queues without consumers that would be deleted if they stay unused.
     package private(set) var expiringQueues = 0
-    /// Whether the counts of messages are exact. Otherwise they are upper estimates.
+    /// Whether the counts of messages are exact. Otherwise they are estimates, and even 0 may be too low.
     package private(set) var isExact = true
     /// Reason why the change must be refused; nil if there is none so far.
     package private(set) var error: QueueError?
 
     private static let negligibleSteps = 500
+    private static let checkedBindings = 8
 
     private let manager: QueueManager
     private let host: ByteString
@@ -80,7 +81,8 @@ package final class PolicyPreview {
             new[keyPath: limit] ?? .max < old[keyPath: limit] ?? .max
         }
         if isTighter(\.unusedLifetime), queue.consumers.count == 0 {
-            (expiringQueues, dropped) = (expiringQueues + 1, dropped + ready.count)
+            let held = Int64(queue.unacked.count) + queue.pendingDeadLetters
+            (expiringQueues, dropped) = (expiringQueues + 1, dropped + ready.count + held)
             return
         }
         if isTighter(\.retentionMilliseconds) || isTighter(\.retentionBytes) {
@@ -90,16 +92,26 @@ package final class PolicyPreview {
         let limits: [KeyPath<QueueSettings, Int64?>] = [\.messageLifetime, \.maximumLength, \.maximumBytes]
         guard limits.contains(where: isTighter) || new.overflow != old.overflow else { return }
         let count = context.broker.countOverLimits(new, of: queue.key, ready: ready, time: context.wallMilliseconds)
-        if count > 0, new.messageLifetime ?? new.maximumBytes != nil { isExact = false }
-        if hasTarget(new, near: queue.name) { deadLettered += count } else { dropped += count }
+        if count > 0, new.messageLifetime != nil { isExact = false }
+        if new.maximumBytes != nil, new.overflow == .dropHead, !ready.isEmpty { isExact = false }
+        // Messages that consumers hold now meet the limits when they are requeued.
+        if queue.unacked.count > 0 { isExact = false }
+        guard count > 0, let exchange = new.deadLetterExchange.map(queue.name.sibling) else { return dropped += count }
+        if keepsDeadLetters(exchange, key: new.deadLetterKey) { return deadLettered += count }
+        (dropped, isExact) = (dropped + count, false)
     }
 
-    /// Whether the dead-letter exchange leads anywhere. A single message may still have a key without a route.
-    private func hasTarget(_ settings: QueueSettings, near queue: QueueName) -> Bool {
-        guard let exchange = settings.deadLetterExchange else { return false }
-        let broker = manager.context.broker
-        guard exchange.isEmpty else { return broker.routing.bindings.hasBindings(from: queue.sibling(exchange)) }
-        guard let key = settings.deadLetterKey, key != queue.name else { return false }
-        return broker.number(ofQueue: queue.sibling(key)) != nil
+    /// Whether an exchange leads to queues, and none of them would have a limit. Only its first bindings are checked.
+    private func keepsDeadLetters(_ exchange: QueueName, key: ByteString?) -> Bool {
+        let bindings = manager.report(ofExchange: exchange, rows: 0..<Self.checkedBindings)?.bindings.rows
+        let bound = bindings?.filter { $0.target == .queue }.map(\.destination)
+        guard let names = exchange.name.isEmpty ? key.map({ [$0] }) : bound, !names.isEmpty else { return false }
+        return names.allSatisfy { name in
+            guard let target = manager.registry.queue(named: exchange.sibling(name))?.declaration else { return false }
+            var steps = 0
+            let policy = manager.registry.policies.match(target, in: new, steps: &steps).policy
+            let settings = target.settings(under: policy)
+            return !settings.hasLengthLimit && settings.messageLifetime == nil
+        }
     }
 }

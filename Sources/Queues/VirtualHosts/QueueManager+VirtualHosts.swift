@@ -63,9 +63,11 @@ extension QueueManager {
 
     /// Gives a new queue the default type of its virtual host. Temporary queues are classic, as in RabbitMQ.
     func addDefaultType(to arguments: inout FieldTable, of queue: QueueDeclaration, isExclusive: Bool) {
-        guard let type = context.broker.virtualHosts[queue.name.host]?.options.defaultQueueType, type != .classic,
+        guard let usual = context.broker.virtualHosts[queue.name.host]?.options.defaultQueueType, usual != .classic,
+            !queue.name.belongsToSpool,
             arguments[QueueType.argument] == nil, queue.isDurable, !queue.isAutoDelete, !isExclusive
         else { return }
+        let type = registry.queue(named: queue.name).map { QueueType($0.declaration.arguments) } ?? usual
         arguments[QueueType.argument] = .text(ByteString(type.name))
     }
 

@@ -25,6 +25,7 @@ final class DelayedCopies: Sendable {
         var envelope = WaitingEnvelope(target: queue, .age(milliseconds: delay, refusals: 0))
         envelopes = exchanges.map {
             envelope.exchange = $0
+            envelope.hostCreatedAt = context.broker.virtualHosts[$0.host]?.createdAt ?? 0
             return envelope.header
         }
     }
@@ -62,6 +63,11 @@ final class DelayedExchanges {
 
     /// Stores, postpones or drops a due message, in the entry that settles it. Returns false if nothing has changed.
     func release(_ message: WaitingMessage, of queue: InternalQueue, by exchange: QueueName) -> Bool {
+        guard context.broker.virtualHosts[exchange.host]?.createdAt == message.envelope.hostCreatedAt else {
+            monitor.countDrop(.deleted, at: exchange)
+            mover.settle(message.record.offset, of: queue)
+            return true
+        }
         var (record, envelope, refusals) = (message.record, message.envelope, UInt8.zero)
         if case .age(_, let count) = envelope.event { refusals = min(count, 32) }
         let backoff = min(1_000 << Int64(refusals), WaitingMover.maximumBackoff)
@@ -106,6 +112,8 @@ final class DelayedExchanges {
                 of: exchange, keys: [message.routingKey] + extraKeys + history.hiddenKeys, properties: properties,
                 host: name.host, isAllowed: { _ in !history.keysAreDenied })
             guard let found else { return .tooCostly }
+            // A dead letter waits for a route. Its queue has given it up only because this exchange took it.
+            if found.queues.isEmpty, history.origin != nil { return found.isDenied ? .denied : .noRoute }
             publication.queues = found.queues
         }
         publication.queues.removeAll { registry.queue($0) == nil || router.isBeingDeleted($0) }

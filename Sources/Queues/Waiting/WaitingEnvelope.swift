@@ -60,6 +60,8 @@ package struct WaitingEnvelope: Equatable, Sendable {
     var event: Event
     /// Delayed exchange that routes the record, from `ClusterLevel.policies` on.
     var exchange: QueueName?
+    /// `VirtualHost.createdAt` for `exchange`. A later virtual host with the same name must not get the record.
+    var hostCreatedAt: UInt64 = 0
     /// Queues that were full when `exchange` routed the record. The others have their copies.
     var fullQueues: [QueueID] = []
 
@@ -102,7 +104,7 @@ extension WaitingEnvelope: BinaryCodable {
         switch event {
         case .age(let milliseconds, let refusals):
             writer.write(target, UInt8(exchange == nil ? 1 : 4), milliseconds, refusals)
-            if let exchange { writer.write(exchange, fullQueues) }
+            if let exchange { writer.write(exchange, fullQueues, hostCreatedAt) }
         case .time(let time): writer.write(target, 2 as UInt8, time)
         case .end(let origin):
             writer.write(target, 3 as UInt8, origin.producerGroup, origin.transactionID, origin.node, origin.firstCheck)
@@ -124,6 +126,7 @@ extension WaitingEnvelope: BinaryCodable {
         case 4:
             self.init(target: target, .age(milliseconds: try time(), refusals: try reader.read()))
             (exchange, fullQueues) = (try QueueName(from: &reader), try reader.read())
+            hostCreatedAt = try reader.read()
         case let kind: throw .badValue("kind of waiting message", Int64(kind))
         }
     }

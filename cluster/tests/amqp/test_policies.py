@@ -117,6 +117,54 @@ def test_only_the_strongest_policy_for_the_type_applies(api, shop):
     assert set_policy(api, {"ha-mode": "all"}, dryRun=True)["policy"]["ignoredKeys"] == ["ha-mode"]
 
 
+def test_the_preview_tells_what_it_cannot_know(api, shop):
+    queue, _ = shop.queue(), shop.bound_queue("amq.fanout")
+    shop.publish(queue, b"1", b"2", b"3")
+    cycle = {"max-length": 1, "dead-letter-exchange": "amq.fanout"}
+    assert [set_policy(api, cycle, pattern=pattern, dryRun=True)["dropped"] for pattern in (queue, "")] == [0, 2]
+    assert not set_policy(api, {"max-length-bytes": 1 << 20}, dryRun=True)["exact"]
+    assert set_policy(api, {"message-ttl": 1 << 30}, dryRun=True)["exact"]
+    shop.take(queue)
+    assert not set_policy(api, {"message-ttl": 1 << 30}, dryRun=True)["exact"]
+    assert set_policy(api, {"expires": 1}, dryRun=True)["dropped"] == 3
+
+
+def test_the_queues_of_spools_get_no_policy_and_no_default_type(api, shop):
+    old = shop.queue()
+    api("/vhost/set", name="shop", defaultQueueType="stream")
+    shop.channel.queue_declare(old, durable=True)
+    shop.channel.queue_declare("holdfast.spool.1", durable=True, arguments={"x-max-length": 1})
+    assert set_policy(api, {"overflow": "reject-publish"})["queues"] == 1
+
+
+def test_a_later_policy_dead_letters_by_hidden_keys(api, shop):
+    queue = shop.queue()
+    dead = shop.bound_queue("amq.direct", queue)
+    shop.publish("elsewhere", b"1", headers={"BCC": [queue]})
+    set_policy(api, {"max-length": 0, "dead-letter-exchange": "amq.direct"}, pattern=queue)
+    assert shop.take(dead).body == b"1"
+
+
+@pytest.mark.slow
+def test_delayed_messages_end_with_their_virtual_host_and_dead_letters_wait(api, shop):
+    def declare(client):
+        client.channel.exchange_declare("later", "x-delayed-message", arguments={"x-delayed-type": "direct"})
+
+    declare(shop)
+    shop.publish("early", b"old", exchange="later", headers={"x-delay": 1000})
+    api("/vhost/delete", name="shop")
+    api("/vhost/set", name="shop")
+    with Client(shop.port, virtual_host="shop") as client:
+        declare(client)
+        target, source = client.bound_queue("later", "early"), client.queue(dead_letter_exchange="later")
+        client.publish(source, b"dead", headers={"x-delay": 1000})
+        client.channel.basic_reject(client.take(source).tag, requeue=False)
+        api.until(lambda answer: "delayed-message-waits" in str(answer["alarms"]), "/overview")
+        client.channel.queue_bind(target, "later", source)
+        assert client.take(target).body == b"dead"
+    api.until(lambda answer: "delayed-message-waits" not in str(answer["alarms"]), "/overview")
+
+
 def test_a_policy_shortens_a_stream(api, shop):
     shop.publish(stream := shop.queue(queue_type="stream"), *[bytes(1000)] * 10)
     dropped = set_policy(api, {"max-length-bytes": 3000})["dropped"]
@@ -177,6 +225,7 @@ def test_an_upgrade_keeps_the_configured_virtual_hosts(new_cluster):
     cluster = new_cluster(prepare=prepare)
     with Client(cluster.leader().amqp_port, virtual_host="used") as client:
         client.publish(queue := client.queue(), b"kept")
+        client.channel.queue_declare("dlq.old", durable=True)
     assert "level 8" in holdfast(cluster, "vhost", "set", "new", "--admin", cluster.leader().admin, code=1)
     restart("--amqp-vhosts=idle;old")
     cluster.change("upgrade")
@@ -187,4 +236,7 @@ def test_an_upgrade_keeps_the_configured_virtual_hosts(new_cluster):
     assert [opens(cluster.nodes[0], host) for host in ("idle", "old", "/")] == [True, False, False]
     with Client(cluster.leader().amqp_port, virtual_host="used") as client:
         assert bodies(client.drain(queue)) == [b"kept"]
+        client.channel.queue_declare("dlq.new", durable=True)
+    policy = {"name": "p", "vhost": "used", "pattern": "^dlq", "definition": {"message-ttl": 1}}
+    assert Api(cluster.leader(), admin_token(cluster))("/policy/set", **policy)["queues"] == 1
     wait_until(lambda: len({str(node.digest()) for node in cluster.nodes}) == 1, SECONDS, "equal states")
