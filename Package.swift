@@ -39,7 +39,7 @@ let package = Package(
         .target(name: "SystemIO", dependencies: ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"]),
         .target(name: "CPage", exclude: ["files"]),
         .target(name: "CPageAccess", dependencies: ["CPage"]),
-        .target(name: "Server", dependencies: ["CPageAccess", "Digests", "Compression", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
+        .target(name: "Server", dependencies: ["CPageAccess", "NamePatterns", "AMQPWire", "Digests", "Compression", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "HoldfastClient", dependencies: ["KafkaWire", "Records", "Compression", "SystemIO", "Digests", "Bytes"]),
         .target(name: "Spool", dependencies: ["Server", "HoldfastClient", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "KafkaWire", "AMQPWire", "Node", "LogStore", "Broker", "Compression", "Records", "Raft", "Ports", "Bytes"]),
         .target(name: "SimulatedIO", dependencies: ["Bytes", "Ports", "LogStore"]),

@@ -24,6 +24,10 @@ package struct AMQPConnectionView {
         session.channels.values.sorted { $0.number < $1.number }.map { AMQPChannelView(channel: $0, connection: self) }
     }
 
+    package func channel(_ number: UInt16) -> AMQPChannelView? {
+        session.channels[number].map { AMQPChannelView(channel: $0, connection: self) }
+    }
+
     /// Closes the connection with CONNECTION_FORCED. Its unacked messages are requeued.
     package func close(reason: String) { session.onDismissed(reason: reason) }
 }

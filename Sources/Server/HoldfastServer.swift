@@ -67,6 +67,7 @@ package final class HoldfastServer {
         admin = try Self.system { () throws(SystemError) in
             try AdminPort(context, AdminGuard(key: key, configuration), disk: queue)
         }
+        try admin.management.open()
         shutdown = GracefulShutdown(hub, listeners, loop, queue, logger) { [admin] in
             admin.close()
             links.shutDown()

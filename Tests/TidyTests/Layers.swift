@@ -42,7 +42,7 @@ enum Layers {
         ],
         "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
         "Server": cores.union(codecs).union(gateways).union([
-            "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess",
+            "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess", "NamePatterns",
         ]),
         "HoldfastClient": codecs.union(["SystemIO", "Digests", "Compression", "Bytes", "Records"]),
         "Spool": cores.union(codecs).union(gateways).union([

@@ -79,6 +79,20 @@ package struct BindingIndex: Sendable {
     package func bindings(from exchange: QueueName, rows: Range<Int>) -> Page { page(entries(from: exchange), rows) }
     package func bindings(to queue: QueueID, rows: Range<Int>) -> Page { page(entries(to: queue), rows) }
 
+    /// Snapshot of some bindings, for a scan over several turns. A removed binding that is not swept yet is nil.
+    package typealias Scan = AnySequence<(exchange: QueueName, binding: Binding)?>
+
+    /// Scans the bindings of one exchange; for nil, of all exchanges.
+    package func scan(from exchange: QueueName?) -> Scan { scan(exchange.map(entries) ?? bySource[...]) }
+
+    package func scan(to destination: Binding.Destination, near name: QueueName) -> Scan {
+        scan(entries(to: endpoint(of: destination, near: name) ?? .max))
+    }
+
+    private func scan(_ entries: Slice<ChunkedArray<Entry>>) -> Scan {
+        Scan(entries.lazy.map { isLive($0) ? ($0.exchange, $0.binding) : nil })
+    }
+
     private func page(_ entries: Slice<ChunkedArray<Entry>>, _ rows: Range<Int>) -> Page {
         var page: Page = ([], 0)
         for entry in entries where isLive(entry) {

@@ -48,7 +48,7 @@ package final class FairQueue {
         add(host: link.client.host, client: user ?? "\(link.number)", isDropped: isDropped, work)
     }
 
-    func add(host: String, client: String, isDropped: @escaping () -> Bool, _ work: @escaping Work) {
+    package func add(host: String, client: String, isDropped: @escaping () -> Bool, _ work: @escaping Work) {
         if count >= sweepCount { sweep() }
         insert(Job(isDropped: isDropped, work: work), host: host, client: client)
         run()

@@ -15,13 +15,15 @@ final class AdminChannel {
 
     private let node: Node
     private var handler: Handler?
+    /// Handler of the requests whose path begins with `ManagementAPI.peerPrefix`.
+    var managementHandler: Handler?
 
     init(_ node: Node) { self.node = node }
 
     /// Sets the handler for the requests that reach this node.
     func serve(_ handler: @escaping Handler) {
         self.handler = handler
-        node.serve(.admin) { request, reply in
+        node.serve(.admin) { [unowned self] request, reply in
             let respond = { (response: HTTPResponse) in
                 var writer = ByteWriter()
                 writer.uint16(UInt16(response.status))
@@ -31,6 +33,7 @@ final class AdminChannel {
             do throws(DecodeError) {
                 var reader = ByteReader(request)
                 let path = try reader.text(Int(try reader.uint16()))
+                let handler = path.hasPrefix(ManagementAPI.peerPrefix) ? managementHandler ?? handler : handler
                 handler(path, try reader.bytes(reader.remaining), respond)
             } catch {
                 respond(AdminError.badRequest("\(error)").response)

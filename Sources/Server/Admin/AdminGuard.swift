@@ -50,8 +50,7 @@ struct AdminGuard {
     /// local. A request with a read-only token stays limited to that token's scope, so that an operator can test the
     /// token.
     private func showsMessages(to request: HTTPRequest, isLocal: Bool) -> Bool {
-        let isProxied = ["forwarded", "x-forwarded-for", "via"].contains { request.header($0) != nil }
-        return hasOpenReads && hasOpenClients && isLocal && !isProxied && scope(of: request) != .read
+        hasOpenReads && hasOpenClients && isLocal && !request.isProxied && scope(of: request) != .read
     }
 
     private static func bearer(of request: HTTPRequest) -> String? {
@@ -62,9 +61,9 @@ struct AdminGuard {
     /// Returns an error if `request` comes from a web page of another site; otherwise nil. Such a page can point its
     /// own host name at this port (DNS rebinding), but the browser then sends that name in the Host header. A request
     /// without Host does not come from a browser.
-    private func checkOrigin(_ request: HTTPRequest) -> AdminError? {
+    func checkOrigin(_ request: HTTPRequest, allowsAnyHost: Bool = false) -> AdminError? {
         let host = request.header("host")?.lowercased()
-        if let host, !isOwn(host) {
+        if let host, !allowsAnyHost, !isOwn(host) {
             let message = "'\(host.prefix(100))' is not a name of this node; use its address, or set admin-hosts"
             return AdminError(403, "foreign-host", message)
         }
@@ -104,4 +103,8 @@ struct AdminGuard {
         guard isContent, scope == .read else { return nil }
         return AdminError(403, "figures-only", "this token reads no messages; make one with --read-messages")
     }
+}
+
+extension HTTPRequest {
+    var isProxied: Bool { ["forwarded", "x-forwarded-for", "via"].contains { header($0) != nil } }
 }

@@ -9,6 +9,7 @@ final class AdminPort {
     private static let maximumRequestsPerHost = 64
 
     let api: AdminAPI
+    let management: ManagementPort
     private let context: AdminContext
     private let adminGuard: AdminGuard
     private let status: StatusReporter
@@ -25,6 +26,7 @@ final class AdminPort {
         let (lags, queues) = (GroupLagReader(context), QueueTotalsReader(context))
         status = StatusReporter(context, lags, queues)
         api = AdminAPI(context, AdminResources(context, status, lags))
+        management = ManagementPort(ManagementAPI(context, queues), adminGuard)
         metrics = MetricsReporter(context, lags, queues, disk: disk, port: self)
         let address = context.configuration.adminListen
         var settings = HTTPServerSettings(host: address.host, port: address.port)
@@ -37,7 +39,10 @@ final class AdminPort {
 
     var evictedConnections: UInt64 { server?.evictedConnections ?? 0 }
 
-    func close() { server?.close() }
+    func close() {
+        server?.close()
+        management.close()
+    }
 
     private func admit(_ request: HTTPRequest, _ reply: HTTPReply) {
         let host = reply.clientHost
@@ -89,5 +94,5 @@ final class AdminPort {
 
 extension HTTPReply {
     /// Whether the caller has a loopback address.
-    fileprivate var isLocal: Bool { Address(clientHost + ":80").map { isLoopbackAddress($0.host) } ?? false }
+    var isLocal: Bool { Address(clientHost + ":80").map { isLoopbackAddress($0.host) } ?? false }
 }

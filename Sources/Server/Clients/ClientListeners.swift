@@ -157,6 +157,11 @@ final class ClientListeners {
         ports.first { $0.gateway === gateway }?.configuration.address
     }
 
+    /// The gateway's open ports.
+    func configurations(of gateway: any Gateway) -> [ListenerConfiguration] {
+        ports.filter { $0.gateway === gateway }.map(\.configuration)
+    }
+
     func metrics(of gateway: any Gateway) -> ListenerMetrics {
         var metrics = ListenerMetrics()
         metrics.connections = connectionCount(of: gateway)

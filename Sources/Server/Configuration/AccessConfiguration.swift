@@ -30,7 +30,7 @@ struct AccessConfiguration: Sendable {
     /// Listeners of all protocols.
     var listeners: [ListenerConfiguration] { protocols.flatMap { $0.listeners } }
 
-    private static func tlsFiles(_ values: SettingValues) throws(ConfigurationError) -> TLSFiles {
+    static func tlsFiles(_ values: SettingValues) throws(ConfigurationError) -> TLSFiles {
         TLSFiles(
             certificate: try values.text("tls-certificate"), key: try values.text("tls-key"),
             clientAuthorities: try values.optionalText("tls-client-ca"))

@@ -46,6 +46,7 @@ package struct Configuration: Sendable {
     /// Whether a spool may discard damaged records that it has not delivered yet (`--give-up-damaged`).
     package var givesUpDamage = false
     var access: AccessConfiguration
+    var management: ManagementConfiguration
 
     package init(_ values: SettingValues) throws(ConfigurationError) {
         data = try values.text("data")
@@ -87,6 +88,7 @@ package struct Configuration: Sendable {
         }
         logLevel = parsed
         access = try AccessConfiguration(values)
+        management = try ManagementConfiguration(values, needsLogin: access.checksClients || !trust.hasOpenReads)
         try checkConsistency()
     }
 

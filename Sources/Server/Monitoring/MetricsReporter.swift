@@ -177,6 +177,7 @@ final class MetricsReporter: AdminHandler {
         }
         page.gauge("holdfast_quotas", "entities with quotas", broker.quotas.entries.count)
         page.gauge("holdfast_acls", "access control rules", broker.acls.count)
+        port.management.report(to: &page)
         for gateway in hub.gateways { gateway.report(to: &page, listeners: context.listeners.metrics(of: gateway)) }
     }
 

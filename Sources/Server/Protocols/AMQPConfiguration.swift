@@ -16,7 +16,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
         Setting("amqp-vhosts", "NAME;...|*", "virtual hosts to create once; * allows any name", "/"),
         Setting("amqp-hung-consumer-ms", "MS", "time without an ack after which the web page warns", "120000"),
         Setting("amqp-max-message-bytes", "BYTES", "largest body of a RabbitMQ client's message", "16777216"),
-    ]
+    ] + ManagementConfiguration.settings
 
     private(set) var listeners: [ListenerConfiguration] = []
     private var settings = AMQPSettings()

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Sends the response to one HTTP request. Call `send` once, now or later, on the event loop. If this object is
 /// released without a response, the client gets status 500.
 package final class HTTPReply {
@@ -10,6 +12,18 @@ package final class HTTPReply {
 
     /// Address of the client, without its port.
     package var clientHost: String { session.map { withoutPort($0.connection.peer) } ?? "unknown" }
+
+    package var isConnected: Bool { session?.connection.isOpen ?? false }
+
+    /// Receives the body on a server that `isExtended`. If it is malformed, late, or has more than `limit` bytes, the
+    /// connection ends, and `completion` is not called.
+    package func readBody(limit: Int, _ completion: @escaping (ByteSlice) -> Void) {
+        session?.readBody(limit: limit, completion)
+    }
+
+    /// Sends a part of a long response to GET, and calls `next` when the socket has taken it. `send(_:)` sends the last
+    /// part, or breaks the connection if its status is not 200. No part may be empty.
+    package func send(part: HTTPResponse, then next: @escaping () -> Void) { session?.respond(part: part, then: next) }
 
     deinit {
         guard !isUsed else { return }

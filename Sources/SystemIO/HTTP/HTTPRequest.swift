@@ -1,10 +1,12 @@
 import HoldfastBytes
 
-/// Parsed HTTP/1.x request (RFC 9112). Only POST may have a body, whose length must be in the head.
+/// Parsed HTTP/1.x request (RFC 9112). `HTTPServerSettings.isExtended` tells which requests may have a body.
 package struct HTTPRequest: Sendable {
     package let method: String
     /// Percent-decoded path; starts with "/".
     package let path: String
+    /// Parts of the path between its slashes, each percent-decoded. So a part may contain "/".
+    package let segments: [String]
     /// Query parameters, percent-decoded, in order of appearance; a name without "=" has an empty value. Bytes that are
     /// not UTF-8 become `\xNN`.
     package let query: [(name: String, value: String)]
@@ -12,7 +14,10 @@ package struct HTTPRequest: Sendable {
     package let headers: [(name: String, value: String)]
     package internal(set) var body: ByteSlice
     /// Value of Content-Length, in bytes; 0 if there is none.
-    let bodyLength: Int
+    package let bodyLength: Int
+    /// Whether the body comes in chunks, so that its length is unknown.
+    package let isChunked: Bool
+    let isVersion11: Bool
     /// Whether the client wants to send further requests on the same connection.
     let keepsAlive: Bool
 
@@ -29,14 +34,14 @@ struct HTTPRequestError: Error, Equatable {
 
 extension HTTPRequest {
     /// Parses a request head, without the empty line at its end.
-    init(head: ArraySlice<UInt8>) throws(HTTPRequestError) {
+    init(head: ArraySlice<UInt8>, isExtended: Bool = false) throws(HTTPRequestError) {
         let lines = Self.lines(head)
         guard let first = lines.first else { throw HTTPRequestError(status: 400, reason: "empty request") }
         let parts = first.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
         guard parts.count == 3, !parts[0].isEmpty, parts[0].allSatisfy(Self.isToken) else {
             throw HTTPRequestError(status: 400, reason: "malformed request line")
         }
-        let isVersion11 = parts[2].elementsEqual("HTTP/1.1".utf8)
+        isVersion11 = parts[2].elementsEqual("HTTP/1.1".utf8)
         guard isVersion11 || parts[2].elementsEqual("HTTP/1.0".utf8) else {
             throw HTTPRequestError(status: 505, reason: "HTTP version not supported")
         }
@@ -47,16 +52,23 @@ extension HTTPRequest {
             throw HTTPRequestError(status: 400, reason: "malformed target")
         }
         path = try Self.decode(target[0], isQuery: false)
+        segments = try target[0].dropFirst().split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+            .map { part throws(HTTPRequestError) in try Self.decode(part, isQuery: false) }
         query = target.count == 2 ? try Self.parameters(target[1]) : []
         headers = try Self.headers(lines.dropFirst())
         body = .empty
         let connection = headers.first { $0.name == "connection" }?.value.lowercased()
         keepsAlive = isVersion11 ? connection != "close" : connection == "keep-alive"
-        guard ["GET", "HEAD", "POST"].contains(method) else {
-            throw HTTPRequestError(status: 405, reason: "only GET and POST are served")
+        let mayHaveBody = (isExtended ? ["POST", "PUT", "DELETE"] : ["POST"]).contains(method)
+        guard mayHaveBody || ["GET", "HEAD"].contains(method) else {
+            let served = isExtended ? "GET, PUT, DELETE" : "GET"
+            throw HTTPRequestError(status: 405, reason: "only \(served) and POST are served")
         }
-        bodyLength = try Self.bodyLength(headers)
-        if bodyLength > 0, method != "POST" { throw HTTPRequestError(status: 413, reason: "\(method) with a body") }
+        let framing = headers.filter { $0.name == "transfer-encoding" || $0.name == "content-length" }
+        isChunked = isExtended && mayHaveBody
+            && framing.map { [$0.name, $0.value.lowercased()] } == [["transfer-encoding", "chunked"]]
+        bodyLength = isChunked ? 0 : try Self.bodyLength(headers)
+        if bodyLength > 0, !mayHaveBody { throw HTTPRequestError(status: 413, reason: "\(method) with a body") }
     }
 
     private static func bodyLength(_ headers: [(name: String, value: String)]) throws(HTTPRequestError) -> Int {

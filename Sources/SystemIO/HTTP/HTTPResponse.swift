@@ -28,9 +28,10 @@ package struct HTTPResponse: Sendable {
     package static let notFound = HTTPResponse.text("not found\n", status: 404)
 
     /// Status line and headers, up to and including the empty line.
-    func head(keepsAlive: Bool) -> ByteSlice {
+    func head(keepsAlive: Bool, hasLength: Bool = true) -> ByteSlice {
         var text = "HTTP/1.1 \(status) \(Self.reason(status))\r\n"
-        text += "Content-Type: \(contentType)\r\nContent-Length: \(body.count)\r\n"
+        text += "Content-Type: \(contentType)\r\n"
+        if hasLength { text += "Content-Length: \(body.count)\r\n" }
         text += "Connection: \(keepsAlive ? "keep-alive" : "close")\r\n"
         for (name, value) in headers { text += "\(name): \(value.filter { !$0.isNewline })\r\n" }
         return ByteSlice(utf8: text + "\r\n")

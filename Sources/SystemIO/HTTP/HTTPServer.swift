@@ -15,6 +15,11 @@ package struct HTTPServerSettings: Sendable {
     package var idleTimeout = Duration.seconds(30)
     /// Maximum total size of the responses that clients have not read yet, in bytes. A single response may be larger.
     package var unreadLimit = 128 << 20
+    /// Whether PUT, DELETE and chunked bodies are served, too. A request is then routed without its body, so that a
+    /// login can be checked before `HTTPReply.readBody`.
+    package var isExtended = false
+    /// Whether the server opens no port, and gets its connections by `adopt`.
+    package var adoptsConnections = false
 
     package init(host: String, port: UInt16) {
         self.host = host
@@ -68,10 +73,11 @@ final class HTTPConnections {
     }
 }
 
-/// HTTP/1.1 server of the admin port: GET, HEAD and POST, one request at a time per connection. Event-loop thread only.
+/// HTTP/1.1 server. It serves one request at a time per connection. Event-loop thread only.
 package final class HTTPServer {
     private let listener: Listener
     private let connections: HTTPConnections
+    private let makeSession: (Connection) -> HTTPSession
 
     /// Starts the server. `route` is called on the loop for each request, and may use its `HTTPReply` now or later.
     package init(
@@ -85,9 +91,14 @@ package final class HTTPServer {
         let connections = HTTPConnections(limit: settings.maximumConnections)
         self.connections = connections
         let unread = UnreadResponses(limit: settings.unreadLimit)
-        listener = try Listener(loop: loop, settings: listenerSettings) { connection in
-            HTTPSession(connection, loop, settings, connections, unread, route)
-        }
+        makeSession = { HTTPSession($0, loop, settings, connections, unread, route) }
+        listener = settings.adoptsConnections
+            ? Listener(adoptingOn: loop, settings: listenerSettings, files: nil)
+            : try Listener(loop: loop, settings: listenerSettings, onAccept: makeSession)
+    }
+
+    package func adopt(_ arrival: TLSListener.Arrival) {
+        listener.adopt(arrival.stream.descriptor, tls: arrival.stream, peer: arrival.peer, makeSession)
     }
 
     /// Creates a server that responds to every request synchronously, with the result of `respond`.

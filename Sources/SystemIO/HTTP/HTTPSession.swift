@@ -12,6 +12,13 @@ final class HTTPSession: ConnectionHandler {
     private var buffer: [UInt8] = []
     private var request: HTTPRequest?
     private var deadline: TimerID?
+    /// Whether the body of `request` is not read yet. A response then ends the connection.
+    private var hasUnreadBody = false
+    private var bodyReader: HTTPBodyReader?
+    private var onBody: ((ByteSlice) -> Void)?
+    /// Whether a part of the response to `request` is sent.
+    private var isStreaming = false
+    private var onPartSent: (() -> Void)?
 
     init(
         _ connection: Connection, _ loop: EventLoop, _ settings: HTTPServerSettings, _ connections: HTTPConnections,
@@ -46,7 +53,7 @@ final class HTTPSession: ConnectionHandler {
     func connection(_ connection: Connection, received bytes: ByteSlice) {
         if buffer.isEmpty && request == nil { awaitRequest(within: settings.requestTimeout) }
         bytes.withUnsafeBytes { buffer.append(contentsOf: $0) }
-        serveNext()
+        if bodyReader == nil { serveNext() } else { continueBody() }
     }
 
     func connectionClosed(_ connection: Connection, reason: CloseReason) {
@@ -54,9 +61,12 @@ final class HTTPSession: ConnectionHandler {
         cancelDeadline()
         request = nil
         buffer = []
+        bodyReader = nil
+        _ = (onBody.take(), onPartSent.take())
     }
 
     func connectionDrained(_ connection: Connection) {
+        guard request == nil else { return onPartSent.take()?() ?? () }
         awaitRequest(within: buffer.isEmpty ? settings.idleTimeout : settings.requestTimeout)
         connection.resumeReading()
         serveNext()
@@ -69,13 +79,15 @@ final class HTTPSession: ConnectionHandler {
                 if buffer.count <= settings.requestLimit { return }
                 throw HTTPRequestError(status: 431, reason: "request longer than \(settings.requestLimit) bytes")
             }
-            var parsed = try HTTPRequest(head: buffer[..<end])
+            var parsed = try HTTPRequest(head: buffer[..<end], isExtended: settings.isExtended)
             let bodyStart = end + 4
             let limit = settings.pathLimits[parsed.path] ?? settings.requestLimit
-            guard parsed.bodyLength <= limit - bodyStart else {
+            hasUnreadBody = settings.isExtended && (parsed.isChunked || parsed.bodyLength > 0)
+            let length = hasUnreadBody ? 0 : parsed.bodyLength
+            guard length <= limit - bodyStart else {
                 throw HTTPRequestError(status: 413, reason: "request longer than \(limit) bytes")
             }
-            let next = bodyStart + parsed.bodyLength
+            let next = bodyStart + length
             if buffer.count < next { return }
             parsed.body = ByteSlice(Array(buffer[bodyStart..<next]))
             buffer.removeFirst(next)
@@ -99,13 +111,65 @@ final class HTTPSession: ConnectionHandler {
         return nil
     }
 
+    func readBody(limit: Int, _ completion: @escaping (ByteSlice) -> Void) {
+        guard let request, connection.isOpen else { return }
+        guard hasUnreadBody else { return completion(request.body) }
+        (bodyReader, onBody) = (HTTPBodyReader(request, limit: limit), completion)
+        if request.header("expect")?.lowercased() == "100-continue", request.bodyLength <= limit {
+            connection.send(ByteSlice(utf8: "HTTP/1.1 100 Continue\r\n\r\n"))
+        }
+        awaitRequest(within: settings.idleTimeout)
+        connection.resumeReading()
+        continueBody()
+    }
+
+    private func continueBody() {
+        do throws(HTTPRequestError) {
+            guard let body = try bodyReader?.read(from: &buffer) else { return }
+            (bodyReader, hasUnreadBody) = (nil, false)
+            cancelDeadline()
+            connection.pauseReading()
+            onBody.take()?(body)
+        } catch {
+            refuse(error)
+            (request, bodyReader) = (nil, nil)
+            _ = onBody.take()
+        }
+    }
+
+    func respond(part: HTTPResponse, then next: @escaping () -> Void) {
+        guard let request, connection.isOpen else { return }
+        onPartSent = next
+        awaitRequest(within: settings.idleTimeout)
+        var head = part
+        if request.isVersion11 { head.headers.append(("Transfer-Encoding", "chunked")) }
+        let keepsAlive = request.keepsAlive && request.isVersion11
+        if !isStreaming { connection.send(head.head(keepsAlive: keepsAlive, hasLength: false)) }
+        isStreaming = true
+        sendChunk(part.body, for: request)
+    }
+
+    /// HTTP/1.0 has no chunks. There, the end of the connection ends the body.
+    private func sendChunk(_ bytes: ByteSlice, for request: HTTPRequest) {
+        if request.isVersion11 { connection.send(ByteSlice(utf8: String(bytes.count, radix: 16) + "\r\n")) }
+        connection.send(bytes)
+        if request.isVersion11 { connection.send(ByteSlice(utf8: "\r\n")) }
+    }
+
     func respond(_ response: HTTPResponse) {
         guard let served = request, connection.isOpen else { return }
         request = nil
         unread.add(bytes: response.body.count, for: connection)
-        connection.send(response.head(keepsAlive: served.keepsAlive))
-        if served.method != "HEAD", response.status != 304 { connection.send(response.body) }
-        guard served.keepsAlive else {
+        let keepsAlive = served.keepsAlive && !hasUnreadBody && (served.isVersion11 || !isStreaming)
+        if isStreaming {
+            guard response.status == 200 else { return connection.close(.closedLocally("the response has failed")) }
+            isStreaming = false
+            for chunk in [response.body, .empty] { sendChunk(chunk, for: served) }
+        } else {
+            connection.send(response.head(keepsAlive: keepsAlive))
+            if served.method != "HEAD", response.status != 304 { connection.send(response.body) }
+        }
+        guard keepsAlive else {
             return connection.closeAfterFlush(within: settings.idleTimeout)
         }
         awaitRequest(within: settings.idleTimeout)

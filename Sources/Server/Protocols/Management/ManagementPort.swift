@@ -1,0 +1,179 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastGatewayCore
+import HoldfastSystemIO
+
+/// Ports of RabbitMQ's management HTTP API. They check origin and login, and limit the requests that run at once.
+final class ManagementPort: AdminHandler {
+    private static let requestsPerUser = 8
+    private static let maximumCachedLogins = 1000
+    /// Delay of the response to a wrong password. It slows down guessing.
+    private static let refusalDelay = Duration.milliseconds(100)
+
+    private let api: ManagementAPI
+    private let adminGuard: AdminGuard
+    private var servers: [HTTPServer] = []
+    private var tls: TLSListener?
+    /// Accepted credentials by their hash. Each request has the password, and a comparison takes milliseconds.
+    private var logins: [ByteString: LoginProof] = [:]
+    /// Running and waiting requests of each user that has some. All guests count as one user.
+    private var users: [String: (queue: FairQueue, count: Int)] = [:]
+    /// Requests that can take many MiB of memory.
+    private let largeRequests = FairQueue(concurrency: 2)
+    private var refusals = RefusalLogFilter()
+    /// Number of responses by the first digit of their status.
+    private var responses: [Int: UInt64] = [:]
+
+    init(_ api: ManagementAPI, _ adminGuard: AdminGuard) { (self.api, self.adminGuard) = (api, adminGuard) }
+
+    var context: AdminContext { api.context }
+    private var settings: ManagementConfiguration { context.configuration.management }
+
+    func open() throws(ServerError) {
+        for port in settings.ports where context.configuration.spoolBytes == nil {
+            do {
+                try open(port.address, port.tls)
+                api.listeners.append((port.tls == nil ? "http" : "https", port.address))
+            } catch {
+                guard port.isOptional else { throw error }
+                let text = "this node has no management port; set management-listen to a free address, or to off"
+                context.logger.warning(text, ["reason": error.description])
+            }
+        }
+    }
+
+    private func open(_ address: Address, _ files: TLSFiles?) throws(ServerError) {
+        var http = HTTPServerSettings(host: address.host, port: address.port)
+        http.maximumConnections = min(max((ProcessMetrics.descriptorLimit ?? 0) / 32, 16), 512)
+        (http.isExtended, http.adoptsConnections) = (true, files != nil)
+        let listener = ClientListener(name: "management", usesTLS: files != nil)
+        let server: HTTPServer
+        do {
+            server = try HTTPServer(loop: context.loop, settings: http) { [unowned self] in admit($0, $1, listener) }
+        } catch {
+            throw .system(error)
+        }
+        servers.append(server)
+        guard let files else { return }
+        let arrivals = context.loop.makeMailbox(of: TLSListener.Arrival.self) { [unowned self] in
+            for arrival in $0 { if tls == nil { arrival.stream.refuse() } else { server.adopt(arrival) } }
+        }
+        do {
+            tls = try TLSListener(
+                host: address.host, port: address.port, files: files, maximumConnections: http.maximumConnections,
+                hosts: context.listeners.hosts, logger: context.logger
+            ) { arrivals.post($0) }
+        } catch {
+            throw .configuration(ConfigurationError(error.description))
+        }
+    }
+
+    func close() {
+        tls.take()?.close()
+        for server in servers { server.close() }
+    }
+
+    func report(to page: inout MetricsPage) {
+        let pending = users.values.reduce(0) { $0 + $1.count }
+        page.gauge("holdfast_management_requests", "running and waiting requests of the management API", pending)
+        for digit in [2, 4, 5] {
+            page.counter(
+                "holdfast_management_responses_total", "responses of the management API", responses[digit] ?? 0,
+                labels: "status=\"\(digit)xx\"")
+        }
+    }
+
+    // MARK: Requests
+
+    private func send(_ response: HTTPResponse, _ reply: HTTPReply) {
+        var response = response
+        responses[response.status / 100, default: 0] += 1
+        response.headers += ManagementAPI.headers
+        if response.status == 401 { response.headers.append(("WWW-Authenticate", "Basic realm=\"Holdfast\"")) }
+        reply.send(response)
+    }
+
+    private func refuse(_ reply: HTTPReply, _ reason: String) {
+        if refusals.shouldLog(reply.clientHost, now: context.loop.now) {
+            context.logger.warning("refused a management request", ["address": reply.clientHost, "reason": reason])
+        }
+        send(AdminError.notAuthorised(reason).managementResponse, reply)
+    }
+
+    private func admit(_ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener) {
+        // With logins, any host name is safe: a page that points its own name at this port has no password.
+        if let error = adminGuard.checkOrigin(request, allowsAnyHost: settings.needsLogin) {
+            return refuse(reply, error.message)
+        }
+        guard request.segments.first == "api" else {
+            let text = "This port serves /api/. The web page is on port \(context.configuration.adminListen.port).\n"
+            return send(.text(text, status: request.path == "/" ? 200 : 404), reply)
+        }
+        let words = request.header("authorization")?.split(separator: " ") ?? []
+        guard words.count == 2, words[0].lowercased() == "basic", let pair = Base64.decode(words[1]),
+            let colon = pair.array.firstIndex(of: UInt8(ascii: ":")), colon <= 255
+        else { return send(AdminError.notAuthorised("Not_Authorized").managementResponse, reply) }
+        let user = pair.slice(0, colon).text
+        let accept = { [self] in enqueue(request, reply, listener, user: user, proof: $0) }
+        guard settings.needsLogin else {
+            if reply.isLocal, !request.isProxied { return accept(nil) }
+            return refuse(reply, "guests may connect only on loopback, and through no proxy; see amqp-login")
+        }
+        let key = ByteString(Digest.sha256.authenticate(pair, key: hub.settings.access.mockSaltSecret))
+        if let proof = logins[key], hub.users.isCurrent(proof, of: user) { return accept(proof) }
+        let password = pair.dropFirst(colon + 1)
+        hub.users.check(password, of: user, from: reply.clientHost, isAbandoned: { !reply.isConnected }) { [self] in
+            guard let proof = $0 else {
+                context.loop.schedule(after: Self.refusalDelay) { self.refuse(reply, "Not_Authorized") }
+                return
+            }
+            if logins.count >= Self.maximumCachedLogins { logins = [:] }
+            logins[key] = proof
+            accept(proof)
+        }
+    }
+
+    /// Starts a request when it is its turn. `proof` is nil for a guest.
+    private func enqueue(
+        _ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener, user: String, proof: LoginProof?
+    ) {
+        let (host, account) = (reply.clientHost, proof == nil ? "ANONYMOUS" : user)
+        let tags = { [self] () -> [String] in
+            guard let proof else { return settings.guestTags }
+            return hub.users.isCurrent(proof, of: user) ? broker.accounts[user]?.tags ?? [] : []
+        }
+        var segments = Array(request.segments.dropFirst())
+        while segments.last == "" { segments.removeLast() }
+        let call: ManagementCall
+        do {
+            call = try ManagementCall(request.method == "HEAD" ? "GET" : request.method, segments) {
+                self.send($0, reply)
+            }
+            (call.http, call.user, call.tags) = ((request, reply), user, tags())
+            call.rights = hub.users.rights(of: account, at: host, listener: listener)
+            try api.checkTag(call)
+        } catch {
+            return send(error.managementResponse, reply)
+        }
+        let queue = users[account]?.queue ?? FairQueue(concurrency: Self.requestsPerUser)
+        users[account, default: (queue, 0)].count += 1
+        var slots: [() -> Void] = []
+        // A queue can release the reply while it changes, so the slots are returned later.
+        reply.onEnd = { [self] in
+            context.loop.soon { [self] in
+                users[account]?.count -= 1
+                if users[account]?.count == 0 { users[account] = nil }
+                for release in slots { release() }
+            }
+        }
+        func wait(in queue: FairQueue, then next: @escaping () -> Void) {
+            queue.add(host: host, client: account, isDropped: { !reply.isConnected }) {
+                slots.append($0)
+                next()
+            }
+        }
+        let start = { [api] in api.serve(call, currentTags: tags) }
+        wait(in: queue) { [self] in api.isLarge(call) ? wait(in: largeRequests, then: start) : start() }
+    }
+}
