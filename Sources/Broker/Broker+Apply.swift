@@ -54,6 +54,7 @@ extension BrokerState {
         case .groups(let command): apply(command)
         case .access(let command): access.apply(command, index: appliedIndex)
         case .accounts(let command): access.apply(command)
+        case .imports(let command): apply(command)
         case .quotas(let command): quotas.apply(command, index: appliedIndex)
         case .configuration(let command): apply(command)
         case .clock(let command): apply(command)

@@ -43,7 +43,10 @@ extension BrokerState {
         transactions.encode(into: &snapshot)
         access.acls.encode(into: &snapshot)
         access.users.encode(into: &snapshot)
-        if level >= .policies { access.accounts.encode(into: &snapshot) }
+        if level >= .policies {
+            access.accounts.encode(into: &snapshot)
+            snapshot.writer.write(lastImport)
+        }
         if level >= .queues {
             directory.encodeQueues(into: &snapshot)
             routing.encode(into: &snapshot)
@@ -91,7 +94,7 @@ extension BrokerState {
         transactions = try TransactionDirectory(from: &reader)
         access.acls = try AclTable(from: &reader)
         access.users = try ScramUsers(from: &reader)
-        if level >= .policies { access.accounts = try AccountTable(from: &reader) }
+        if level >= .policies { (access.accounts, lastImport) = (try AccountTable(from: &reader), try reader.read()) }
         if level >= .queues {
             try directory.restoreQueues(from: &reader)
             routing = try RoutingTable(from: &reader, directory)

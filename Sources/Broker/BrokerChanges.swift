@@ -83,6 +83,7 @@ extension Command {
         case .transactions: [.transactions, .offsets]
         case .offsets, .groups: [.offsets, .groups]
         case .access, .accounts: .access
+        case .imports: []
         case .quotas: .quotas
         case .configuration: .configuration
         }

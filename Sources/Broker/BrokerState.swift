@@ -21,5 +21,6 @@ struct BrokerState: Sendable {
     var transactions = TransactionDirectory()
     var routing = RoutingTable()
     var virtualHosts = VirtualHostTable()
+    var lastImport = DefinitionImport()
     var sessions = SessionTable()
 }

@@ -56,7 +56,7 @@ extension Command {
             case .groups(.change(let change)) where change.hasAssignmentEpochs: .transactionsV2
             case .records, .topics, .producers, .transactions, .offsets, .groups, .access, .configuration, .clock:
                 .first
-            case .virtualHosts, .accounts: .policies
+            case .virtualHosts, .accounts, .imports: .policies
             case .quotas: .quotas
             case .queues(.update(let update)) where update.steps.contains(where: { $0.priorities != nil }):
                 .transactionsV2

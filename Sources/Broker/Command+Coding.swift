@@ -18,6 +18,7 @@ extension Command {
         case .groups(let command): command.encode(into: &writer)
         case .access(let command): command.encode(into: &writer)
         case .accounts(let command): command.encode(into: &writer)
+        case .imports(let command): command.encode(into: &writer)
         case .quotas(let command): command.encode(into: &writer)
         case .configuration(let command): command.encode(into: &writer)
         case .clock(let command): command.encode(into: &writer)
@@ -59,6 +60,8 @@ extension Command {
             command = .access(try AccessCommand(kind, from: &reader))
         } else if let kind = AccountCommand.Kind(rawValue: kind) {
             command = .accounts(try AccountCommand(kind, from: &reader))
+        } else if let kind = ImportCommand.Kind(rawValue: kind) {
+            command = .imports(try ImportCommand(kind, from: &reader))
         } else if let kind = QuotaCommand.Kind(rawValue: kind) {
             command = .quotas(try QuotaCommand(kind, from: &reader))
         } else if let kind = ConfigCommand.Kind(rawValue: kind) {

@@ -8,6 +8,7 @@ package enum Command: Equatable, Sendable {
     case groups(GroupCommand)
     case access(AccessCommand)
     case accounts(AccountCommand)
+    case imports(ImportCommand)
     case quotas(QuotaCommand)
     case configuration(ConfigCommand)
     case clock(ClockCommand)

@@ -23,11 +23,10 @@ extension Command {
         } catch {
             throw .usage(error.description)
         }
-        do throws(ServerError) {
-            return try HoldfastServer(configuration).run()
-        } catch {
-            throw .failed(error.description)
-        }
+        let server: HoldfastServer
+        do throws(ServerError) { server = try HoldfastServer(configuration) } catch { throw .failed(error.description) }
+        try server.loadDefinitions(readDefinitions)
+        return server.run()
     }
 
     static func readConfiguration(_ path: String) throws(ConfigurationError) -> String {

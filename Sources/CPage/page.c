@@ -57,6 +57,9 @@ static const unsigned char openapi_channels_json[] = {
 static const unsigned char openapi_json[] = {
 #embed "files/openapi.json"
 };
+static const unsigned char openapi_definitions_json[] = {
+#embed "files/openapi/definitions.json"
+};
 static const unsigned char openapi_policies_json[] = {
 #embed "files/openapi/policies.json"
 };
@@ -117,6 +120,7 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("messages.js", messages_js),
     FILE_OF("openapi/incidents.json", openapi_incidents_json),
     FILE_OF("openapi.json", openapi_json),
+    FILE_OF("openapi/definitions.json", openapi_definitions_json),
     FILE_OF("openapi/channels.json", openapi_channels_json),
     FILE_OF("openapi/policies.json", openapi_policies_json),
     FILE_OF("overview.js", overview_js),

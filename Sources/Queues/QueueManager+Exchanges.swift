@@ -21,14 +21,18 @@ extension QueueManager {
                 try requireMemory(new.memoryBytes, in: context.broker.routing.usage, for: new.owner)
                 return log.propose(.routing(.declare(new)), changing: name, reply)
             }
-            let check = EquivalenceCheck(resource: .exchange(name))
-            try check.require("type", new.type.name, old.type.name)
-            try check.require("durable", new.isDurable, old.isDurable)
-            try check.require("auto_delete", new.isAutoDelete, old.isAutoDelete)
-            try check.require("internal", new.isInternal, old.isInternal)
-            try check.require([ExchangeDeclaration.alternateArgument], new.arguments, old.arguments)
+            try Self.require(new, isEquivalentTo: old)
             reply(.success(()))
         }
+    }
+
+    static func require(_ new: ExchangeDeclaration, isEquivalentTo old: ExchangeDeclaration) throws(QueueError) {
+        let check = EquivalenceCheck(resource: .exchange(new.name))
+        try check.require("type", new.type.name, old.type.name)
+        try check.require("durable", new.isDurable, old.isDurable)
+        try check.require("auto_delete", new.isAutoDelete, old.isAutoDelete)
+        try check.require("internal", new.isInternal, old.isInternal)
+        try check.require([ExchangeDeclaration.alternateArgument], new.arguments, old.arguments)
     }
 
     /// Checks that an exchange exists (a passive declaration).
@@ -51,8 +55,7 @@ extension QueueManager {
         }
     }
 
-    private func requireMemory(_ bytes: Int, in usage: SharedUsage<ByteString>, for user: ByteString) throws(QueueError)
-    {
+    func requireMemory(_ bytes: Int, in usage: SharedUsage<ByteString>, for user: ByteString) throws(QueueError) {
         guard bytes > usage.availableBytes(for: user, limit: context.settings.routingStateBytes) else { return }
         throw .outOfMemory(.routing, user: user)
     }

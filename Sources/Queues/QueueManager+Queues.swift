@@ -22,12 +22,8 @@ extension QueueManager {
             // text.
             if registry.queue(named: name) != nil { arguments = arguments.withTexts }
             addDefaultType(to: &arguments, of: declaration, isExclusive: isExclusive)
-            let settings = QueueSettings(arguments)
-            if let error = settings.invalidArgument { throw .invalidArgument(.queue(name), error) }
-            if let error = context.broker.dedupRefusal(of: settings.topicSettings, forTopic: name.topicName) {
-                throw .broker(error)
-            }
             declaration.arguments = arguments
+            try requireValidSettings(of: declaration, isExclusive: isExclusive)
             if registry.queue(named: name) != nil {
                 let queue = try registry.existing(queue: name, for: client)
                 try Self.require(declaration, isExclusive: isExclusive, isEquivalentTo: queue)
@@ -52,13 +48,21 @@ extension QueueManager {
         }
     }
 
+    func requireValidSettings(of declaration: QueueDeclaration, isExclusive: Bool) throws(QueueError) {
+        let (name, settings) = (declaration.name, QueueSettings(declaration.arguments))
+        if let error = settings.invalidArgument { throw .invalidArgument(.queue(name), error) }
+        if let error = context.broker.dedupRefusal(of: settings.topicSettings, forTopic: name.topicName) {
+            throw .broker(error)
+        }
+    }
+
     func validated(_ arguments: FieldTable, of resource: QueueResource) throws(QueueError) -> FieldTable {
         // The arguments are decoded and encoded several times on their way into the log and out of it.
         context.charge(4 * Steps.decoding(bytes: 4 + PackedTable(arguments).byteCount))
         return try arguments.validated(for: resource)
     }
 
-    private static func require(
+    static func require(
         _ new: QueueDeclaration, isExclusive: Bool, isEquivalentTo queue: LeaderQueue
     ) throws(QueueError) {
         if isExclusive != (queue.owner != nil) { throw .locked(queue.name) }

@@ -18,6 +18,7 @@ package final class QueueManager: QueueService {
     let log: QueueLog
     let lifecycle: QueueLifecycle
     let hostRemover: VirtualHostRemover
+    private let importer = ImportRunner()
     let router: MessageRouter
     let writer: MessageWriter
     let deadLetters: DeadLetterMover
@@ -136,6 +137,7 @@ package final class QueueManager: QueueService {
         registry.examineTopics(steps: context.settings.stepsPerTurn / 8)
         lifecycle.deleteUnboundExchanges(steps: context.settings.stepsPerTurn / 8)
         hostRemover.serve(steps: context.settings.stepsPerTurn / 8)
+        importer.serve(self)
         if halfMessages.isDue { halfMessages.serve() }
         if checker.isDue { checker.serve() }
         if delays.isDue { delays.serve() }

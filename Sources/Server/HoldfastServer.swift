@@ -88,6 +88,12 @@ package final class HoldfastServer {
     /// Address of the gateway's main listener; nil if the gateway has no listener.
     package func address(of gateway: any Gateway) -> Address? { listeners.address(of: gateway) }
 
+    /// Prepares the import of `definitions-file`, if that is set. `read` gets its path and its maximum size.
+    package func loadDefinitions<Failure>(_ read: (String, Int) throws(Failure) -> String) throws(Failure) {
+        guard let path = configuration.access.definitionsFile else { return }
+        DefinitionResource(admin.api.context).importOnce(ByteSlice(utf8: try read(path, ImportOptions.maximumBytes)))
+    }
+
     /// Serves until the node stops, and returns the exit code.
     package func run() -> Int32 {
         scheduleTick()

@@ -131,6 +131,11 @@ struct CommandCodingTests {
         .groups(.lock(group: "é", client: "c", taken: [PartitionKey(queue: 1)], released: [PartitionKey(queue: 2)])),
         .access(.setAccessKey(user: "é", secret: ByteSlice([1, 2]))),
         .access(.setAccessKey(user: "", secret: nil)),
+        .accounts(.set(user: "é", tags: ["t"], salt: ByteSlice([1]), hash: .init(.sha512, bytes: ByteSlice([2])))),
+        .accounts(.delete(user: "u")), .accounts(.completeCredentials(user: "u", [.pending(salt: ByteSlice([1]))])),
+        .accounts(.setPermission(Permission(user: "u", host: "/", configure: "c", write: "w", read: ""))),
+        .accounts(.deletePermission(user: "u", host: "/")), .imports(.begin(number: 1, steps: 2, plan: ByteSlice([3]))),
+        .imports(.advance(steps: 1, bytes: 2, failures: ["f"])), .imports(.setPolicies("/", [])),
     ]
 
     @Test(arguments: [2, 3, 4, 5, 6, 7, 8]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {

@@ -108,10 +108,5 @@ package enum PolicyChange: Equatable, Sendable {
     }
 
     /// Returns `policies` with this change. Both lists have the order of `VirtualHost.policies`.
-    package func applied(to policies: [Policy]) -> [Policy] {
-        var others = policies.filter { $0.name != name }
-        guard case .set(let new) = self else { return others }
-        others.insert(new, at: others.lowerBound { (new.priority, $0.name) < ($0.priority, new.name) })
-        return others
-    }
+    package func applied(to policies: [Policy]) -> [Policy] { [self].applied(to: policies) }
 }

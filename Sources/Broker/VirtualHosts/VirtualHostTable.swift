@@ -55,9 +55,23 @@ package struct VirtualHostTable: Sendable {
     package func limitError(for change: PolicyChange, in host: ByteString) -> BrokerError? {
         let policies = self[host]?.policies ?? []
         guard case .set(let new) = change, !policies.contains(where: { $0.name == new.name }) else { return nil }
-        if policyCount >= Self.maximumPolicies { return .tooMany("policies", limit: Self.maximumPolicies) }
-        let limit = Self.maximumPoliciesPerHost
-        return policies.count >= limit ? .tooMany("policies in one virtual host", limit: limit) : nil
+        return Self.limitError(policies: policyCount + 1, inHost: policies.count + 1)
+    }
+
+    package static func limitError(policies: Int, inHost: Int) -> BrokerError? {
+        if policies > maximumPolicies { return .tooMany("policies", limit: maximumPolicies) }
+        let limit = maximumPoliciesPerHost
+        return inHost > limit ? .tooMany("policies in one virtual host", limit: limit) : nil
+    }
+
+    mutating func set(_ policies: [Policy], in name: ByteString, index: UInt64) -> BrokerError? {
+        guard let host = self[name], !host.isDeleting else { return .virtualHostDeleted }
+        let new = policies.map(PolicyChange.set).applied(to: host.policies)
+        let total = policyCount + new.count - host.policies.count
+        if let error = Self.limitError(policies: total, inHost: new.count) { return error }
+        update(name) { $0.policies = new }
+        policiesChangedAt = index
+        return nil
     }
 
     fileprivate mutating func apply(

@@ -54,7 +54,7 @@ extension AdminNodes {
         }
         return try BlockingHTTP.post(
             host: admin.host, port: admin.port, path: path, json: body.encoded, token: token,
-            connectMilliseconds: connectMilliseconds, timeoutMilliseconds: 15_000)
+            connectMilliseconds: connectMilliseconds, timeoutMilliseconds: 15_000, maximum: 64 << 20)
     }
 
     private static func document(_ response: BlockingHTTP.Response) throws(BlockingError) -> JSONValue {

@@ -7,7 +7,8 @@ extension Command {
         queuePurge, queueRedrive, queueResumeExpiry, queueDelete, exchangeList, exchangeDescribe, exchangeDeclare,
         exchangeBind, exchangeUnbind, exchangeDelete, vhostList, vhostSet, vhostDelete, policyList, policySet,
         policyDelete, quotaList, quotaSet, userList, userSet, userDelete, userListKeys,
-        userSetKey, userDeleteKey, aclList, aclAdd, aclRemove, produce, consume, find, outcome, bench, contextList,
+        userSetKey, userDeleteKey, userSetTags, permissionList, permissionSet, permissionDelete, definitionsImport,
+        definitionsExport, aclList, aclAdd, aclRemove, produce, consume, find, outcome, bench, contextList,
         contextUse, contextShow, contextAdd, contextRemove,
     ]
 

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastClient
 
 extension Command {
-    private static let userFlag = Flag("name", "NAME", "name of the user", need: .required, isOperand: true)
+    static let userFlag = Flag("name", "NAME", "name of the user", need: .required, isOperand: true)
 
     static let userList = Command(
         "user list", "list the users", flags: [.json] + Flag.kafkaCluster

@@ -1,9 +1,7 @@
 import Glibc
 
 package enum TextFile {
-    private static let limit = 1 << 20
-
-    package static func read(_ path: String) throws(CommandError) -> String {
+    package static func read(_ path: String, limit: Int = 1 << 20) throws(CommandError) -> String {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure() }
         defer { close(descriptor) }

@@ -36,9 +36,12 @@ package final class UserOperations {
     ) {
         let (mechanism, stored) = hub.credential(of: user, nil)
         let hash = stored.isPending ? hub.broker.accounts[user]?.hash : nil
+        // Most exports contain RabbitMQ's default administrator, which is safe only because it is limited to loopback.
+        let isDefault = hash != nil && user == "guest" && password == ByteSlice(utf8: "guest")
+        let isBarred = isDefault && !ClientIdentity.isLoopback(host)
         let compare = { @Sendable () -> [LoginProof] in
             // A wrong password takes the same time for all users, with or without a hash.
-            guard hash?.matches(password) == true else {
+            guard !isBarred, hash?.matches(password) == true else {
                 return stored.matches(password, mechanism) ? [(mechanism, stored)] : []
             }
             return ScramMechanism.allCases.map { ($0, stored.derived(from: password, $0)) }
@@ -49,7 +52,7 @@ package final class UserOperations {
                 if isAbandoned() { return }
                 let proof = proofs.first { isCurrent($0, of: user) }
                 if proof == nil { hub.metrics.refusedLogins += 1 }
-                if proof != nil, hash != nil { store(proofs.map(\.credential), of: user) }
+                if proof != nil, hash != nil, !isDefault { store(proofs.map(\.credential), of: user) }
                 completion(proof)
             }
         }

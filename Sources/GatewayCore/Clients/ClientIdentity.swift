@@ -33,7 +33,9 @@ package struct ClientIdentity: Equatable, Sendable {
 
     package var isAnonymous: Bool { principal == Self.anonymous }
 
-    package var isOnLoopback: Bool { host.utf8.starts(with: "127.".utf8) || host == "::1" }
+    package var isOnLoopback: Bool { Self.isLoopback(host) }
+
+    static func isLoopback(_ host: String) -> Bool { host.utf8.starts(with: "127.".utf8) || host == "::1" }
 
     /// Whether the client is anonymous on a port with TLS or login. Such a client is never a super user.
     var isAnonymousOnSecuredPort: Bool { isAnonymous && !listener.isPlain }

@@ -24,7 +24,7 @@ package final class PolicyPreview {
     private let manager: QueueManager
     private let host: ByteString
     private let old: PolicyMatcher.List
-    private let new: PolicyMatcher.List
+    let new: PolicyMatcher.List
     /// The old and new versions of the changed policies. Only a name that one of them matches can be affected.
     private let changed: PolicyMatcher.List
     private var topics: [UInt32]
@@ -35,7 +35,7 @@ package final class PolicyPreview {
         (self.manager, self.host) = (manager, host)
         let (matcher, names) = (manager.registry.policies, Set(changes.map(\.name)))
         old = matcher.list(of: host)
-        new = matcher.compile(changes.reduce(old.map(\.policy)) { $1.applied(to: $0) })
+        new = matcher.compile(changes.applied(to: old.map(\.policy)))
         changed = (new + old).filter { names.contains($0.policy.name) }
         topics = manager.context.broker.queueCount(in: host) == 0 ? [] : manager.context.broker.queueCandidates
         exchangeNames = manager.exchangeNames(host: host)

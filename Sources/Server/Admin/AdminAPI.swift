@@ -138,7 +138,7 @@ final class AdminAPI: AdminHandler {
         _ route: AdminRoute, _ path: String, _ body: ByteSlice, access: Document, _ respond: @escaping Responder
     ) {
         respondToErrors(respond) { () throws(AdminError) in
-            var parameters = try Parameters(path: path, body: body)
+            var parameters = try Parameters(path: path, body: body, parses: path != DefinitionResource.importPath)
             parameters.access = access
             if route.target == .leader || route.target == .leaderThenApply, !replica.isLeader {
                 throw .noLeader(localID)

@@ -27,6 +27,8 @@ final class AdminContext {
     var spool: (any SpoolReporter)?
     /// Traffic of the messages that operators have sent through the API, by the topic's numeric id.
     var apiTraffic: [UInt32: Traffic] = [:]
+    /// Number of imports and exports of definitions that are being served.
+    var definitionRequests = 0
 
     init(
         _ configuration: Configuration, _ logger: LineLogger, _ loop: EventLoop, _ hub: GatewayHub,

@@ -32,6 +32,10 @@ final class AdminPort {
         let affordable = (ProcessMetrics.descriptorLimit ?? 0) / 16
         settings.maximumConnections = min(max(affordable, settings.maximumConnections), 512)
         settings.pathLimits = [AdminAPI.prefix + "/message/send": 64 << 10]
+        settings.uploadLimit = { head in
+            let isImport = head.path == AdminAPI.prefix + DefinitionResource.importPath
+            return isImport && adminGuard.scope(of: head) == .admin ? ImportOptions.maximumBytes : nil
+        }
         server = try HTTPServer(loop: context.loop, settings: settings) { [unowned self] in admit($0, $1) }
     }
 
@@ -74,7 +78,7 @@ final class AdminPort {
         case "/metrics": serve = { [metrics] in metrics?.respond($0) }
         case "/status": serve = status.respond
         case "/health/live": serve = { $0(.text("alive\n")) }
-        case "/health/ready": serve = { [status] in $0(status.readiness) }
+        case "/health/ready": serve = { [status, api] in $0(api.missingDefinitions ?? status.readiness) }
         default:
             guard let file = PageFiles.response(to: request) else {
                 let message = "there is no \(path); the API is below \(AdminAPI.prefix)/"

@@ -106,6 +106,14 @@ struct AdminRoute: Sendable {
         "/policy/set": AdminRoute(.post, .leaderThenApply, isScan: true) { $0.virtualHosts.setPolicy },
         "/policy/delete": AdminRoute(.post, .leaderThenApply, isScan: true) { $0.virtualHosts.deletePolicy },
 
+        DefinitionResource.importPath: AdminRoute(.post, .leaderThenApply) { $0.definitions.load },
+        "/definitions/export": AdminRoute(.post, .leaderThenApply) { $0.definitions.export },
+        "/definitions/progress": AdminRoute(.get, .leader) { $0.definitions.progress },
+
+        "/users": AdminRoute(.get, .leader) { $0.users.list },
+        "/user/set-tags": AdminRoute(.post, .leaderThenApply) { $0.users.setTags },
+        "/permission/set": AdminRoute(.post, .leaderThenApply) { $0.users.setPermission },
+        "/permission/delete": AdminRoute(.post, .leaderThenApply) { $0.users.deletePermission },
         "/user/keys": AdminRoute(.get, .leader) { $0.accessKeys.list },
         "/user/set-key": AdminRoute(.post, .leaderThenApply) { $0.accessKeys.set },
         "/user/delete-key": AdminRoute(.post, .leaderThenApply) { $0.accessKeys.delete },
@@ -142,6 +150,8 @@ struct AdminResources {
     let exchanges: ExchangeResource
     let virtualHosts: VirtualHostResource
     let accessKeys: AccessKeyResource
+    let users: UserResource
+    let definitions: DefinitionResource
     let cluster: ClusterResource
     let backups: BackupResource
 
@@ -159,6 +169,8 @@ struct AdminResources {
         exchanges = ExchangeResource(context)
         virtualHosts = VirtualHostResource(context)
         accessKeys = AccessKeyResource(context)
+        users = UserResource(context)
+        definitions = DefinitionResource(context)
         cluster = ClusterResource(context)
         backups = BackupResource(context)
     }

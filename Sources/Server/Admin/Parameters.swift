@@ -10,9 +10,10 @@ struct Parameters {
     /// Members that were not read yet.
     private(set) var unread: [(String, JSONValue)]
 
-    init(path: String, body: ByteSlice) throws(AdminError) {
+    /// Without `parses`, there are no members, and the handler reads `body` itself.
+    init(path: String, body: ByteSlice, parses: Bool = true) throws(AdminError) {
         (self.path, self.body) = (path, body)
-        unread = try body.jsonMembers()
+        unread = parses ? try body.jsonMembers() : []
     }
 
     /// Throws if the request has a parameter that the handler did not read, such as an unknown or repeated one.

@@ -10,9 +10,12 @@ struct AccessConfiguration: Sendable {
     let settings: AccessSettings
     /// Whether clients are authenticated or authorised on any listener.
     let checksClients: Bool
+    /// Path of the file with the first users, permissions and queues.
+    let definitionsFile: String?
 
     init(_ values: SettingValues) throws(ConfigurationError) {
         settings = try Self.settings(values)
+        definitionsFile = try values.optionalText("definitions-file")
         var protocols: [any ProtocolConfiguration] = []
         var checksClients = settings.isEnforced
         for type in Protocols.all {

@@ -9,6 +9,9 @@ package struct HTTPServerSettings: Sendable {
     package var requestLimit = 8 * 1024
     /// Higher limits for requests to some paths. The head alone still has at most `requestLimit` bytes.
     package var pathLimits: [String: Int] = [:]
+    /// Higher limit for a request whose head shows a trusted caller; nil for others. For such a request,
+    /// `requestTimeout` begins again whenever bytes arrive.
+    package var uploadLimit: @Sendable (HTTPRequest) -> Int? = { _ in nil }
     /// Time limit for receiving a request, counted from its first byte. For the first request it starts on connect.
     package var requestTimeout = Duration.seconds(5)
     /// Time after which a connection that is kept open without a request is closed.

@@ -71,7 +71,9 @@ final class HTTPSession: ConnectionHandler {
             }
             var parsed = try HTTPRequest(head: buffer[..<end])
             let bodyStart = end + 4
-            let limit = settings.pathLimits[parsed.path] ?? settings.requestLimit
+            let upload = settings.uploadLimit(parsed)
+            if upload != nil { awaitRequest(within: settings.requestTimeout) }
+            let limit = upload ?? settings.pathLimits[parsed.path] ?? settings.requestLimit
             guard parsed.bodyLength <= limit - bodyStart else {
                 throw HTTPRequestError(status: 413, reason: "request longer than \(limit) bytes")
             }

@@ -1,0 +1,95 @@
+import HoldfastBytes
+
+/// State of the last import of definitions. One log entry stores the whole plan, and from then on every leader works
+/// on it until it is complete. So an import takes effect as a whole or not at all, and still needs no long turn.
+package struct DefinitionImport: Sendable {
+    /// Number of the import, from 1; 0 if there was none.
+    package fileprivate(set) var number: UInt64 = 0
+    /// The steps that remain, in the encoding of `ImportStep`.
+    package fileprivate(set) var plan = ByteSlice.empty
+    package fileprivate(set) var remaining: UInt32 = 0
+    /// Number of steps that were refused because of a concurrent change, and the reason for the first one.
+    package fileprivate(set) var failed: UInt32 = 0
+    package fileprivate(set) var failure: String?
+
+    package var isRunning: Bool { !plan.isEmpty }
+}
+
+package enum ImportCommand: Equatable, Sendable {
+    /// Refused unless the import before `number` is the last one, and is complete.
+    case begin(number: UInt64, steps: UInt32, plan: ByteSlice)
+    /// Removes finished steps from the plan.
+    case advance(steps: UInt32, bytes: UInt32, failures: [String])
+    /// Sets policies together. One by one, a weaker policy could apply for a moment, and drop messages.
+    case setPolicies(ByteString, [Policy])
+}
+
+extension ImportCommand {
+    enum Kind: UInt8 {
+        case begin = 115
+        case advance, setPolicies
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .begin(let number, let steps, let plan): writer.command(Kind.begin, number, steps, plan)
+        case .advance(let steps, let bytes, let failures): writer.command(Kind.advance, steps, bytes, failures)
+        case .setPolicies(let host, let policies): writer.command(Kind.setPolicies, host, policies)
+        }
+    }
+
+    init(_ kind: Kind, from reader: inout ByteReader) throws(DecodeError) {
+        self =
+            switch kind {
+            case .begin: .begin(number: try reader.read(), steps: try reader.read(), plan: try reader.read())
+            case .advance: .advance(steps: try reader.read(), bytes: try reader.read(), failures: try reader.read())
+            case .setPolicies: .setPolicies(try reader.read(), try reader.read())
+            }
+    }
+}
+
+extension DefinitionImport: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(number, plan, remaining, failed, failure) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(
+            number: try reader.read(), plan: try reader.read(), remaining: try reader.read(), failed: try reader.read(),
+            failure: try reader.read())
+    }
+}
+
+extension BrokerState {
+    mutating func apply(_ command: ImportCommand) -> ApplyResult {
+        switch command {
+        case .begin(let number, let steps, let plan):
+            guard !lastImport.isRunning, number == lastImport.number &+ 1 else {
+                return .refused(.tooMany("concurrent imports", limit: 1))
+            }
+            lastImport = DefinitionImport(number: number, plan: plan, remaining: steps)
+        case .advance(let steps, let bytes, let failures):
+            lastImport.plan = bytes < lastImport.plan.count ? lastImport.plan.dropFirst(Int(bytes)) : .empty
+            lastImport.remaining -= min(steps, lastImport.remaining)
+            lastImport.failed &+= UInt32(failures.count)
+            lastImport.failure = lastImport.failure ?? failures.first
+        case .setPolicies(let host, let policies):
+            if let error = virtualHosts.set(policies, in: host, index: appliedIndex) { return .refused(error) }
+        }
+        return .done
+    }
+}
+
+extension [PolicyChange] {
+    /// Returns `policies` with all these changes, which must have different names.
+    package func applied(to policies: [Policy]) -> [Policy] {
+        let names = Set(map(\.name))
+        var result = policies.filter { !names.contains($0.name) }
+        for case .set(let new) in self {
+            result.insert(new, at: result.lowerBound { (new.priority, $0.name) < ($0.priority, new.name) })
+        }
+        return result
+    }
+}
+
+extension Broker {
+    package var lastImport: DefinitionImport { state.lastImport }
+}

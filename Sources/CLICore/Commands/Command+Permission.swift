@@ -1,0 +1,62 @@
+import HoldfastBytes
+
+extension Command {
+    private static let patternNames = ["configure", "write", "read"]
+
+    static let userSetTags = Command(
+        "user set-tags", "set a user's roles in RabbitMQ's management API",
+        flags: [userFlag, Flag("tags", "TAG,...", "the new tags; '' for none", need: .required, isOperand: true)]
+            + Flag.adminCluster,
+        details: "The tags with a meaning are administrator, monitoring, policymaker and management."
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments, about: "name")
+        let result = try admin.post("/user/set-tags", [("tags", .string(arguments.given("tags") ?? ""))])
+        return try admin.print(result, or: "set the tags of \(try arguments.text("name"))\n")
+    }
+
+    static let permissionList = Command(
+        "permission list", "list the users with their tags and permissions", flags: [.json] + Flag.adminCluster
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments)
+        let users = try admin.getAll("/users", rows: "users", total: "total")["users"]?.elements ?? []
+        var rows = [["USER", "TAGS", "VHOST", "CONFIGURE", "WRITE", "READ"]]
+        for user in users {
+            let tags = (user["tags"]?.elements ?? []).map(QueueText.cell).joined(separator: ",")
+            let permissions = user["permissions"]?.elements ?? []
+            for permission in permissions.isEmpty ? [.null] : permissions {
+                let cells = (["vhost"] + patternNames).map { QueueText.cell(permission[$0]) }
+                rows.append([QueueText.cell(user["name"]), tags.isEmpty ? "-" : tags] + cells)
+            }
+        }
+        return try admin.print(.array(users), or: TextTable(rows: rows).text)
+    }
+
+    static let permissionSet = Command(
+        "permission set", "let a user use the queues and exchanges whose names match",
+        flags: [userFlag] + patternNames.map {
+            Flag($0, $0.uppercased(), "regular expression for the names to \($0)", need: .required, isOperand: true)
+        } + [.vhost] + Flag.adminCluster,
+        details: """
+            The patterns work as in RabbitMQ: '.*' matches all names, and '' none. They apply only to RabbitMQ clients.
+
+            Example: holdfast permission set worker '^jobs' '' '^jobs' --vhost shop
+            """
+    ) { arguments throws(CommandError) in
+        try changePermission("set", arguments, patternNames.map { ($0, .string(arguments.given($0) ?? "")) })
+    }
+
+    static let permissionDelete = Command(
+        "permission delete", "delete a user's permission in a virtual host",
+        flags: [userFlag, .vhost] + Flag.adminCluster
+    ) { arguments throws(CommandError) in try changePermission("delete", arguments, []) }
+
+    private static func changePermission(
+        _ action: String, _ arguments: Arguments, _ members: [(String, JSONValue)]
+    ) throws(CommandError) -> Int32 {
+        var admin = try QueueAdmin(arguments, about: "name")
+        let result = try admin.post("/permission/\(action)", members)
+        let warning = result["authorization"]?.flag == true ? "" : "; this has no effect while authorization is off"
+        let done = action == "set" ? "set" : "deleted"
+        return try admin.print(result, or: "\(done) the permission of \(try arguments.text("name"))\(warning)\n")
+    }
+}

@@ -1,0 +1,124 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastSystemIO
+
+extension AdminHandler {
+    /// Responds with the definitions in RabbitMQ's form, on the leader. Without `host`, they contain password hashes.
+    func exportDefinitions(of host: ByteString?, _ respond: @escaping Responder) {
+        let done = { (result: Result<HTTPResponse, AdminError>) in
+            respondToErrors(respond) { () throws(AdminError) in respond(try result.get()) }
+        }
+        withDefinitions(done) { [self] _, finish in
+            if let host, !replica.hasVirtualHost(host) {
+                return finish(.failure(AdminError(404, "not-found", "no vhost '\(host.escaped)'")))
+            }
+            context.logger.audit("exporting definitions", ["vhost": host?.escaped ?? "all"])
+            replica.compute({ [broker] in Result { () throws(AdminError) in try broker.export(host) } }, finish)
+        }
+    }
+}
+
+/// Encodes a JSON object of lists row by row, within the size that one node can pass to another.
+private struct DefinitionWriter {
+    private static let maximumBytes = 48 << 20
+
+    private var text = "{\"product_name\":\"Holdfast\""
+    private var isInList = false
+    private var hasRows = false
+
+    var response: HTTPResponse { .json(text + "]}\n") }
+
+    mutating func begin(_ list: String) {
+        text += "\(isInList ? "]" : ""),\n\"\(list)\":["
+        (isInList, hasRows) = (true, false)
+    }
+
+    mutating func add(_ row: Document) throws(AdminError) {
+        text += (hasRows ? ",\n" : "\n") + row.jsonValue.encoded
+        hasRows = true
+        if text.utf8.count <= Self.maximumBytes { return }
+        throw AdminError(409, "conflict", "the definitions exceed \(Self.maximumBytes) bytes; export one virtual host")
+    }
+}
+
+extension Broker {
+    fileprivate func export(_ only: ByteString?) throws(AdminError) -> HTTPResponse {
+        let hosts = virtualHosts.all.filter { !$0.isDeleting && $0.name == only ?? $0.name }
+        let place = { (host: ByteString) -> Document in only == nil ? ["vhost": host] : [:] }
+        var writer = DefinitionWriter()
+        if only == nil { try exportAccess(hosts, &writer) }
+        writer.begin("parameters")
+        writer.begin("policies")
+        for host in hosts {
+            for policy in host.policies {
+                try writer.add(place(host.name) + [
+                    "name": policy.name, "pattern": policy.pattern, "apply-to": policy.target.name,
+                    "definition": policy.definition.json, "priority": policy.priority,
+                ])
+            }
+        }
+        writer.begin("queues")
+        let names = Set(hosts.map(\.name))
+        for number in topicNumbers {
+            guard let queue = exportedQueue(number), names.contains(queue.name.host) else { continue }
+            // Without a type, the queue would get the default of its virtual host.
+            var arguments = queue.arguments
+            arguments[QueueType.argument] = .text(ByteString(QueueType(arguments).name))
+            try writer.add(place(queue.name.host) + [
+                "name": queue.name.name, "durable": queue.isDurable, "auto_delete": queue.isAutoDelete,
+                "arguments": arguments.json,
+            ])
+        }
+        writer.begin("exchanges")
+        let exchanges = hosts.flatMap { routing.exchanges(in: $0.name) }
+        for exchange in exchanges where !exchange.name.name.isReserved {
+            try writer.add(place(exchange.name.host) + [
+                "name": exchange.name.name, "type": exchange.type.name, "durable": exchange.isDurable,
+                "auto_delete": exchange.isAutoDelete, "internal": exchange.isInternal,
+                "arguments": exchange.arguments.json,
+            ])
+        }
+        writer.begin("bindings")
+        for exchange in exchanges {
+            for (source, binding) in routing.bindings.bindings(from: exchange.name, rows: 0..<Int.max).rows {
+                let (type, name): (String, ByteString?) =
+                    switch binding.destination {
+                    case .exchange(let name): ("exchange", name)
+                    case .queue(let id): ("queue", UInt32(exactly: id).flatMap(exportedQueue)?.name.name)
+                    }
+                guard let name else { continue }
+                try writer.add(place(source.host) + [
+                    "source": source.name, "destination": name, "destination_type": type, "routing_key": binding.key,
+                    "arguments": binding.arguments.json,
+                ])
+            }
+        }
+        return writer.response
+    }
+
+    /// The queue of a topic, unless it is exclusive or named by the server.
+    private func exportedQueue(_ number: UInt32) -> QueueDeclaration? {
+        queue(ofTopic: number).flatMap { $0.session != nil || $0.declaration.name.name.isReserved ? nil : $0 }?
+            .declaration
+    }
+
+    private func exportAccess(_ hosts: [VirtualHost], _ writer: inout DefinitionWriter) throws(AdminError) {
+        writer.begin("users")
+        for name in users.names { try writer.add(accounts.definition(of: name)) }
+        writer.begin("vhosts")
+        for host in hosts {
+            let metadata: Document = [
+                "description": host.options.description, "tags": [String](),
+                "default_queue_type": host.options.defaultQueueType.name,
+            ]
+            try writer.add(["name": host.name, "metadata": metadata])
+        }
+        writer.begin("permissions")
+        for permission in accounts.permissions { try writer.add(permission.definition) }
+        writer.begin("topic_permissions")
+        writer.begin("global_parameters")
+    }
+}

@@ -1,0 +1,199 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastQueues
+import HoldfastRecords
+
+/// The contents of RabbitMQ's `definitions.json`, checked as far as that needs no cluster. A worker thread builds it.
+struct DefinitionFile: Sendable {
+    enum Section: String, CaseIterable {
+        case vhosts, policies, exchanges, queues, bindings, users, permissions
+
+        /// Members that identify an entry.
+        fileprivate var keys: [String] {
+            switch self {
+            case .vhosts, .users: ["name"]
+            case .policies, .exchanges, .queues: ["name", "vhost"]
+            case .bindings: ["source", "destination", "vhost"]
+            case .permissions: ["user", "vhost"]
+            }
+        }
+    }
+
+    indirect enum Item {
+        case host(ByteString, VirtualHost.Options?)
+        case policies(ByteString, [Policy])
+        case exchange(ExchangeDeclaration)
+        case queue(QueueDeclaration)
+        case binding(BindingRequest)
+        case user(UserDefinition)
+        case permission(Permission)
+    }
+
+    /// Global parameters that only describe the old cluster.
+    private static let ignoredParameters = [
+        "cluster_name", "cluster_tags", "internal_cluster_id", "imported_definition_hash_value",
+    ]
+
+    /// The definitions in the reverse order of the sections, so that the reader can free them one by one.
+    var items: [(section: Section, label: String, item: Item)] = []
+    var report = ImportReport()
+    private(set) var queueCount = 0
+    let options: ImportOptions
+    private var policies: [ByteString: [Policy]] = [:]
+
+    init(_ members: [(String, JSONValue)], _ options: ImportOptions) throws(AdminError) {
+        self.options = options
+        guard members.contains(where: { Section(rawValue: $0.0) != nil }) else {
+            throw .badRequest("the definitions have none of \(Section.allCases.map(\.rawValue))")
+        }
+        for section in Section.allCases {
+            let lists = members.filter { $0.0 == section.rawValue && $0.1 != .null }
+            guard let list = lists.first?.1 else { continue }
+            guard lists.count == 1, case .array(let entries) = list else {
+                throw .badRequest("'\(section.rawValue)' is not one list")
+            }
+            if options.host == nil || ![.vhosts, .users, .permissions].contains(section) {
+                read(entries, of: section)
+            } else if !entries.isEmpty {
+                report.note("'\(section.rawValue)' is ignored in an import into one virtual host")
+            }
+        }
+        for (name, value) in members where Section(rawValue: name) == nil && name != "tags" {
+            for entry in value.elements
+            where name != "global_parameters" || !Self.ignoredParameters.contains(entry["name"]?.text ?? "") {
+                let label = Self.label(name, entry, ["component", "name", "user", "exchange", "vhost"])
+                report.addProblem(label, "Holdfast does not have this feature")
+            }
+        }
+        items.reverse()
+    }
+
+    /// Names an entry for people. It has only the given members: others may be secret, like the address of a shovel.
+    private static func label(_ section: String, _ entry: JSONValue, _ keys: [String]) -> String {
+        let parts = keys.compactMap { key in entry[key]?.text.map { "\(key) '\($0)'" } }
+        return "\(section) (\(parts.joined(separator: ", ")))"
+    }
+
+    private mutating func read(_ entries: [JSONValue], of section: Section) {
+        var seen: [[ByteString]: JSONValue] = [:]
+        for entry in entries {
+            let (label, fields) = (Self.label(section.rawValue, entry, section.keys), DefinitionFields(entry))
+            do throws(AdminError) {
+                let host = if let host = options.host { host } else { try fields.name("vhost", default: "/") }
+                let name = QueueName(host: host, name: try fields.name(section.keys[0]))
+                if section != .bindings, let earlier = seen.updateValue(entry, forKey: [host, name.name]) {
+                    if earlier == entry { continue }
+                    throw .badRequest("it is defined twice")
+                }
+                if let limits = fields["limits"], limits != .array([]), limits != .object([]) {
+                    report.addProblem("limits of " + label, "Holdfast does not have this feature")
+                }
+                if let item = try item(section, name, fields) { items.append((section, label, item)) }
+            } catch {
+                report.addProblem(label, error.message)
+            }
+        }
+        for host in policies.keys.sorted() {
+            let list = policies.removeValue(forKey: host) ?? []
+            items.append((section, "policies (vhost '\(host.escaped)')", .policies(host, list)))
+        }
+    }
+
+    /// Reads one entry. Returns nil for a policy, which goes into `policies`, and for what a broker makes by itself.
+    private mutating func item(
+        _ section: Section, _ name: QueueName, _ fields: DefinitionFields
+    ) throws(AdminError) -> Item? {
+        if name.name.isEmpty {
+            if section == .exchanges || section == .bindings { return nil }
+            throw .badRequest("the name is empty")
+        }
+        switch section {
+        case .vhosts: return .host(name.name, try fields.hostOptions())
+        case .policies:
+            let policy = try fields.policy(name)
+            for key in policy.ignoredKeys { report.note("the policy key '\(key)' has no effect") }
+            policies[name.host, default: []].append(policy)
+            return nil
+        case .exchanges: return name.name.isReserved ? nil : .exchange(try fields.exchange(name))
+        case .queues:
+            if name.name.isReserved { report.note("queues named by the server are left out, as in RabbitMQ") }
+            queueCount += 1
+            return name.name.isReserved ? nil : .queue(try fields.queue(name))
+        case .bindings:
+            let binding = try fields.binding(from: name)
+            return binding.target == .queue && binding.destination.isReserved ? nil : .binding(binding)
+        case .users:
+            var user = try fields.user(named: try fields.text("name"))
+            // An export has no hash for a password of `holdfast user set`. Importing it must not remove the password.
+            if user.password == .none { user.password = .keep }
+            return .user(user)
+        case .permissions: return .permission(try fields.permission(of: try fields.text("user"), in: name.host))
+        }
+    }
+}
+
+extension ByteString {
+    /// Whether only a broker may give this name to a queue or an exchange.
+    var isReserved: Bool { hasPrefix(ExchangeDeclaration.reservedPrefix) }
+}
+
+extension DefinitionFields {
+    private func arguments(
+        _ key: String = "arguments", of resource: HoldfastQueues.QueueResource
+    ) throws(AdminError) -> FieldTable {
+        var table = try table(key)
+        if case .queue = resource, table[QueueType.argument] == nil, let type = self["type"]?.text {
+            table[QueueType.argument] = .text(ByteString(type))
+        }
+        do { return try table.validated(for: resource) } catch { throw AdminError(error) }
+    }
+
+    fileprivate func hostOptions() throws(AdminError) -> VirtualHost.Options? {
+        let find = { (key: String) in (self["metadata"]?[key] ?? self[key])?.text }
+        let (type, description) = (find("default_queue_type"), find("description"))
+        if type == nil, description == nil { return nil }
+        var options = VirtualHost.Options()
+        options.description = ByteString(Array(ByteString(escaped: description ?? "").bytes.prefix(255)))
+        guard let type, type != "undefined" else { return options }
+        guard let known = QueueType(name: type) else { throw .badRequest("'default_queue_type' is unknown") }
+        options.defaultQueueType = known
+        return options
+    }
+
+    fileprivate func policy(_ name: QueueName) throws(AdminError) -> Policy {
+        guard let target = Policy.Target(name: try text("apply-to", default: "all")),
+            let priority = (self["priority"] ?? .integer(0)).int
+        else { throw .badRequest("'apply-to' is unknown, or 'priority' is not a number") }
+        let policy = Policy(
+            name: name.name, pattern: try text("pattern"), priority: priority, target: target,
+            definition: try arguments("definition", of: .policy(name)))
+        do { try policy.validate(in: name.host) } catch { throw AdminError(error) }
+        return policy
+    }
+
+    fileprivate func exchange(_ name: QueueName) throws(AdminError) -> ExchangeDeclaration {
+        let word = try text("type")
+        guard let type = ExchangeType.allCases.first(where: { $0.name == word }) else {
+            throw .badRequest("unknown exchange type '\(word)'")
+        }
+        return ExchangeDeclaration(
+            name: name, type: type, isDurable: try flag("durable", default: true),
+            isAutoDelete: try flag("auto_delete"), isInternal: try flag("internal"),
+            arguments: try arguments(of: .exchange(name)))
+    }
+
+    fileprivate func queue(_ name: QueueName) throws(AdminError) -> QueueDeclaration {
+        QueueDeclaration(
+            name: name, isDurable: try flag("durable", default: true), isAutoDelete: try flag("auto_delete"),
+            arguments: try arguments(of: .queue(name)))
+    }
+
+    fileprivate func binding(from source: QueueName) throws(AdminError) -> BindingRequest {
+        let type = try text("destination_type")
+        guard type == "queue" || type == "exchange" else { throw .badRequest("'destination_type' is unknown") }
+        return BindingRequest(
+            source: source, target: type == "queue" ? .queue : .exchange, destination: try name("destination"),
+            key: try name("routing_key", default: ""), arguments: try arguments(of: .exchange(source)))
+    }
+}

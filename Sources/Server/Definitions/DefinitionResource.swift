@@ -1,0 +1,68 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastQueues
+import HoldfastSystemIO
+
+/// Requests that import and export definitions, and the import of `definitions-file`. No body is logged.
+final class DefinitionResource: AdminHandler {
+    /// Path of the only request whose body may be large. A worker thread parses it.
+    static let importPath = "/definitions/import"
+
+    let context: AdminContext
+
+    init(_ context: AdminContext) { self.context = context }
+
+    func load(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let done: ImportCompletion = { result in
+            respondToErrors(respond) { () throws(AdminError) in respond(try result.get().document.response) }
+        }
+        importDefinitions(done) { [body = parameters.body] () throws(AdminError) in
+            var parameters = try Parameters(path: Self.importPath, body: body)
+            let options = ImportOptions(
+                host: try parameters.shortString("vhost"), isDryRun: try parameters.flag("dryRun"),
+                skipsProblems: try parameters.flag("skipProblems"),
+                mayRemoveMessages: try parameters.flag("removeMessages"))
+            let definitions = Document(parameters.take("definitions"))
+            try parameters.finish()
+            return try DefinitionFile(definitions.members, options)
+        }
+    }
+
+    func export(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let host = try parameters.shortString("vhost")
+        try parameters.finish()
+        exportDefinitions(of: host, respond)
+    }
+
+    func progress(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        try readQueues(parameters, respond) { [self] _ in respond(broker.lastImport.document.response) }
+    }
+
+    /// Imports `file` as soon as this node leads, unless the cluster has had an import by then.
+    func importOnce(_ file: ByteSlice) {
+        guard broker.lastImport.number == 0 else { return }
+        let retry = { [self] in _ = context.loop.schedule(after: .milliseconds(50)) { self.importOnce(file) } }
+        guard replica.leader != nil, replica.storesVirtualHosts else { return retry() }
+        importDefinitions(file, ImportOptions()) { [logger = context.logger] result in
+            do throws(AdminError) {
+                let report = try result.get()
+                for note in report.notes { logger.warning("definitions-file", ["note": note]) }
+                if let refusal = report.refusal { throw .badRequest(refusal) }
+            } catch {
+                if error.status == 503 { return retry() }
+                logger.error("definitions-file is not imported, so the node is not ready", ["reason": error.message])
+            }
+        }
+    }
+}
+
+extension AdminHandler {
+    /// Response of `/health/ready` while the node waits for the import of `definitions-file`; otherwise nil.
+    var missingDefinitions: HTTPResponse? {
+        guard context.configuration.access.definitionsFile != nil, replica.storesVirtualHosts,
+            broker.lastImport.number <= (broker.lastImport.isRunning ? 1 : 0)
+        else { return nil }
+        return .text("definitions-file is not imported yet; see the leader's log\n", status: 503)
+    }
+}
