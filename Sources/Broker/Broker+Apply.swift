@@ -60,6 +60,7 @@ extension BrokerState {
         case .clock(let command): apply(command)
         case .queues(let command): apply(command, &changes)
         case .virtualHosts(let command): apply(command)
+        case .routing(.declare(let exchange)) where exchange.type == .delayed: declare(delayed: exchange)
         case .routing(let command): routing.apply(command, directory, index: appliedIndex)
         }
     }

@@ -54,6 +54,7 @@ extension QueueManager {
         if let error = context.broker.dedupRefusal(of: settings.topicSettings, forTopic: name.topicName) {
             throw .broker(error)
         }
+        if settings.isStream { try streams.validate(declaration, isExclusive: isExclusive) }
     }
 
     func validated(_ arguments: FieldTable, of resource: QueueResource) throws(QueueError) -> FieldTable {
@@ -69,6 +70,9 @@ extension QueueManager {
         let check = EquivalenceCheck(resource: .queue(queue.name))
         if !isExclusive { try check.require("durable", new.isDurable, queue.declaration.isDurable) }
         try check.require("auto_delete", new.isAutoDelete, queue.declaration.isAutoDelete)
+        if QueueSettings(new.arguments).isStream != queue.settings.isStream {
+            try check.require(["x-queue-type"], new.arguments, queue.declaration.arguments)
+        }
         try check.require(QueueSettings.compared, new.arguments, queue.declaration.arguments)
     }
 
@@ -94,6 +98,7 @@ extension QueueManager {
     ) {
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
+            try queue.refuseInStream("queue.purge")
             try dispatcher.afterServing(queue, reply) { [self] () throws(QueueError) in
                 try check?(queue.id)
                 purge(queue, as: operation, reply)

@@ -68,7 +68,11 @@ package struct Policy: Equatable, Sendable {
             }
             // An alternate exchange has the same form as a dead-letter exchange.
             var arguments: FieldTable = ["x-dead-letter-exchange": key.rule == .forExchanges ? field.value : .text("")]
+            if key.types == [.stream] { arguments = [QueueType.argument: .text("stream")] }
             if key.rule != .ignored { arguments[key.argument] = field.value }
+            if key.name == "consumer-timeout", arguments.consumerTimeout == nil {
+                return field.invalid(expected: "a positive integer")
+            }
             if let error = QueueSettings(arguments).invalidArgument { return field.invalid(expected: error.expected) }
         }
         return nil

@@ -30,7 +30,7 @@ extension Command {
             Flag("apply-to", "KIND", "queues, classic_queues, quorum_queues, streams or exchanges", default: "all"),
         ] + policyFlags,
         details: """
-            The keys are message-ttl, expires, max-length, max-length-bytes, overflow, dead-letter-exchange,
+            The keys are message-ttl, expires, max-length, max-length-bytes, max-age, overflow, dead-letter-exchange,
             dead-letter-routing-key, dead-letter-strategy, delivery-limit, consumer-timeout and alternate-exchange.
             A policy also applies to the messages that wait already. If some would leave, the command needs --yes.
 

@@ -41,15 +41,17 @@ function deadLetterQueue({ vhost, arguments: own, effectiveArguments }) {
 const feederOf = (answer, queue) =>
   answer.queues.find((other) => other.vhost === queue.vhost && deadLetterQueue(other)?.name === queue.name);
 
+const isStream = (queue) => queue.arguments["x-queue-type"] === "stream";
+
 const badges = (queue) => [
   queue.vhost !== "/" && badge(`in ${printable(queue.vhost)}`, "blue"), queue.exclusive && badge("exclusive"),
   queue.autoDelete && badge("auto-delete"), queue.alarm && badge("alarm", "warning"),
   queue.policy && h("span.wide-only", badge(`policy ${printable(queue.policy)}`, "violet")),
-  queue.muted && badge("muted"),
+  queue.muted && badge("muted"), isStream(queue) && badge("stream"),
 ];
 
 const fillsUp = (answer, queue) => rateOf(answer, queue, "published").mean > 0 && queue.consumers === 0
-  && queue.oldestMilliseconds >= LONG_WAIT_MILLISECONDS && !queue.muted;
+  && queue.oldestMilliseconds >= LONG_WAIT_MILLISECONDS && !queue.muted && !isStream(queue);
 
 /** Queues of `answer` that fill up without a consumer, as { label, address, text, subject }. */
 export const queueConcerns = (answer) => answer.queues.filter((queue) => fillsUp(answer, queue)).map((queue) => ({

@@ -154,9 +154,7 @@ package final class ImportPlan {
             destination = .queue(number ?? 1 << 32)
         }
         let binding = Binding(key: request.key, destination: destination, arguments: request.arguments)
-        if source.type == .headers, let error = binding.invalidMatchArgument {
-            throw .invalidArgument(.exchange(source.name), error)
-        }
+        if let error = source.invalidArgument(of: binding) { throw .invalidArgument(.exchange(source.name), error) }
         let payer = broker.payer(for: binding, from: source.name)
         if payer != nil, broker.routing.bindings.contains(binding, from: source.name) { return false }
         try reserveRouting(binding.memoryBytes, for: payer ?? source.owner)

@@ -94,7 +94,12 @@ extension QueueManager {
     ) throws(QueueError) -> [ByteString] {
         try requireVirtualHost(name.host)
         let exchange = try registry.existing(exchange: name)
-        let found = router.targets(of: exchange, keys: [key], headers: headers, host: name.host) { _ in true }
+        var given = MessageProperties()
+        given.headers = headers
+        let properties: any ProtocolProperties
+        let format = context.environment.format
+        do { properties = try format.init(given.encode()) } catch { throw .broker(.unreadableRecords) }
+        let found = router.targets(of: exchange, keys: [key], properties: properties, host: name.host) { _ in true }
         guard let found else { throw .tooCostlyToRoute(maximumQueues: context.settings.maximumQueuesPerMessage) }
         return found.queues.compactMap { context.broker.queue(ofTopic: UInt32($0))?.declaration.name.name }
     }

@@ -120,7 +120,7 @@ final class LeaderQueue {
     /// Whether the queue needs work even without clients: for expiry, limits, priorities, policies or deletion.
     var hasBackgroundWork: Bool {
         mayExpire || settings.hasLengthLimit || settings.unusedLifetime != nil || declaration.isAutoDelete
-            || hasPriorities || owner != nil || policy.match != .none
+            || hasPriorities || owner != nil || policy.match != .none || settings.hasRetention
     }
 
     /// Whether the queue would exceed a length limit with `count` more ready messages, whose bodies have `bytes`.

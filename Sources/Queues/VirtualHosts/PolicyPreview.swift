@@ -83,6 +83,10 @@ package final class PolicyPreview {
             (expiringQueues, dropped) = (expiringQueues + 1, dropped + ready.count)
             return
         }
+        if isTighter(\.retentionMilliseconds) || isTighter(\.retentionBytes) {
+            let start = context.broker.retentionStart(ofStream: queue.key, new, at: context.wallMilliseconds)
+            return dropped += ready.count(in: 0..<max(start, 0))
+        }
         let limits: [KeyPath<QueueSettings, Int64?>] = [\.messageLifetime, \.maximumLength, \.maximumBytes]
         guard limits.contains(where: isTighter) || new.overflow != old.overflow else { return }
         let count = context.broker.countOverLimits(new, of: queue.key, ready: ready, time: context.wallMilliseconds)

@@ -26,6 +26,8 @@ package protocol QueueChannelDelegate: AnyObject {
     func onDelivery(_ delivery: ChannelDelivery, for subscription: Subscription)
     /// Called when a subscription has ended because its queue is deleted.
     func onCancelled(_ subscription: Subscription)
+    /// Called when the client has not settled a delivery within its consumer timeout. The channel must be closed.
+    func onTimedOut(milliseconds: Int64)
 }
 
 /// A consumer on its client's node.
@@ -36,13 +38,15 @@ package final class Subscription {
     fileprivate var wasActive = false
     fileprivate var isLeaving = false
 
-    fileprivate init(_ description: ConsumerDescription, of queue: QueueID, named name: QueueName) {
-        (self.description, self.queue, queueName) = (description, queue, name)
+    fileprivate init(_ description: ConsumerDescription, _ response: QueueResponse, named name: QueueName) {
+        (self.description, self.queue, queueName) = (description, response.queue, name)
+        self.description.options.streamStart = response.streamStart
     }
 
     package var tag: ByteString { description.tag }
     package var options: ConsumerOptions { description.options }
     package var prefetch: UInt16 { description.prefetch }
+    package var readsStream: Bool { description.options.streamStart != nil }
     /// Whether the queue is exclusive to the consumer's connection.
     package var ownsQueue: Bool { queue >= ExclusiveQueues.firstNumber }
 }
@@ -153,7 +157,7 @@ package final class QueueChannel {
         let description = ConsumerDescription(id: connection.newID(), tag: tag, options: options, prefetch: prefetch)
         connection.beginConsuming()
         request(.consume(name, description)) { [self] response in
-            let result = response.map { Subscription(description, of: $0.queue, named: name) }
+            let result = response.map { Subscription(description, $0, named: name) }
             if case .success(let subscription) = result { subscriptions[description.id] = subscription }
             completion(result)
         }
@@ -184,6 +188,8 @@ package final class QueueChannel {
         if recent?.description.id != delivery.consumer { recent = subscriptions[delivery.consumer] }
         guard let recent, accept(delivery) else { return }
         recent.wasActive = true
+        // The next leader goes on from here.
+        if recent.readsStream { recent.description.options.streamStart = .offset(delivery.content.receipt.offset &+ 1) }
         delegate?.onDelivery(delivery, for: recent)
     }
 
@@ -193,6 +199,11 @@ package final class QueueChannel {
             return
         }
         delegate?.onCancelled(subscription)
+    }
+
+    func onTimedOut(_ tag: UInt64, after milliseconds: Int64) {
+        guard unacked.contains(tag) || stagedSettlements.contains(where: { $0.claim.tag == tag }) else { return }
+        delegate?.onTimedOut(milliseconds: milliseconds)
     }
 
     func fail(at number: UInt64, _ refusal: QueueRefusal, inCommit: Bool) {
