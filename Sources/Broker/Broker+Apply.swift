@@ -54,11 +54,13 @@ extension BrokerState {
         case .groups(let command): apply(command)
         case .access(let command): access.apply(command, index: appliedIndex)
         case .accounts(let command): access.apply(command)
+        case .imports(let command): apply(command)
         case .quotas(let command): quotas.apply(command, index: appliedIndex)
         case .configuration(let command): apply(command)
         case .clock(let command): apply(command)
         case .queues(let command): apply(command, &changes)
         case .virtualHosts(let command): apply(command)
+        case .routing(.declare(let exchange)) where exchange.type == .delayed: declare(delayed: exchange)
         case .routing(let command): routing.apply(command, directory, index: appliedIndex)
         }
     }

@@ -56,10 +56,13 @@ extension Command {
             case .groups(.change(let change)) where change.hasAssignmentEpochs: .transactionsV2
             case .records, .topics, .producers, .transactions, .offsets, .groups, .access, .configuration, .clock:
                 .first
-            case .virtualHosts, .accounts: .policies
+            case .virtualHosts, .accounts, .imports: .policies
             case .quotas: .quotas
             case .queues(.update(let update)) where update.steps.contains(where: { $0.priorities != nil }):
                 .transactionsV2
+            case .routing(.declare(let exchange)): exchange.type.level
+            case .queues(.declare(let queue, _)) where level < .policies && QueueSettings(queue.arguments).isStream:
+                .policies
             case .queues, .routing: .queues
             }
         return needed > level ? .levelTooLow(needed: needed, current: level) : nil

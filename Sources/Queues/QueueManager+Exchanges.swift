@@ -11,6 +11,7 @@ extension QueueManager {
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             if name.name.isEmpty { throw .defaultExchange }
             try requireVirtualHost(name.host)
+            if let error = Command.routing(.declare(new)).refusal(at: context.broker.level) { throw .broker(error) }
             var new = new
             new.arguments = try validated(new.arguments, of: .exchange(name))
             let existing = context.broker.routing[name]
@@ -21,14 +22,18 @@ extension QueueManager {
                 try requireMemory(new.memoryBytes, in: context.broker.routing.usage, for: new.owner)
                 return log.propose(.routing(.declare(new)), changing: name, reply)
             }
-            let check = EquivalenceCheck(resource: .exchange(name))
-            try check.require("type", new.type.name, old.type.name)
-            try check.require("durable", new.isDurable, old.isDurable)
-            try check.require("auto_delete", new.isAutoDelete, old.isAutoDelete)
-            try check.require("internal", new.isInternal, old.isInternal)
-            try check.require([ExchangeDeclaration.alternateArgument], new.arguments, old.arguments)
+            try Self.require(new, isEquivalentTo: old)
             reply(.success(()))
         }
+    }
+
+    static func require(_ new: ExchangeDeclaration, isEquivalentTo old: ExchangeDeclaration) throws(QueueError) {
+        let check = EquivalenceCheck(resource: .exchange(new.name))
+        try check.require("type", new.type.name, old.type.name)
+        try check.require("durable", new.isDurable, old.isDurable)
+        try check.require("auto_delete", new.isAutoDelete, old.isAutoDelete)
+        try check.require("internal", new.isInternal, old.isInternal)
+        try check.require([ExchangeDeclaration.alternateArgument], new.arguments, old.arguments)
     }
 
     /// Checks that an exchange exists (a passive declaration).
@@ -51,8 +56,7 @@ extension QueueManager {
         }
     }
 
-    private func requireMemory(_ bytes: Int, in usage: SharedUsage<ByteString>, for user: ByteString) throws(QueueError)
-    {
+    func requireMemory(_ bytes: Int, in usage: SharedUsage<ByteString>, for user: ByteString) throws(QueueError) {
         guard bytes > usage.availableBytes(for: user, limit: context.settings.routingStateBytes) else { return }
         throw .outOfMemory(.routing, user: user)
     }
@@ -65,9 +69,7 @@ extension QueueManager {
             try requireVirtualHost(source.host)
             let exchange = try registry.existing(exchange: source)
             let binding = try makeBinding(for: request, by: client)
-            if exchange.type == .headers, let error = binding.invalidMatchArgument {
-                throw .invalidArgument(.exchange(source), error)
-            }
+            if let error = exchange.invalidArgument(of: binding) { throw .invalidArgument(.exchange(source), error) }
             if context.broker.routing.bindings.contains(binding, from: source) { return reply(.success(())) }
             let payer = context.broker.payer(for: binding, from: source) ?? ""
             try requireMemory(binding.memoryBytes, in: context.broker.routing.usage, for: payer)

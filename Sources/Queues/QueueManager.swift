@@ -18,10 +18,12 @@ package final class QueueManager: QueueService {
     let log: QueueLog
     let lifecycle: QueueLifecycle
     let hostRemover: VirtualHostRemover
+    private let importer = ImportRunner()
     let router: MessageRouter
     let writer: MessageWriter
     let deadLetters: DeadLetterMover
     let dispatcher: Dispatcher
+    let streams: StreamDispatcher
     let delays: DelayScheduler
     package let halfMessages: HalfMessageStore
     let checker: HalfMessageChecker
@@ -43,8 +45,10 @@ package final class QueueManager: QueueService {
         writer = MessageWriter(context, scheduler, registry, log, scanner, time: time)
         deadLetters = DeadLetterMover(context, scheduler, monitor, registry, reader, log, lifecycle, router, writer)
         dispatcher = Dispatcher(context, scheduler, monitor, registry, reader, log, scanner, lifecycle, deadLetters)
+        streams = StreamDispatcher(context, scheduler, registry, reader, log)
         let mover = WaitingMover(context, log, writer)
-        delays = DelayScheduler(context, mover)
+        let exchanges = DelayedExchanges(context, monitor, registry, log, router, writer, mover)
+        delays = DelayScheduler(context, mover, exchanges)
         halfMessages = HalfMessageStore(context, log, mover)
         checker = HalfMessageChecker(context, log, mover, halfMessages)
         orphans = OrphanSweeper(context, mover, delays, halfMessages)
@@ -136,6 +140,7 @@ package final class QueueManager: QueueService {
         registry.examineTopics(steps: context.settings.stepsPerTurn / 8)
         lifecycle.deleteUnboundExchanges(steps: context.settings.stepsPerTurn / 8)
         hostRemover.serve(steps: context.settings.stepsPerTurn / 8)
+        importer.serve(self)
         if halfMessages.isDue { halfMessages.serve() }
         if checker.isDue { checker.serve() }
         if delays.isDue { delays.serve() }
@@ -144,6 +149,10 @@ package final class QueueManager: QueueService {
         for _ in 0..<scheduler.dueCount {
             guard isOpen, !context.isBudgetSpent, let (queue, isConfirmed) = scheduler.takeDue() else { return }
             context.charge(Steps.queue)
+            guard !queue.settings.isStream else {
+                streams.serve(queue, mayDeliver: isConfirmed || isJustConfirmed)
+                continue
+            }
             dispatcher.serve(queue, mayDeliver: isConfirmed || isJustConfirmed)
         }
     }

@@ -68,7 +68,11 @@ package struct Policy: Equatable, Sendable {
             }
             // An alternate exchange has the same form as a dead-letter exchange.
             var arguments: FieldTable = ["x-dead-letter-exchange": key.rule == .forExchanges ? field.value : .text("")]
+            if key.types == [.stream] { arguments = [QueueType.argument: .text("stream")] }
             if key.rule != .ignored { arguments[key.argument] = field.value }
+            if key.name == "consumer-timeout", arguments.consumerTimeout == nil {
+                return field.invalid(expected: "a positive integer")
+            }
             if let error = QueueSettings(arguments).invalidArgument { return field.invalid(expected: error.expected) }
         }
         return nil
@@ -108,10 +112,5 @@ package enum PolicyChange: Equatable, Sendable {
     }
 
     /// Returns `policies` with this change. Both lists have the order of `VirtualHost.policies`.
-    package func applied(to policies: [Policy]) -> [Policy] {
-        var others = policies.filter { $0.name != name }
-        guard case .set(let new) = self else { return others }
-        others.insert(new, at: others.lowerBound { (new.priority, $0.name) < ($0.priority, new.name) })
-        return others
-    }
+    package func applied(to policies: [Policy]) -> [Policy] { [self].applied(to: policies) }
 }

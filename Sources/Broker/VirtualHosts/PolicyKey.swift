@@ -20,6 +20,7 @@ struct PolicyKey: Sendable {
             (.lower, queues, "message-ttl expires max-length"),
             (.lower, any, "max-length-bytes consumer-timeout"),
             (.lower, [.quorum], "delivery-limit"),
+            (.lower, [.stream], "max-age"),
             (.byQueueType, queues, "overflow"),
             (.argumentWins, queues, "dead-letter-exchange dead-letter-routing-key"),
             (.argumentWins, [.quorum], "dead-letter-strategy"),
@@ -50,8 +51,8 @@ struct PolicyKey: Sendable {
         case .argumentWins: return arguments[argument] == nil
         case .byQueueType: return arguments[argument] == nil || QueueType(arguments) == .quorum
         case .lower:
-            guard let own = arguments[argument]?.integer, own >= 0 else { return true }
-            return value.integer.map((0..<own).contains) ?? false
+            guard let own = arguments[argument].flatMap({ $0.integer ?? $0.interval }), own >= 0 else { return true }
+            return (value.integer ?? value.interval).map((0..<own).contains) ?? false
         }
     }
 }

@@ -28,7 +28,10 @@ extension Command {
     static let exchangeDeclare = Command(
         "exchange declare", "create a durable exchange, unless it exists",
         flags: [
-            exchangeFlag, Flag("type", "direct|fanout|topic|headers", "how it routes", default: "direct"),
+            exchangeFlag,
+            Flag(
+                "type", "TYPE", "direct, fanout, topic, headers, x-consistent-hash or x-delayed-message",
+                default: "direct"),
             Flag(switch: "internal", "only other exchanges may send to it"), .argument,
         ] + exchangeFlags
     ) { arguments throws(CommandError) in

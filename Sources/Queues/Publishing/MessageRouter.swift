@@ -21,12 +21,17 @@ final class MessageRouter {
         let exchange = name.name.isEmpty ? nil : try registry.existing(exchange: name)
         if exchange?.isInternal == true { throw .internalExchange(name) }
         let keys = given.allKeys
-        let found = targets(of: exchange, keys: keys, headers: headers(of: given.message), host: host) {
+        let found = targets(of: exchange, keys: keys, properties: properties(of: given.message), host: host) {
             publisher?.mayWrite(to: $0) ?? true
         }
         guard let found else { throw .tooCostlyToRoute(maximumQueues: context.settings.maximumQueuesPerMessage) }
         var publication = Publication(given.message, given.attributes, key: given.recordKey, to: found.queues)
         publication.history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host, for: found.queues)
+        if !found.delaying.isEmpty {
+            let history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host)
+            publication.delayed = DelayedCopies(found.delaying, delay: found.delay, history, context)
+            if publication.delayed == nil { throw .excessiveDelay }
+        }
         publication.mayShare = context.broker.level >= .sharedBatches
         let limit = context.settings.maximumQueueEntryBytes
         if publication.byteCount > limit { throw .copiesTooLarge(bytes: publication.byteCount, limit: limit) }
@@ -46,14 +51,14 @@ final class MessageRouter {
         return bytes > limit ? .tooCostlyToKeep(bytes: bytes, limit: limit) : nil
     }
 
-    /// Decodes the headers for a headers exchange. Invalid properties, which no gateway accepts, have no headers.
-    private func headers(of message: QueueMessage) -> FieldTable? {
+    /// Decodes the properties for an exchange that needs them; nil for invalid ones, which no gateway accepts.
+    private func properties(of message: QueueMessage) -> (any ProtocolProperties)? {
         let format = context.environment.format
         guard case .success(let properties) = Result(catching: { try format.init(message.properties) }) else {
             return nil
         }
         context.charge(Steps.coding(properties.attributes, bytes: message.properties.count))
-        return properties.headers
+        return properties
     }
 
     /// Encodes the `MessageHistory` that is needed if the message becomes a dead letter. Returns nil if none is needed.
@@ -66,14 +71,22 @@ final class MessageRouter {
             registry.queue(id).map { $0.settings.deadLetterExchange != nil || registry.hasOldPolicy($0) } ?? false
         }
         guard copies > 0 else { return nil }
+        var history = history(of: publisher, keys, hidden: hidden, host: host)
+        history.copies = UInt32(copies)
+        return history == MessageHistory() ? nil : history.encode()
+    }
+
+    private func history(
+        of publisher: (any Publisher)?, _ keys: [ByteString], hidden: [ByteString], host: ByteString
+    ) -> MessageHistory {
         var history = MessageHistory()
-        (history.copies, history.hiddenKeys) = (UInt32(copies), hidden)
+        history.hiddenKeys = hidden
         if let publisher {
             context.charge(Steps.request * keys.count)
             history.payer = publisher.payer ?? ""
             history.keysAreDenied = !keys.allSatisfy { publisher.mayWrite(to: QueueName(host: host, name: $0)) }
         }
-        return history == MessageHistory() ? nil : history.encode()
+        return history
     }
 
     /// Routes a message through `exchange`, or through the default exchange if that is nil. Returns the target queues;
@@ -83,12 +96,13 @@ final class MessageRouter {
     /// this for the sender. If the default exchange is reached as an alternate exchange, the first exchange's owner
     /// needs the right, too. `isDenied` is true if a queue was left out for lack of rights.
     func targets(
-        of exchange: ExchangeDeclaration?, keys: [ByteString], headers: @autoclosure () -> FieldTable?,
+        of exchange: ExchangeDeclaration?, keys: [ByteString], properties: @autoclosure () -> (any ProtocolProperties)?,
         host: ByteString, isAllowed: (QueueName) -> Bool
-    ) -> (queues: [QueueID], isDenied: Bool)? {
+    ) -> (queues: [QueueID], isDenied: Bool, delaying: [QueueName], delay: Int64)? {
         let found = exchange.map { [policies = registry.policies] in
             registry.router.route(
-                from: $0, keys: keys, headers: headers(), context.broker.routing, alternate: policies.alternate)
+                from: $0, keys: keys, headers: properties()?.headers, properties: properties()?.routing ?? .init(),
+                context.broker.routing, alternate: policies.alternate)
         }
         var (queues, steps, isDenied) = (found?.queues ?? [], found?.steps ?? 0, false)
         defer { context.charge(steps) }
@@ -105,7 +119,8 @@ final class MessageRouter {
             }
             queues.sortUniquely()
         }
-        return queues.count > context.settings.maximumQueuesPerMessage ? nil : (queues, isDenied)
+        if queues.count > context.settings.maximumQueuesPerMessage { return nil }
+        return (queues, isDenied, found?.delaying ?? [], found?.delay ?? 0)
     }
 
     func isBeingDeleted(_ id: QueueID) -> Bool {

@@ -81,7 +81,9 @@ final class HTTPSession: ConnectionHandler {
             }
             var parsed = try HTTPRequest(head: buffer[..<end], isExtended: settings.isExtended)
             let bodyStart = end + 4
-            let limit = settings.pathLimits[parsed.path] ?? settings.requestLimit
+            let upload = settings.uploadLimit(parsed)
+            if upload != nil { awaitRequest(within: settings.requestTimeout) }
+            let limit = upload ?? settings.pathLimits[parsed.path] ?? settings.requestLimit
             hasUnreadBody = settings.isExtended && (parsed.isChunked || parsed.bodyLength > 0)
             let length = hasUnreadBody ? 0 : parsed.bodyLength
             guard length <= limit - bodyStart else {

@@ -5,7 +5,7 @@ import json
 import pytest
 from pika.exceptions import AMQPConnectionError, ConnectionClosedByBroker
 
-from amqp_client import SECONDS, Client, bodies, refused
+from amqp_client import SECONDS, Client, Consumer, bodies, refused
 from api_client import Api
 from clusters import follower, metric
 from commands import holdfast
@@ -98,7 +98,7 @@ def test_the_command_says_what_a_policy_drops_before_it_does(cluster, tool, shop
     ("classic", "max-length", 5, 9, 5), ("classic", "message-ttl", 9, 5, 5), ("classic", "consumer-timeout", 9, 5, 5),
     ("classic", "dead-letter-exchange", "own", "other", "own"), ("quorum", "delivery-limit", -1, 5, 5),
     ("quorum", "delivery-limit", 5, -1, 5), ("quorum", "delivery-limit", None, -1, -1),
-    ("classic", "overflow", "drop-head", "reject-publish", "drop-head"),
+    ("stream", "max-age", "1D", "2h", "2h"), ("classic", "overflow", "drop-head", "reject-publish", "drop-head"),
     ("quorum", "overflow", "drop-head", "reject-publish", "reject-publish")])
 def test_a_policy_and_an_argument_combine_as_in_rabbitmq(api, shop, kind, key, own, given, effective):
     queue = shop.queue(queue_type=kind, **({} if own is None else {key: own}))
@@ -117,6 +117,20 @@ def test_only_the_strongest_policy_for_the_type_applies(api, shop):
     assert set_policy(api, {"ha-mode": "all"}, dryRun=True)["policy"]["ignoredKeys"] == ["ha-mode"]
 
 
+def test_a_policy_shortens_a_stream(api, shop):
+    shop.publish(stream := shop.queue(queue_type="stream"), *[bytes(1000)] * 10)
+    dropped = set_policy(api, {"max-length-bytes": 3000})["dropped"]
+    assert 6 <= dropped <= 8
+    shop.wait_ready(stream, 10 - dropped)
+
+
+def test_a_policy_ends_a_hung_consumer(api, shop):
+    shop.publish(queue := shop.queue(), b"1")
+    Consumer(shop, queue).wait(1)
+    set_policy(api, {"consumer-timeout": 100})
+    shop.wait_ready(queue, 1)
+
+
 def test_a_policy_gives_an_alternate_exchange(api, shop):
     exchange, rest = shop.exchange("direct"), shop.bound_queue("amq.fanout")
     assert not shop.is_routed("k", exchange)
@@ -130,6 +144,7 @@ def test_a_policy_gives_an_alternate_exchange(api, shop):
 def test_wrong_and_costly_policies_are_refused(api, shop):
     for definition, pattern, text in [({}, "", "empty"), ({"max-lenght": 1}, "", "max-length"),
                                       ({"expires": 0}, "", "from 1"), ({"alternate-exchange": 1}, "", "text"),
+                                      ({"max-age": 1}, "", "Y, M"), ({"consumer-timeout": "x"}, "", "positive"),
                                       ({"expires": 1}, "(", "wrong pattern")]:
         assert text in str(set_policy(api, definition, pattern=pattern, status=400))
     name, costly = "a" * 200 + "!", "(a|aa)+$"

@@ -107,6 +107,8 @@ SECTIONS = {
         lambda arguments: stored(one_run(arguments, 2 if arguments.beside else 0.45)),
         beside=tuple(Figure(f"10 KB, fan-out to {queues}: publishes/s", f"fan-out-{queues}", "per_s")
                      for queues in (1, 10, 100))),
+    "policies": Section(
+        "100,000 queues: the longest turn during a policy, a list and a deletion", lambda _: stored()),
     "consumer": Section(
         "librdkafka consumer: throughput from the start of a topic", lambda arguments: stored(one_run(arguments, 2.05)),
         beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),)),
@@ -150,6 +152,9 @@ SECTIONS = {
     "rocketmq-waiting": Section(
         "a million delayed and 100,000 half messages: memory, and the time when the million is due",
         lambda arguments: stored(arguments.messages * 1500 / 1e9)),
+    "delayed": Section(
+        "a million messages wait in a delayed exchange while all nodes are killed; none may be lost or early",
+        lambda arguments: stored(arguments.messages * 700 / 1e9)),
     "loads": Section(
         "the same loads for each broker: one in flight, 200 connections, 1,000 in flight, batches, consumers",
         lambda arguments: stored(0.8 * arguments.load_seconds), against=True),

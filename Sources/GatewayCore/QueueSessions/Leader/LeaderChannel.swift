@@ -9,6 +9,8 @@ final class LeaderChannel {
         let receipt: Receipt
         /// Consumer whose prefetch the delivery uses; nil if it uses none.
         let consumer: LeaderConsumer?
+        /// Time of the first `checkTimeouts` after the delivery. So a delivery need not read the clock.
+        var seenAt = Instant.distantFuture
     }
 
     let id: UInt64
@@ -98,10 +100,28 @@ final class LeaderChannel {
         }
     }
 
+    /// Reports the first delivery that has exceeded a consumer timeout. Returns the number of checked deliveries.
+    func checkTimeouts(now: Instant) -> Int {
+        var queue = (id: QueueID.max, timeout: Int64.max)
+        var event: SessionEvent?
+        unacked.updateEach { delivery in
+            delivery.seenAt = min(delivery.seenAt, now)
+            guard event == nil, delivery.seenAt < now, delivery.receipt.needsAck else { return }
+            if case let new = delivery.receipt.queue, new != queue.id {
+                queue = (new, manager.consumerTimeout(of: new) ?? .max)
+            }
+            let timeout = min(queue.timeout, delivery.consumer?.description.options.timeout ?? .max)
+            guard (now - delivery.seenAt).wholeMilliseconds >= timeout else { return }
+            event = .timedOut(channel: id, tag: delivery.tag, milliseconds: timeout)
+        }
+        if let event { session.send(event) }
+        return unacked.count
+    }
+
     // MARK: Transactions
 
     func stage(_ publication: Publication, _ options: PublishOptions) throws(QueueError) {
-        let bytes = 8 * publication.queues.count
+        let bytes = publication.routeBytes
         try session.chargeRoutes(bytes)
         routeBytes += bytes
         staged.append((publication, options))

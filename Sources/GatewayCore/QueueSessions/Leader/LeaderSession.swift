@@ -69,7 +69,7 @@ final class LeaderSession {
     }
 
     var server: SessionServer { link.server }
-    private var sortedChannels: [LeaderChannel] { channels.values.sorted { $0.id < $1.id } }
+    var sortedChannels: [LeaderChannel] { channels.values.sorted { $0.id < $1.id } }
 
     private func channel(_ id: UInt64) -> LeaderChannel {
         if let known = channels[id] { return known }
@@ -219,7 +219,7 @@ final class LeaderSession {
         do {
             let publication = try publisher.route(message, options)
             if isStaged { return try channel.stage(publication, options) }
-            if publication.queues.isEmpty {
+            if publication.isUnroutable {
                 countUnrouted(publication, options)
                 record(number, .unrouted)
             } else if !manager.publish(publication, as: OperationID(id, number)) {
