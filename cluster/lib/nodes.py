@@ -75,6 +75,7 @@ class Node:
         self.kafka_port = ports.of("kafka", number)
         self.amqp_port = ports.of("amqp", number)
         self.rocketmq_port = ports.of("rocketmq", number)
+        self.management_port = ports.of("management", number)
         self.peer_port = ports.of("peer", number)
         self.admin_port = ports.of("admin", number)
         self.child = None
@@ -122,11 +123,16 @@ class Node:
             str(self.cluster.binary), "serve", "--data", str(self.data), "--node-id", str(self.number),
             "--kafka-listen", self.bootstrap, "--peer-listen", f"{self.host}:{self.peer_port}",
             "--admin-listen", self.admin, "--peers", shape.address_list("peer"), *self.amqp_options(),
-            *self.rocketmq_options(), *self.cluster.serve_options,
+            *self.rocketmq_options(), *self.management_options(), *self.cluster.serve_options,
         ]
 
     def amqp_options(self):
         return ["--amqp-listen", self.amqp] if has_flag(self.cluster.binary, "--amqp-listen") else []
+
+    def management_options(self):
+        """Without logins, the management API listens only on loopback."""
+        flag = "--management-listen"
+        return [flag, f"127.0.0.1:{self.management_port}"] if has_flag(self.cluster.binary, flag) else []
 
     def rocketmq_options(self):
         return ["--rocketmq-listen", self.rocketmq] if has_flag(self.cluster.binary, "--rocketmq-listen") else []

@@ -6,11 +6,12 @@ from dataclasses import dataclass
 from errors import ClusterError
 
 # Names of the ports in messages, by field of `Ports`
-KINDS = {"kafka": "Kafka", "amqp": "AMQP", "rocketmq": "RocketMQ", "peer": "peer", "admin": "admin"}
+KINDS = {"kafka": "Kafka", "amqp": "AMQP", "rocketmq": "RocketMQ", "peer": "peer", "admin": "admin",
+         "management": "management"}
 # A temporary cluster has a block of consecutive ports, 10 for each of these: Kafka, Kafka with TLS, with logins, with
-# both, AMQP, AMQP with TLS, peers, admin, RocketMQ, RocketMQ with TLS. So clusters side by side only need different
-# blocks.
-FIRST_PORT, BLOCK = 10000, 100
+# both, AMQP, AMQP with TLS, peers, admin, RocketMQ, RocketMQ with TLS, management API, that with TLS. So clusters side
+# by side only need different blocks.
+FIRST_PORT, BLOCK = 10000, 120
 
 
 def port_is_free(port):
@@ -30,13 +31,14 @@ class Ports:
     peer: int = 7001
     admin: int = 8081
     offset: int = 0
-    # For these two, None keeps the usual distance to the Kafka port. So clusters with different Kafka ports do not
+    # For these three, None keeps the usual distance to the Kafka port. So clusters with different Kafka ports do not
     # collide.
     amqp: int | None = None
     rocketmq: int | None = None
+    management: int | None = None
 
     def __post_init__(self):
-        for kind, usual in (("amqp", 5672), ("rocketmq", 9876)):
+        for kind, usual in (("amqp", 5672), ("rocketmq", 9876), ("management", 15672)):
             if getattr(self, kind) is None:
                 object.__setattr__(self, kind, self.kafka - Ports.kafka + usual)
 
@@ -59,7 +61,9 @@ class Ports:
 def free_ports(offset):
     """Ports of a temporary cluster with up to 10 nodes: the first free block from FIRST_PORT + `offset` on."""
     for candidate in range(offset, min(offset + 100 * BLOCK, 65536 - FIRST_PORT - BLOCK), BLOCK):
-        if all(map(port_is_free, range(FIRST_PORT + candidate, FIRST_PORT + candidate + BLOCK))):
+        block = range(FIRST_PORT + candidate, FIRST_PORT + candidate + BLOCK)
+        # Any node that starts with default settings takes the default management port.
+        if Ports().management not in block and all(map(port_is_free, block)):
             return Ports(kafka=FIRST_PORT, amqp=FIRST_PORT + 40, peer=FIRST_PORT + 60, admin=FIRST_PORT + 70,
-                         rocketmq=FIRST_PORT + 80, offset=candidate)
+                         rocketmq=FIRST_PORT + 80, management=FIRST_PORT + 100, offset=candidate)
     raise ClusterError(f"no free ports found from offset {offset} on; choose another --port-offset")

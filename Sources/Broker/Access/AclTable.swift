@@ -114,6 +114,13 @@ extension AclTable {
         }
     }
 
+    /// True if a deny rule for `principal` covers some topic, queue or exchange.
+    package func deniesAnyTopic(to principal: String, at host: String) -> Bool {
+        entries.contains {
+            $0.resource.type == .topic && $0.rules.contains { $0.isDenial && $0.matches(principal, at: host) }
+        }
+    }
+
     /// Finds the rules for the resource `name`. Prefix rules are few, so they are searched linearly.
     func entries(about type: AclResourceType, _ name: String) -> [Entry] {
         var found: [Entry] = []

@@ -20,6 +20,12 @@ package struct RoutingTable: Sendable {
     /// The exchange with this name; nil if there is none.
     package subscript(name: QueueName) -> ExchangeDeclaration? { stored(name) ?? ExchangeDeclaration(standard: name) }
 
+    /// Number of exchanges in a virtual host, with the standard ones and the default exchange.
+    package func exchangeCount(in host: ByteString) -> Int {
+        let unstored = ExchangeDeclaration.standard.count { stored(QueueName(host: host, name: $0.name)) == nil }
+        return exchanges(in: host).count + unstored + 1
+    }
+
     /// Stored exchanges of one virtual host, sorted by name.
     package func exchanges(in host: ByteString) -> Slice<ChunkedArray<ExchangeDeclaration>> {
         exchanges[exchanges.lowerBound { $0.name.host < host }..<exchanges.lowerBound { $0.name.host <= host }]

@@ -6,7 +6,7 @@ extension Command {
         groupRedrive, groupDelete, halfList, halfCommit, halfRollback, queueList, queueDescribe, queueDeclare,
         queuePurge, queueRedrive, queueResumeExpiry, queueDelete, exchangeList, exchangeDescribe, exchangeDeclare,
         exchangeBind, exchangeUnbind, exchangeDelete, vhostList, vhostSet, vhostDelete, policyList, policySet,
-        policyDelete, quotaList, quotaSet, userList, userSet, userDelete, userListKeys,
+        policyDelete, channelList, connectionClose, quotaList, quotaSet, userList, userSet, userDelete, userListKeys,
         userSetKey, userDeleteKey, userSetTags, permissionList, permissionSet, permissionDelete, definitionsImport,
         definitionsExport, aclList, aclAdd, aclRemove, produce, consume, find, outcome, bench, contextList,
         contextUse, contextShow, contextAdd, contextRemove,

@@ -60,6 +60,13 @@ extension Rights {
             || permission(in: queue.host) != nil && !deny(.write, .topic, queue.topicName)
     }
 
+    /// Whether a policymaker may change the policies of `host`. A policy can drop or redirect the messages of any
+    /// queue there, so it would defeat a deny rule.
+    package func allowPolicies(in host: ByteString) -> Bool {
+        areUnlimited
+            || permission(in: host) != nil && !hub.broker.acls.deniesAnyTopic(to: client.principal, at: client.host)
+    }
+
     private func permission(in host: ByteString) -> Permission? {
         hub.broker.accounts.permission(of: client.user, in: host)
     }

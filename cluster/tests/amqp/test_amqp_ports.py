@@ -57,20 +57,22 @@ def test_only_an_address_that_was_set_must_be_free(new_cluster):
     with Client(node.amqp_port) as client:
         assert node.stop() == 0
         assert wait_closed(client).reply_code == 320
-    with socket.create_server(("127.0.0.1", node.amqp_port)), socket.socket() as default:
+    with socket.create_server(("127.0.0.1", node.amqp_port)), socket.socket() as default, socket.socket() as http:
         node.check_ports = lambda: None
         node.start()
         node.wait_gone(SECONDS)
         assert node.child.returncode == 1 and str(node.amqp_port) in node.log_tail(1)
 
-        default.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        with suppress(OSError):  # Another program has the port, which serves as well.
-            default.bind(("127.0.0.1", 5672))
-            default.listen()
-        node.amqp_options = lambda: []
+        for taken, port in ((default, 5672), (http, 15672)):
+            taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            with suppress(OSError):  # Another program has the port, which serves as well.
+                taken.bind(("127.0.0.1", port))
+                taken.listen()
+        node.amqp_options = node.management_options = lambda: []
         node.start()
         cluster.wait_ready(60)
         assert node.status()["amqp"] is None and "this node has no AMQP port" in node.log.read_text()
+        assert "this node has no management port" in node.log.read_text()
 
 
 @pytest.mark.slow

@@ -3,7 +3,7 @@
 import itertools
 import os
 
-from ports import BLOCK, FIRST_PORT
+from ports import BLOCK, FIRST_PORT, Ports
 
 # The default ends below the ports that Linux gives to outgoing connections. Two runs at once need different ranges.
 _FIRST, _END = (int(port) - FIRST_PORT for port in os.environ.get("CLUSTER_TEST_PORTS", "10000-32768").split("-"))
@@ -13,7 +13,8 @@ _SIZE = (_END - _FIRST) // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1)) /
 # Port offset of the worker's shared cluster.
 SHARED_OFFSET = _FIRST + _WORKER * _SIZE
 # The last two blocks are for `free_ports`, which takes the next block if one is in use.
-_offsets = itertools.cycle(range(SHARED_OFFSET + BLOCK, SHARED_OFFSET + _SIZE - 2 * BLOCK, BLOCK))
+_offsets = itertools.cycle(offset for offset in range(SHARED_OFFSET + BLOCK, SHARED_OFFSET + _SIZE - 2 * BLOCK, BLOCK)
+                           if Ports().management - FIRST_PORT - offset not in range(BLOCK))
 
 
 def next_offset():

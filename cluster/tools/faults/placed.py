@@ -48,7 +48,7 @@ class PlacedNode(Node):
             "--data", str(self.data), "--node-id", str(self.number), "--kafka-listen", f"{self.host}:{self.kafka_port}",
             "--peer-listen", f"{self.host}:{self.peer_port}", "--admin-listen", self.admin, "--peers", peers,
             "--kafka-advertise", self.bootstrap, *self.amqp_options(), *self.rocketmq_options(),
-            *self.cluster.serve_options,
+            *self.management_options(), *self.cluster.serve_options,
         ]
 
     def rocketmq_options(self):

@@ -67,7 +67,7 @@ def add_up_arguments(parser):
         parser.add_argument(f"--{kind}-port", type=whole,
                             help=f"{words}; node N uses this + N - 1 "
                                  f"(default {getattr(Ports, kind)}, or CLUSTER_{kind.upper()}_PORT)")
-    for kind in ("amqp", "rocketmq"):
+    for kind in ("amqp", "rocketmq", "management"):
         parser.add_argument(f"--{kind}-port", type=whole,
                             help=f"{KINDS[kind]} port of node 1; node N uses this + N - 1 (default "
                                  f"{getattr(Ports(), kind)}, moved as far as the Kafka port is; or "
@@ -105,7 +105,8 @@ def wanted_ports(arguments, existing):
                  pick(arguments.admin_port, "CLUSTER_ADMIN_PORT", "admin"),
                  pick(arguments.port_offset, "CLUSTER_PORT_OFFSET", "offset"),
                  pick(arguments.amqp_port, "CLUSTER_AMQP_PORT", "amqp"),
-                 pick(arguments.rocketmq_port, "CLUSTER_ROCKETMQ_PORT", "rocketmq"))
+                 pick(arguments.rocketmq_port, "CLUSTER_ROCKETMQ_PORT", "rocketmq"),
+                 pick(arguments.management_port, "CLUSTER_MANAGEMENT_PORT", "management"))
 
 
 def check_unchanged(arguments, shape, ports):
@@ -167,6 +168,7 @@ def print_endpoints(cluster, leader):
               f"{'127.0.0.1:' + str(node.peer_port):<18}{'http://' + node.admin:<28}{node.pid}{mark}")
     name = name_flag(cluster.directory)
     print(f"\nPage for the browser: http://{cluster.nodes[0].admin}/ (every node serves it)\n"
+          f"RabbitMQ's HTTP API:  {' '.join(f'http://127.0.0.1:{node.management_port}' for node in cluster.nodes)}\n"
           f"Token for changes:    {cluster.binary} token --key-file {key_file(cluster)}\n"
           f"Logs and data:        {cluster.directory}\n\nTry next:\n"
           f"  echo hello | kcat -P -b {cluster.nodes[0].bootstrap} -t greetings -X acks=all\n"

@@ -109,6 +109,7 @@ package struct SubscriberReport {
     package let client: ClientIdentity
     /// Name that the client gives itself.
     package let clientName: String
+    package let prefetch: UInt16
 }
 
 extension QueueManager {
@@ -118,7 +119,7 @@ extension QueueManager {
             let identity = $0.channel.session.identity
             return SubscriberReport(
                 tag: $0.description.tag, acknowledges: $0.description.options.acknowledges, client: identity.client,
-                clientName: identity.clientName)
+                clientName: identity.clientName, prefetch: $0.description.prefetch)
         }
     }
 }

@@ -145,7 +145,12 @@ extension ManagementAPI {
 
     // MARK: Definitions
 
-    func sendDefinitions(_ call: ManagementCall) { exportDefinitions(of: call.host, call.respond) }
+    func sendDefinitions(_ call: ManagementCall) {
+        exportDefinitions(of: call.host) { response in
+            if response.status == 200 { return call.respond(response) }
+            call.fail(AdminError(response.status, "refused", response.document?["error"]?.text ?? ""))
+        }
+    }
 
     func loadDefinitions(_ call: ManagementCall) {
         importDefinitions(call.body, ImportOptions(host: call.host)) { result in

@@ -19,6 +19,7 @@ extension ManagementAPI {
         if call.names.isEmpty {
             first = visibleQueues(call, implicit)
         } else if call.names.count == 1 {
+            guard exists(call.name, isExchange: false, call) else { return try list(call, first) }
             first = Items([implicit(call.name)])
             stored = index.scan(to: try find(call.name, isExchange: false, call), near: call.name)
         } else if call.names[1] == "destination" {
@@ -47,6 +48,9 @@ extension ManagementAPI {
     /// Lists the bindings between two names. If the path has a properties key, shows or deletes that binding.
     func findBindings(_ call: ManagementCall) throws(AdminError) {
         let (source, isExchange) = (call.exchange, try leadsToExchange(call))
+        if call.names.count == 3, !exists(source.sibling(call.names[2]), isExchange: isExchange, call) {
+            return try list(call, Items([]))
+        }
         let destination = try find(source.sibling(call.names[2]), isExchange: isExchange, call)
         let stored = broker.routing.bindings.scan(to: destination, near: source)
         let match = { (one: BindingIndex.Scan.Element) in one?.exchange == source ? self.visible(one, call) : nil }
@@ -81,6 +85,10 @@ extension ManagementAPI {
             response.headers = [("Location", location.joined(separator: "/"))]
             call.respond(response)
         }
+    }
+
+    private func exists(_ name: QueueName, isExchange: Bool, _ call: ManagementCall) -> Bool {
+        call.sees(name) && (isExchange ? broker.routing[name] != nil : broker.number(ofQueue: name) != nil)
     }
 
     private func leadsToExchange(_ call: ManagementCall) throws(AdminError) -> Bool {

@@ -56,6 +56,9 @@ extension ManagementAPI {
             if reports.values.contains(where: { $0["cut"]?.flag == true }) {
                 return call.fail(.badRequest("the list is too long; ask for one virtual host or connection"))
             }
+            if !call.names.isEmpty, reports.values.contains(where: { $0["hidden"]?.flag == true }) {
+                return call.fail(.notAuthorised("User not authorised to access object"))
+            }
             let parts = nodes.map { node in
                 (reports[node]?["keys"]?.elements ?? []).listItems { key in
                     let lines = Self.lines(of: key)
@@ -86,15 +89,18 @@ extension ManagementAPI {
     func reportClients(_ call: ManagementCall) {
         let level = call.fields["level"]?.int.flatMap(ClientLevel.init)
         let fits = { (key: String, value: String) in call.fields[key]?.text?.utf8.elementsEqual(value.utf8) ?? true }
-        var (keys, bytes) = ([String](), 0)
+        var (keys, bytes, hasHidden) = ([String](), 0, false)
         func add(_ key: String) {
             keys.append(key)
             bytes += key.utf8.count
         }
         scans.run(amqp?.connections ?? []) { [self] one in
-            guard fits("address", one.address), fits("vhost", one.host.escaped), fits("user", one.user.escaped),
-                bytes <= Self.maximumKeyBytes
+            guard fits("address", one.address), fits("vhost", one.host.escaped), bytes <= Self.maximumKeyBytes
             else { return }
+            guard fits("user", one.user.escaped) else {
+                hasHidden = true
+                return
+            }
             let name = "\(one.address) -> \(ownHost):\(port(of: one))"
             if level == .connections { return add(name) }
             for channel in one.channels {
@@ -105,7 +111,9 @@ extension ManagementAPI {
                 }
             }
         } then: { [self] in
-            compute(call.respond) { [keys, bytes] in ["cut": bytes > Self.maximumKeyBytes, "keys": keys] }
+            compute(call.respond) { [keys, bytes, hasHidden] in
+                ["cut": bytes > Self.maximumKeyBytes, "keys": keys, "hidden": hasHidden]
+            }
         }
     }
 

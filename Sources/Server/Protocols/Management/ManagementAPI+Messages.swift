@@ -24,6 +24,8 @@ extension ManagementAPI {
         replica.compute({ Result { () throws(AdminError) in try Self.content(fields) } }) { [self] result in
             call.attempt { () throws(AdminError) in
                 let (content, client) = (try result.get(), try LocalAMQPClient(call, self))
+                // RabbitMQ reports a missing right as a bad request here.
+                client.onFailure = { call.fail($0.status == 401 ? .badRequest($0.message) : $0) }
                 client.write(.confirmSelect(noWait: true))
                 client.request(.publish(exchange: call.exchange.name, key: key, isMandatory: true), content: content) {
                     if case .ack = $0.method { return call.send(["routed": !client.wasReturned] as Document) }

@@ -44,16 +44,18 @@ extension ManagementAPI {
                 return call.fail(.notReady)
             }
             let sum = { (field: String) in reports.values.reduce(Int64(0)) { $0 + ($1[field]?.int ?? 0) } }
-            let standard = virtualHosts(call).count * (ExchangeDeclaration.standard.count + 1)
             let objects: Document = [
                 "connections": sum("connections"), "channels": sum("channels"), "queues": totals["queues"],
-                "consumers": totals["consumers"], "exchanges": standard + broker.routing.exchangeCount,
+                "consumers": totals["consumers"],
             ]
             let figures: Document = [
-                "object_totals": objects, "queue_totals": totals["counts"], "message_stats": totals["stats"],
+                "queue_totals": totals["counts"], "message_stats": totals["stats"],
                 "listeners": nodes.flatMap { reports[$0]?["listeners"]?.elements ?? [] },
             ]
-            call.send(product + figures)
+            var exchanges = 0
+            scans.run(virtualHosts(call), { exchanges += self.broker.routing.exchangeCount(in: $0) }) {
+                call.send(product + figures + ["object_totals": objects + ["exchanges": exchanges]])
+            }
         }
     }
 
@@ -99,7 +101,7 @@ extension ManagementAPI {
             case ("alarms", nil): (!status.areWritesBlocked && status.diskSpace?.isLow != true, "disk space is low")
             case ("local-alarms", nil): (status.diskSpace?.isLow != true, "disk space is low")
             case ("virtual-hosts", nil), ("is-in-service", nil), ("ready-to-serve-clients", nil):
-                (status.isReady, "this node is not ready")
+                (status.isReady && missingDefinitions == nil, "this node is not ready")
             case ("node-is-quorum-critical", nil):
                 (voters.count == 1 || voters.count(where: node.connectedPeers.contains) > voters.count / 2,
                     "the cluster has no majority without this node")

@@ -6,6 +6,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
 import HoldfastRecords
+import HoldfastSystemIO
 
 /// Queues and exchanges.
 extension ManagementAPI {
@@ -81,7 +82,7 @@ extension ManagementAPI {
     }
 
     func declareQueue(_ call: ManagementCall) throws(AdminError) {
-        var options: QueueOptions = try call.fields.flag("durable", default: true) ? .durable : []
+        var options: QueueOptions = try call.fields.flag("durable") ? .durable : []
         if try call.fields.flag("auto_delete") { options.insert(.autoDelete) }
         let arguments = try call.fields.table("arguments")
         let isNew = broker.number(ofQueue: call.name) == nil
@@ -125,7 +126,7 @@ extension ManagementAPI {
     }
 
     func declareExchange(_ call: ManagementCall) throws(AdminError) {
-        var options: ExchangeOptions = try call.fields.flag("durable", default: true) ? .durable : []
+        var options: ExchangeOptions = try call.fields.flag("durable") ? .durable : []
         if try call.fields.flag("auto_delete") { options.insert(.autoDelete) }
         if try call.fields.flag("internal") { options.insert(.isInternal) }
         let method = AMQPMethod.exchangeDeclare(

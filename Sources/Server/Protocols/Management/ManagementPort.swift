@@ -18,8 +18,8 @@ final class ManagementPort: AdminHandler {
     /// Accepted credentials by their hash. Each request has the password, and a comparison takes milliseconds.
     private var logins: [ByteString: LoginProof] = [:]
     /// Running and waiting requests of each user that has some. All guests count as one user.
-    private var users: [String: (queue: FairQueue, count: Int)] = [:]
-    /// Requests that can take many MiB of memory.
+    private var users: [String: (small: FairQueue, large: FairQueue, count: Int)] = [:]
+    /// Requests that can take many MiB of memory. One user has at most one of them, and so cannot block the others.
     private let largeRequests = FairQueue(concurrency: 2)
     private var refusals = RefusalLogFilter()
     /// Number of responses by the first digit of their status.
@@ -156,8 +156,8 @@ final class ManagementPort: AdminHandler {
         } catch {
             return send(error.managementResponse, reply)
         }
-        let queue = users[account]?.queue ?? FairQueue(concurrency: Self.requestsPerUser)
-        users[account, default: (queue, 0)].count += 1
+        let own = users[account] ?? (FairQueue(concurrency: Self.requestsPerUser), FairQueue(), 0)
+        users[account, default: own].count += 1
         var slots: [() -> Void] = []
         // A queue can release the reply while it changes, so the slots are returned later.
         reply.onEnd = { [self] in
@@ -174,6 +174,7 @@ final class ManagementPort: AdminHandler {
             }
         }
         let start = { [api] in api.serve(call, currentTags: tags) }
-        wait(in: queue) { [self] in api.isLarge(call) ? wait(in: largeRequests, then: start) : start() }
+        guard api.isLarge(call) else { return wait(in: own.small, then: start) }
+        wait(in: own.large) { [self] in wait(in: largeRequests, then: start) }
     }
 }

@@ -71,10 +71,10 @@ struct ManagementRoute: Sendable {
         Self("POST bindings/V/e/*/*/*") { $0.bind },
 
         Self("GET vhosts") { $0.listVirtualHosts },
-        Self("GET vhosts/V", .monitoring) { $0.listVirtualHosts },
+        Self("GET vhosts/V", .administrator) { $0.listVirtualHosts },
         Self("PUT vhosts/*", .administrator, on: .leader) { $0.setVirtualHost },
         Self("DELETE vhosts/V", .administrator, on: .leader) { $0.deleteVirtualHost },
-        Self("GET policies policies/V policies/V/*", .policymaker) { $0.listPolicies },
+        Self("GET policies policies/V policies/V/*") { $0.listPolicies },
         Self("PUT policies/V/*", .policymaker, on: .leader) { $0.changePolicy },
         Self("DELETE policies/V/*", .policymaker, on: .leader) { $0.changePolicy },
         Self("GET users users/*", .administrator) { $0.listUsers },

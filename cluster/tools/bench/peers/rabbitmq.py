@@ -62,11 +62,11 @@ class RabbitNode(Node):
 
 
 class RabbitCluster(Cluster):
-    """Three nodes of RabbitMQ in .cluster/rabbitmq.run."""
+    """Nodes of RabbitMQ in .cluster/rabbitmq.run."""
 
-    def __init__(self, ports):
-        super().__init__(default_root() / "rabbitmq.run", Shape(3, "rabbitmq", ports),
-                         Path(os.environ["CLUSTER_RABBITMQ"]), node_type=RabbitNode)
+    def __init__(self, ports, nodes=3, node_type=RabbitNode):
+        super().__init__(default_root() / "rabbitmq.run", Shape(nodes, "rabbitmq", ports),
+                         Path(os.environ["CLUSTER_RABBITMQ"]), node_type=node_type)
         self.mapper_port = ports.of("admin", 1)
         self.mapper = None
 
