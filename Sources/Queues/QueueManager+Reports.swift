@@ -68,10 +68,11 @@ extension QueueManager {
     /// Dropped messages of all queues and exchanges in this term.
     package var drops: [DropReason: UInt64] { monitor.drops }
 
-    package func report(of name: QueueName) -> QueueReport? {
+    /// With `reads`, the oldest message may be read from the disk, to learn its exact age.
+    package func report(of name: QueueName, reads: Bool = true) -> QueueReport? {
         guard let queue = registry.queue(named: name) else { return nil }
         registry.updatePolicy(of: queue)
-        return report(of: queue, reads: true)
+        return report(of: queue, reads: reads)
     }
 
     /// Reports on at most `limit` queues, sorted by `QueueName.topicName`, from `first` on. A nil `host` selects all

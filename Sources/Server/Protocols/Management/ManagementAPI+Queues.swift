@@ -46,12 +46,12 @@ extension ManagementAPI {
         }
     }
 
-    /// Row of a queue on the leader. `key` lists the virtual host, the name, and whether consumers are wanted.
+    /// Row of a queue on the leader. `key` lists the virtual host, the name, and whether details are wanted.
     func queueRow(_ key: JSONValue, _ manager: QueueManager?) -> Document? {
         let parts = key.elements.compactMap(\.text).map(ByteString.init(escaped:))
         guard parts.count == 2, let manager, manager.isOpen else { return nil }
-        let name = QueueName(host: parts[0], name: parts[1])
-        guard let report = manager.report(of: name) else { return nil }
+        let (name, isDetailed) = (QueueName(host: parts[0], name: parts[1]), key.elements.last?.flag == true)
+        guard let report = manager.report(of: name, reads: isDetailed) else { return nil }
         var arguments = report.declaration.arguments
         let (type, node) = (QueueType(arguments), Self.name(of: localID))
         arguments[QueueType.argument] = .text(ByteString(type.name))
@@ -70,7 +70,7 @@ extension ManagementAPI {
             let limit = QueueSettings(report.policy?.merged(into: arguments) ?? arguments).deliveryLimit
             row = row + ["leader": node, "delivery_limit": limit?.jsonValue ?? .string("unlimited")]
         }
-        guard key.elements.last?.flag == true else { return row + report.messageCounts }
+        guard isDetailed else { return row + report.messageCounts }
         let consumers = manager.subscribers(of: name, limit: Self.maximumConsumerDetails).map { one -> Document in
             [
                 "consumer_tag": one.tag, "ack_required": one.acknowledges, "prefetch_count": one.prefetch,

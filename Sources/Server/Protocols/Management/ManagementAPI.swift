@@ -44,7 +44,9 @@ final class ManagementAPI: AdminHandler {
     private func checkVirtualHost(_ call: ManagementCall) throws(AdminError) {
         guard let host = call.host else { return }
         guard replica.hasVirtualHost(host) else { throw .objectNotFound }
-        if call.route.tag == .policymaker, !call.isAdministrator, call.rights?.allowPolicies(in: host) != true {
+        if call.route.tag == .policymaker, call.method != "GET", !call.isAdministrator,
+            call.rights?.allowPolicies(in: host) != true
+        {
             throw .notAuthorised("a policymaker needs a permission in the virtual host, and must have no deny rule")
         }
         guard call.mayOpen(host) || call.segments[0] == "vhosts" && call.has(.monitoring) else {
