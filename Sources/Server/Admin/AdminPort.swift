@@ -9,6 +9,7 @@ final class AdminPort {
     private static let maximumRequestsPerHost = 64
 
     let api: AdminAPI
+    let management: ManagementPort
     private let context: AdminContext
     private let adminGuard: AdminGuard
     private let status: StatusReporter
@@ -25,6 +26,7 @@ final class AdminPort {
         let (lags, queues) = (GroupLagReader(context), QueueTotalsReader(context))
         status = StatusReporter(context, lags, queues)
         api = AdminAPI(context, AdminResources(context, status, lags))
+        management = ManagementPort(ManagementAPI(context, queues), adminGuard)
         metrics = MetricsReporter(context, lags, queues, disk: disk, port: self)
         let address = context.configuration.adminListen
         var settings = HTTPServerSettings(host: address.host, port: address.port)
@@ -32,12 +34,19 @@ final class AdminPort {
         let affordable = (ProcessMetrics.descriptorLimit ?? 0) / 16
         settings.maximumConnections = min(max(affordable, settings.maximumConnections), 512)
         settings.pathLimits = [AdminAPI.prefix + "/message/send": 64 << 10]
+        settings.uploadLimit = { head in
+            let isImport = head.path == AdminAPI.prefix + DefinitionResource.importPath
+            return isImport && adminGuard.scope(of: head) == .admin ? ImportOptions.maximumBytes : nil
+        }
         server = try HTTPServer(loop: context.loop, settings: settings) { [unowned self] in admit($0, $1) }
     }
 
     var evictedConnections: UInt64 { server?.evictedConnections ?? 0 }
 
-    func close() { server?.close() }
+    func close() {
+        server?.close()
+        management.close()
+    }
 
     private func admit(_ request: HTTPRequest, _ reply: HTTPReply) {
         let host = reply.clientHost
@@ -74,7 +83,7 @@ final class AdminPort {
         case "/metrics": serve = { [metrics] in metrics?.respond($0) }
         case "/status": serve = status.respond
         case "/health/live": serve = { $0(.text("alive\n")) }
-        case "/health/ready": serve = { [status] in $0(status.readiness) }
+        case "/health/ready": serve = { [status, api] in $0(api.missingDefinitions ?? status.readiness) }
         default:
             guard let file = PageFiles.response(to: request) else {
                 let message = "there is no \(path); the API is below \(AdminAPI.prefix)/"
@@ -89,5 +98,5 @@ final class AdminPort {
 
 extension HTTPReply {
     /// Whether the caller has a loopback address.
-    fileprivate var isLocal: Bool { Address(clientHost + ":80").map { isLoopbackAddress($0.host) } ?? false }
+    var isLocal: Bool { Address(clientHost + ":80").map { isLoopbackAddress($0.host) } ?? false }
 }

@@ -9,12 +9,20 @@ package struct HTTPServerSettings: Sendable {
     package var requestLimit = 8 * 1024
     /// Higher limits for requests to some paths. The head alone still has at most `requestLimit` bytes.
     package var pathLimits: [String: Int] = [:]
+    /// Higher limit for a request whose head shows a trusted caller; nil for others. For such a request,
+    /// `requestTimeout` begins again whenever bytes arrive.
+    package var uploadLimit: @Sendable (HTTPRequest) -> Int? = { _ in nil }
     /// Time limit for receiving a request, counted from its first byte. For the first request it starts on connect.
     package var requestTimeout = Duration.seconds(5)
     /// Time after which a connection that is kept open without a request is closed.
     package var idleTimeout = Duration.seconds(30)
     /// Maximum total size of the responses that clients have not read yet, in bytes. A single response may be larger.
     package var unreadLimit = 128 << 20
+    /// Whether PUT, DELETE and chunked bodies are served, too. A request is then routed without its body, so that a
+    /// login can be checked before `HTTPReply.readBody`.
+    package var isExtended = false
+    /// Whether the server opens no port, and gets its connections by `adopt`.
+    package var adoptsConnections = false
 
     package init(host: String, port: UInt16) {
         self.host = host
@@ -68,10 +76,11 @@ final class HTTPConnections {
     }
 }
 
-/// HTTP/1.1 server of the admin port: GET, HEAD and POST, one request at a time per connection. Event-loop thread only.
+/// HTTP/1.1 server. It serves one request at a time per connection. Event-loop thread only.
 package final class HTTPServer {
     private let listener: Listener
     private let connections: HTTPConnections
+    private let makeSession: (Connection) -> HTTPSession
 
     /// Starts the server. `route` is called on the loop for each request, and may use its `HTTPReply` now or later.
     package init(
@@ -85,9 +94,14 @@ package final class HTTPServer {
         let connections = HTTPConnections(limit: settings.maximumConnections)
         self.connections = connections
         let unread = UnreadResponses(limit: settings.unreadLimit)
-        listener = try Listener(loop: loop, settings: listenerSettings) { connection in
-            HTTPSession(connection, loop, settings, connections, unread, route)
-        }
+        makeSession = { HTTPSession($0, loop, settings, connections, unread, route) }
+        listener = settings.adoptsConnections
+            ? Listener(adoptingOn: loop, settings: listenerSettings, files: nil)
+            : try Listener(loop: loop, settings: listenerSettings, onAccept: makeSession)
+    }
+
+    package func adopt(_ arrival: TLSListener.Arrival) {
+        listener.adopt(arrival.stream.descriptor, tls: arrival.stream, peer: arrival.peer, makeSession)
     }
 
     /// Creates a server that responds to every request synchronously, with the result of `respond`.
