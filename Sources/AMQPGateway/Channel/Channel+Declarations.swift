@@ -64,7 +64,9 @@ extension Channel {
         }
         try require(type.level)
         try require(.declare, .exchange, name)
-        if let alternate = arguments["alternate-exchange"]?.text {
+        if let alternate = arguments["alternate-exchange"]?.text,
+            !session.link.rights.allowRepeating(alternate: alternate, of: named(name))
+        {
             try require(.read, .exchange, name)
             try require(.write, .exchange, alternate)
         }
@@ -167,6 +169,7 @@ extension Channel {
     /// each message that is dead-lettered through the default exchange.
     private func requireDeadLetterRights(_ name: ByteString, _ arguments: FieldTable) throws(AMQPError) {
         guard let exchange = arguments["x-dead-letter-exchange"]?.text else { return }
+        if session.link.rights.allowRepeating(deadLetterArguments: arguments, of: named(name)) { return }
         try require(.read, .queue, name)
         if exchange.isEmpty, let key = arguments["x-dead-letter-routing-key"]?.text {
             try require(.publishByName, .queue, key)

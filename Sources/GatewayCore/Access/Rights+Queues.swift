@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNamePatterns
+import HoldfastRecords
 
 /// Use of a queue or an exchange. Either an access rule or a `Permission` can allow it.
 package enum QueueAction {
@@ -58,6 +59,28 @@ extension Rights {
     package func allowForwarding(to queue: QueueName) -> Bool {
         areUnlimited || allow(.write, .topic, queue.topicName)
             || permission(in: queue.host) != nil && !deny(.write, .topic, queue.topicName)
+    }
+
+    /// Whether the queue has this dead-letter target already, and the client may name it again without further rights.
+    /// RabbitMQ checks permissions for the target only when it creates a queue.
+    package func allowRepeating(deadLetterArguments new: FieldTable, of queue: QueueName) -> Bool {
+        let (exchange, key): (ByteString, ByteString) = ("x-dead-letter-exchange", "x-dead-letter-routing-key")
+        guard permission(in: queue.host) != nil, let number = hub.broker.number(ofQueue: queue),
+            let old = hub.broker.queue(ofTopic: number)?.declaration.arguments, let target = old[exchange]?.text,
+            new[exchange] == old[exchange], new[key] == old[key]
+        else { return false }
+        return !deny(passingFrom: queue, to: target.isEmpty ? old[key]?.text ?? "" : target)
+    }
+
+    /// Like `allowRepeating(deadLetterArguments:of:)`, for the alternate exchange of an exchange.
+    package func allowRepeating(alternate: ByteString, of exchange: QueueName) -> Bool {
+        permission(in: exchange.host) != nil && hub.broker.routing[exchange]?.alternate == alternate
+            && !deny(passingFrom: exchange, to: alternate)
+    }
+
+    private func deny(passingFrom source: QueueName, to target: ByteString) -> Bool {
+        deny(.read, .topic, source.topicName)
+            || deny(.write, .topic, source.sibling(target.isEmpty ? "amq.default" : target).topicName)
     }
 
     private func permission(in host: ByteString) -> Permission? {

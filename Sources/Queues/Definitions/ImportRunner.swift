@@ -46,7 +46,11 @@ final class ImportRunner {
         case .exchange(let exchange): manager.declare(exchange, reply)
         case .queue(let queue): manager.declare(queue, isExclusive: false, by: 0) { reply($0.map { _ in }) }
         case .binding(let binding): manager.bind(binding, by: 0, reply)
-        case .command(let command): manager.log.perform(on: [], reply) { manager.log.propose(command, reply) }
+        case .command(let command):
+            manager.log.perform(on: [], reply) { () throws(QueueError) in
+                if case .accounts(.setPermission(let new)) = command { try manager.requireVirtualHost(new.host) }
+                manager.log.propose(command, reply)
+            }
         }
     }
 }

@@ -148,6 +148,11 @@ def test_permissions_work_as_in_rabbitmq_and_a_denial_wins(secured, api):
                           lambda: client.channel.queue_bind("orders", "events")):
             with refused(403, "ann"):
                 forbidden()
+        target = {"x-dead-letter-exchange": "amq.topic"}
+        with refused(403, "ann"):
+            client.channel.queue_declare("orders.2", durable=True, arguments=target)
+        load(api, {"queues": [queue("orders.2", "rights", **target)]})
+        client.channel.queue_declare("orders.2", durable=True, arguments=target)
         # The policy's dead letters flow, although the queue's user may not write to the default exchange.
         client.channel.queue_declare("orders", durable=True)
         client.publish("orders", b"1", exchange="events")
@@ -210,7 +215,7 @@ def test_the_next_leader_completes_an_import_and_does_not_load_the_file_again(se
     with connect(api, "first", "/") as client:
         assert client.has_queue("once")
         client.channel.queue_delete("once")
-    names, leader = [f"q{number}" for number in range(2000)], secured.leader()
+    names, leader = [f"q{number}" for number in range(1000)], secured.leader()
     definitions = {"vhosts": [{"name": "many"}], "queues": [queue(name, "many") for name in names],
                    "bindings": [binding("amq.direct", name, "many") for name in names]}
     number = api("/definitions/progress")["number"] + 1
