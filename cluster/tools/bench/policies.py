@@ -36,12 +36,18 @@ class Policies:
             assert ask("policy", "set", "all", ".", '{"max-length": 5, "message-ttl": 60000}')["queues"] == count
             wait_until(lambda: all(queue["policy"] for queue in ask("queue", "list")), 120, "the policy in all queues")
 
+        def export():
+            command = [self.binary, "definitions", "export", "-", "--admin", leader.admin]
+            file.write_bytes(subprocess.check_output(command, env=keyed_environment(self.cluster)))
+
+        file = self.directory / "definitions.json"
         count = self.scaled(100_000, 1000)
         with self.new_topic() as (_, _, name):
             leader = self.cluster.leader()
             self.run("queues", "declare", leader.amqp_port, name, count, UNLIMITED)
-            steps = {"a policy for all, and their list": set_policy,
-                     "deletion of their virtual host": lambda: ask("vhost", "delete", "/", "--with-queues")}
+            steps = {"a policy for all, and their list": set_policy, "their export": export,
+                     "deletion of their virtual host": lambda: ask("vhost", "delete", "/", "--with-queues"),
+                     "their import": lambda: ask("definitions", "import", file)}
             for title, step in steps.items():
                 before, began = [turns(node) for node in self.cluster.nodes], time.monotonic()
                 step()
