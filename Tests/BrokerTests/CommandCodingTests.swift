@@ -124,6 +124,14 @@ struct CommandCodingTests {
         .virtualHosts(.changePolicy("shop", .set(
             Policy(name: "p", pattern: "^a", priority: -1, target: .queues, definition: ["expires": .int64(5)])))),
         .virtualHosts(.mute("shop", MutedName("e", isExchange: true), isMuted: true)),
+        .accounts(.set(
+            user: "ann", tags: ["monitoring"], salt: ByteSlice(utf8: "salt"),
+            hash: PasswordHash(.sha256, bytes: ByteSlice([UInt8](repeating: 7, count: 36))))),
+        .accounts(.delete(user: "ann")), .accounts(.completeCredentials(user: "ann", [])),
+        .accounts(.setPermission(Permission(user: "ann", host: "shop", configure: "^a", write: ".*", read: ""))),
+        .accounts(.deletePermission(user: "ann", host: "shop")),
+        .imports(.begin(number: 1, steps: 2, plan: ByteSlice(utf8: "plan"))),
+        .imports(.advance(steps: 1, bytes: 2, failures: ["no"])), .imports(.setPolicies("shop", [])),
         .records(.expireIDs(ids.stamp)),
         .records(.produce(ProduceTable(items: [], ids: ids))),
         .queues(.declareInternal("é")),

@@ -189,6 +189,15 @@ def test_a_policy_gives_an_alternate_exchange(api, shop):
     assert not shop.is_routed("k", exchange)
 
 
+def test_a_name_is_muted_for_one_kind_and_virtual_host(api, shop):
+    muted = {"kind": "exchange", "name": shop.queue(), "vhost": "shop"}
+    api("/mute", **muted)
+    api("/mute", 404, **muted | {"vhost": "missing"})
+    assert api("/muted") == {"muted": [muted]} and not api("/queue", name=muted["name"], vhost="shop")["muted"]
+    api("/unmute", **muted)
+    assert api("/muted") == {"muted": []} and "shop" in [host["name"] for host in api("/vhosts")["vhosts"]]
+
+
 def test_wrong_and_costly_policies_are_refused(api, shop):
     for definition, pattern, text in [({}, "", "empty"), ({"max-lenght": 1}, "", "max-length"),
                                       ({"expires": 0}, "", "from 1"), ({"alternate-exchange": 1}, "", "text"),

@@ -7,16 +7,17 @@ import tarfile
 import pytest
 
 from amqp_client import Client, bodies
+from api_client import Api
 from backups import SEGMENTS, SMALL, restore
 from clusters import metric
 from commands import holdfast
-from keys import key_file
+from keys import admin_token, key_file
 from nodes import REPOSITORY, wait_until
 from remoting import Connection
 from test_backup import begin, ports, read, transactional, write
 from wire import create_topic
 
-LEVELS = (1, 2, 3, 4, 5, 6, 7)
+LEVELS = (1, 2, 3, 4, 5, 6, 7, 8)
 # Nothing may expire, however old the files become.
 SERVE = (*SMALL["serve_options"], "--offset-retention-minutes", "52560000", "--authorization", "true",
          "--super-users", "User:ANONYMOUS", "--amqp-login", "false", "--rocketmq-login", "false")
@@ -47,6 +48,31 @@ def add_state(cluster, name, level):
         publish_with_ids(cluster, name)
     if level >= 7:
         add_shared_message(cluster, name)
+    if level >= 8:
+        add_virtual_host(cluster, name)
+
+
+def add_virtual_host(cluster, name):
+    """Imports a virtual host with a user, a policy and a stream. Leaves a message that is due after the node's end."""
+    host = {"vhost": name, "durable": True}
+    definitions = {
+        "vhosts": [{"name": name}], "users": [{"name": f"{name} user", "password": "secret", "tags": ["monitoring"]}],
+        "permissions": [{"user": f"{name} user", "vhost": name, "configure": "^a", "write": ".*", "read": ""}],
+        "policies": [{"name": "p", "vhost": name, "pattern": "", "definition": {"max-length-bytes": 100_000}}],
+        "queues": [{"name": "events", "arguments": {"x-queue-type": "stream"}, **host}],
+        "exchanges": [{"name": "later", "type": "x-delayed-message",
+                       "arguments": {"x-delayed-type": "fanout"}, **host}],
+        "bindings": [{"source": "later", "destination": "events", "destination_type": "queue", "vhost": name}]}
+    assert not Api(cluster.leader(), admin_token(cluster))("/definitions/import", definitions=definitions)["refusal"]
+    with Client(cluster.leader().amqp_port, virtual_host=name) as client:
+        client.publish("", name.encode(), exchange="later", headers={"x-delay": 20_000})
+
+
+def check_virtual_host(cluster, name):
+    api = Api(cluster.leader(), admin_token(cluster))
+    [user] = [user for user in api("/users")["users"] if user["name"] == f"{name} user"]
+    assert user["tags"] == ["monitoring"] and user["permissions"][0]["configure"] == "^a"
+    assert api.until(lambda queue: queue["ready"] == 1, "/queue", name="events", vhost=name)["policy"] == "p"
 
 
 def add_shared_message(cluster, name):
@@ -193,6 +219,8 @@ def test_released_files_are_read(new_cluster, scratch, level, source):
         assert read(cluster, "left") == [b"early", b"late"]
         with Client(cluster.leader().amqp_port) as client:
             assert bodies(client.drain("right")) == [b"own", b"early", b"own", b"late"]
+    for name in ("early", "late") if level >= 8 else ():
+        check_virtual_host(cluster, name)
     if level == 1:
         quota = ("quota", "set", "--user", "ann", "producer_byte_rate=1000", "--bootstrap", cluster.bootstrap)
         assert "needs cluster level 2" in holdfast(cluster, *quota, code=1)

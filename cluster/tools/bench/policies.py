@@ -1,9 +1,11 @@
 """Section of cluster/bench that changes and lists very many queues, and watches the turns of the event loops."""
 
+import base64
 import json
 import re
 import subprocess
 import time
+import urllib.request
 
 from bench.against import UNLIMITED
 from keys import keyed_environment
@@ -36,12 +38,25 @@ class Policies:
             assert ask("policy", "set", "all", ".", '{"max-length": 5, "message-ttl": 60000}')["queues"] == count
             wait_until(lambda: all(queue["policy"] for queue in ask("queue", "list")), 120, "the policy in all queues")
 
+        def list_by_management_api():
+            request = urllib.request.Request(f"http://{leader.host}:{leader.management_port}/api/queues")
+            request.add_header("Authorization", "Basic " + base64.b64encode(b"guest:guest").decode())
+            with urllib.request.urlopen(request) as response:
+                assert len(json.load(response)) == count
+
+        def export():
+            command = [self.binary, "definitions", "export", "-", "--admin", leader.admin]
+            file.write_bytes(subprocess.check_output(command, env=keyed_environment(self.cluster)))
+
+        file = self.directory / "definitions.json"
         count = self.scaled(100_000, 1000)
         with self.new_topic() as (_, _, name):
             leader = self.cluster.leader()
             self.run("queues", "declare", leader.amqp_port, name, count, UNLIMITED)
-            steps = {"a policy for all, and their list": set_policy,
-                     "deletion of their virtual host": lambda: ask("vhost", "delete", "/", "--with-queues")}
+            steps = {"a policy for all, and their list": set_policy, "their export": export,
+                     "their list in the management API": list_by_management_api,
+                     "deletion of their virtual host": lambda: ask("vhost", "delete", "/", "--with-queues"),
+                     "their import": lambda: ask("definitions", "import", file)}
             for title, step in steps.items():
                 before, began = [turns(node) for node in self.cluster.nodes], time.monotonic()
                 step()
