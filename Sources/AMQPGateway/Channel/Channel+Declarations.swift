@@ -106,6 +106,10 @@ extension Channel {
         if let topic = broker.topicNumber(named: named(name).topicName), broker.isQueue(topic: topic) == false {
             try requireNoDenialOfDelete(.queue, name)
         }
+        // Rights and policies depend on this argument.
+        if arguments["x-dlq-source"] != nil, broker.number(ofQueue: named(name)) == nil {
+            throw AMQPError(.accessRefused, "only the broker creates queues with the argument 'x-dlq-source'")
+        }
         try requireDeadLetterRights(name, arguments.withTexts)
         let declaration = QueueDeclaration(
             name: named(name), isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),

@@ -1,9 +1,10 @@
 // Users with their tags, permissions and access rules.
 
-import { poll } from "./api.js";
+import { poll, token } from "./api.js";
 import { h } from "./dom.js";
 import { printable } from "./format.js";
-import { badge, clientTabs, empty, heading, loaded, muted, notice, PAGE_ROWS, pagedTable } from "./parts.js";
+import { badge, button, clientTabs, empty, heading, loaded, muted, notice, PAGE_ROWS, pagedTable } from "./parts.js";
+import { askForToken } from "./question.js";
 import { route } from "./route.js";
 
 const PASSWORDS = { scram: "SCRAM", hash: "imported hash", none: "none" };
@@ -21,7 +22,8 @@ function rights({ superUser, permissions, acls, aclCount }) {
 }
 
 export const usersView = () => [
-  heading({ title: "Users", below: "Permissions are for AMQP; access rules are for all protocols" }),
+  heading({ title: "Users", below: "Permissions are for AMQP; access rules are for all protocols" },
+    !token() && button("Enter a token", askForToken)),
   clientTabs(),
   loaded(poll("users", { start: route().start, limit: PAGE_ROWS }), ({ total, users, authorization }) => [
     total > 0 && !authorization && notice("warning", "Rights are not checked.", "The setting authorization is off."),

@@ -58,7 +58,7 @@ extension Rights {
     /// As in RabbitMQ, a permission's patterns do not limit dead letters and alternate exchanges.
     package func allowForwarding(to queue: QueueName) -> Bool {
         areUnlimited || allow(.write, .topic, queue.topicName)
-            || permission(in: queue.host) != nil && !deny(.write, .topic, queue.topicName)
+            || permission(in: queue.host)?.write.isEmpty == false && !deny(.write, .topic, queue.topicName)
     }
 
     /// Whether a policymaker may change the policies of `host`. A policy can drop or redirect the messages of any

@@ -31,6 +31,15 @@ extension KafkaSession {
         })
     }
 
+    /// Without access rules, every client may change users. It must not become an administrator in this way.
+    private func protectAdministrator(_ user: String) throws(ApiError) {
+        guard !gateway.hub.settings.access.isEnforced,
+            gateway.broker.accounts[user]?.tags.contains("administrator") == true
+        else { return }
+        let advice = "use the management API, or first remove the tag with 'holdfast user set-tags'"
+        throw ApiError(.policyViolation, "the user is an administrator, and authorization is off; " + advice)
+    }
+
     /// AlterUserScramCredentials (key 51). If one change to a user is invalid, none of that user's changes is made.
     func alterUsers(_ header: KafkaRequestHeader, _ request: AlterUserScramCredentialsRequest, frame: ByteSlice) {
         func reply(_ call: LeaderCall, _ results: [(user: String, refusal: ApiError?)]) {
@@ -47,6 +56,7 @@ extension KafkaSession {
                 let plans = changes.map { change in
                     Result { () throws(ApiError) in
                         if let unauthorized { throw unauthorized }
+                        try protectAdministrator(change.user)
                         return try change.commands(gateway.broker.users, gateway.hub.settings.access)
                     }
                 }

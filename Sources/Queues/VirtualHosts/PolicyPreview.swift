@@ -1,17 +1,20 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastRecords
 
 /// Finds out what a change of policies would do at once. The caller runs `advance` a little at a time, so that many
 /// queues do not block the event loop.
 package final class PolicyPreview {
-    /// Numbers of the queues and exchanges whose policy would change.
+    /// Numbers of the queues whose policy would change, and of the exchanges that would get another alternate.
     package private(set) var queues = 0
     package private(set) var exchanges = 0
     /// Number of messages that would be dropped: by a limit whose dead letters have no queue without limits, or with
     /// an unused queue that expires.
     package private(set) var dropped: Int64 = 0
     package private(set) var deadLettered: Int64 = 0
+    /// Whether a shorter TTL may remove waiting messages at once. RabbitMQ would keep these messages.
+    package private(set) var expiresMessages = false
     /// Number of queues without consumers that would be deleted if they stay unused.
     package private(set) var expiringQueues = 0
     /// Whether the counts of messages are exact. Otherwise they are estimates, and even 0 may be too low.
@@ -48,7 +51,8 @@ package final class PolicyPreview {
         guard error == nil else { return false }
         let matcher = manager.registry.policies
         if let name = exchangeNames.popLast() {
-            if compare(.exchange(name), { matcher.match(name, nil, in: $0, steps: &$1) }) != nil { exchanges += 1 }
+            let policies = compare(.exchange(name)) { matcher.match(name, nil, in: $0, steps: &$1) }
+            if policies?.0?.alternateExchange != policies?.1?.alternateExchange { exchanges += 1 }
             return true
         }
         guard let number = topics.popLast() else { return false }
@@ -93,6 +97,10 @@ package final class PolicyPreview {
         guard limits.contains(where: isTighter) || new.overflow != old.overflow else { return }
         let count = context.broker.countOverLimits(new, of: queue.key, ready: ready, time: context.wallMilliseconds)
         if count > 0, new.messageLifetime != nil { isExact = false }
+        if count > 0, isTighter(\.messageLifetime), let lifetime = new.messageLifetime, !expiresMessages {
+            let (byAge, now) = (QueueSettings(["x-message-ttl": .int64(lifetime)]), context.wallMilliseconds)
+            expiresMessages = context.broker.countOverLimits(byAge, of: queue.key, ready: ready, time: now) > 0
+        }
         if new.maximumBytes != nil, new.overflow == .dropHead, !ready.isEmpty { isExact = false }
         // Messages that consumers hold now meet the limits when they are requeued.
         if queue.unacked.count > 0 { isExact = false }

@@ -81,7 +81,8 @@ struct AdminGuard {
     private func checkToken(_ request: HTTPRequest, isLocal: Bool) -> AdminError? {
         let isRead = request.method == "GET" || request.method == "HEAD"
         let isContent = request.path == AdminAPI.prefix + "/messages" || request.query("message-id") != nil
-        let isOpen = isContent ? showsMessages(to: request, isLocal: isLocal) : hasOpenReads
+        let showsRights = request.path == AdminAPI.prefix + "/users" && !hasOpenClients
+        let isOpen = isContent ? showsMessages(to: request, isLocal: isLocal) : hasOpenReads && !showsRights
         if isRead, isOpen || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
         guard tokens != nil else {
             return AdminError(

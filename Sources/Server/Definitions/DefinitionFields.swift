@@ -7,7 +7,7 @@ import HoldfastRecords
 /// Reads one object in the JSON form of RabbitMQ. Unknown members are ignored, and null counts as missing.
 /// Errors never quote a value, which could be a secret.
 struct DefinitionFields {
-    private static let maximumDepth = 8
+    private static let maximumDepth = FieldTable.maximumDepth / 2
 
     private let json: JSONValue
 

@@ -14,6 +14,8 @@ package final class HTTPReply {
     package var clientHost: String { session.map { withoutPort($0.connection.peer) } ?? "unknown" }
 
     package var isConnected: Bool { session?.connection.isOpen ?? false }
+    /// Like `isConnected`, but also false if the client has closed its side, which a paused connection does not notice.
+    package var isAwaited: Bool { isConnected && session?.connection.hasPeerClosed == false }
 
     /// Receives the body on a server that `isExtended`. If it is malformed, late, or has more than `limit` bytes, the
     /// connection ends, and `completion` is not called.

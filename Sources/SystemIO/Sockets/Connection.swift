@@ -100,6 +100,13 @@ package final class Connection {
     /// False once the connection is closed or closing. Anything sent then is dropped.
     package var isOpen: Bool { state == .open }
 
+    /// Asks the kernel whether the other side has closed, also if unread input comes first. Needs `isOpen`.
+    var hasPeerClosed: Bool {
+        let readHangUp: Int16 = 0x2000  // POLLRDHUP, which Swift cannot import
+        var query = pollfd(fd: descriptor, events: readHangUp, revents: 0)
+        return poll(&query, 1, 0) > 0
+    }
+
     /// Number of queued bytes that the operating system has not taken yet, including file ranges.
     package var queuedBytes: Int { output.count }
 

@@ -119,6 +119,11 @@ def test_users_are_shown_with_their_rights(cluster, tab):
     tool(cluster, "user", "set", "ann", stdin="secret\n")
     allow(cluster, "--user", "ann", "--topic", "orders", "--operation", "read")
     Api(cluster.leader(), admin_token(cluster))("/permission/set", name="ann", configure="^a", write=".*", read="")
+    tab.open(follower(cluster), "users")
+    tab.page.evaluate("sessionStorage.clear()")
+    tab.sees(".empty", "needs a token")
+    tab.press("Enter a token")
+    tab.answer("Use token")
     show(tab, cluster, "users", "tr", "ann", "configure ^a", "allow read topic orders")
 
 

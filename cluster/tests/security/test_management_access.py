@@ -9,9 +9,11 @@ import pytest
 import requests
 
 from amqp_client import SECONDS, Client
+from api_client import Api
 from certificates import make_certificates
 from clusters import follower, metric
 from commands import allow, holdfast, run, tool
+from keys import admin_token
 from management import Management, message, permission, take
 from nodes import Node, wait_until
 
@@ -45,6 +47,32 @@ def test_a_guest_is_local_and_no_administrator(cluster, scratch):
         assert "management-guest-tags" in api(line, status=401)["reason"]
     code, _, error = run("serve", "--data", scratch, "--node-id=1", "--peers=1=a:1", "--management-listen=0.0.0.0:1")
     assert code != 0 and "not on loopback" in error
+
+
+def test_an_imported_guest_cannot_be_taken_over(new_cluster):
+    cluster = new_cluster(serve_options=("--amqp-login", "true"))
+    node, users = cluster.leader(), [{"name": "guest", "password": "guest", "tags": "administrator"}]
+    Api(node, admin_token(cluster))("/definitions/import", definitions={"users": users})
+    api = Management(node.management_port)
+    for headers in ({"Host": "evil.example"}, {"X-Forwarded-For": "192.0.2.1"}):
+        api("GET users")
+        api("GET users", status=401, **headers)
+    assert "is an administrator" in tool(cluster, "user", "set", "guest", stdin="mine\n", code=1)
+    Api(node)("/users", 401)
+
+
+def test_no_message_is_removed_by_surprise(cluster, amqp):
+    api = Management(follower(cluster).management_port)
+    amqp.publish(queue := amqp.queue(), b"1")
+    refusal = api("PUT policies/%2F/p", {"pattern": queue, "definition": {"message-ttl": 0}}, 400)
+    assert "waiting messages" in refusal["reason"]
+    body = json.dumps(take())
+    leaving = send(api, f"POST /api/queues/%2F/{queue}/get", f"Content-Length: {len(body)}\r\n\r\n")
+    # MSG_MORE holds the body back, so that it arrives together with the end.
+    leaving.sendall(body.encode(), socket.MSG_MORE)
+    leaving.shutdown(socket.SHUT_WR)
+    assert status_of(leaving) == 200 and amqp.ready(queue) == 1
+    api(f"PUT queues/%2F/dlq.{queue}", {"arguments": {"x-dlq-source": "mine"}}, 401)
 
 
 @pytest.mark.slow

@@ -73,7 +73,7 @@ extension ManagementAPI {
             }
             // The messages may be gone even if the commit is not confirmed, so the caller gets them in both cases.
             if !taken.isEmpty { client.onFailure = { _ in respond() } }
-            client.write(call.http?.reply.isConnected == true ? settlement : requeue)
+            client.write(call.http?.reply.isAwaited == true ? settlement : requeue)
             client.request(.channelClose(CloseReply())) { _ in respond() }
         }
         func take() {

@@ -15,8 +15,8 @@ final class ManagementPort: AdminHandler {
     private let adminGuard: AdminGuard
     private var servers: [HTTPServer] = []
     private var tls: TLSListener?
-    /// Accepted credentials by their hash. Each request has the password, and a comparison takes milliseconds.
-    private var logins: [ByteString: LoginProof] = [:]
+    /// Last accepted login of each host and user. Each request has the password, and a comparison takes milliseconds.
+    private var logins: [[String]: (hash: ByteString, proof: LoginProof)] = [:]
     /// Running and waiting requests of each user that has some. All guests count as one user.
     private var users: [String: (small: FairQueue, large: FairQueue, count: Int)] = [:]
     /// Requests that can take many MiB of memory. One user has at most one of them, and so cannot block the others.
@@ -120,8 +120,16 @@ final class ManagementPort: AdminHandler {
             if reply.isLocal, !request.isProxied { return accept(nil) }
             return refuse(reply, "guests may connect only on loopback, and through no proxy; see amqp-login")
         }
-        let key = ByteString(Digest.sha256.authenticate(pair, key: hub.settings.access.mockSaltSecret))
-        if let proof = logins[key], hub.users.isCurrent(proof, of: user) { return accept(proof) }
+        if pair == ByteSlice(utf8: "guest:guest"), request.isProxied || adminGuard.checkOrigin(request) != nil {
+            return refuse(reply, "everybody knows this password, so it counts only on loopback, and through no proxy")
+        }
+        let key = [reply.clientHost, user]
+        let hash = ByteString(Digest.sha256.authenticate(pair, key: hub.settings.access.mockSaltSecret))
+        if let last = logins[key], last.hash == hash, hub.users.isCurrent(last.proof, of: user) {
+            return accept(last.proof)
+        }
+        // After a wrong guess, the right password must wait for its check, too.
+        logins[key] = nil
         let password = pair.dropFirst(colon + 1)
         hub.users.check(password, of: user, from: reply.clientHost, isAbandoned: { !reply.isConnected }) { [self] in
             guard let proof = $0 else {
@@ -129,7 +137,7 @@ final class ManagementPort: AdminHandler {
                 return
             }
             if logins.count >= Self.maximumCachedLogins { logins = [:] }
-            logins[key] = proof
+            logins[key] = (hash, proof)
             accept(proof)
         }
     }
