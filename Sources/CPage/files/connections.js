@@ -96,7 +96,8 @@ const CHANNEL_COLUMNS = [
   },
   { title: "Unacked", look: "number", cell: (row) => amount(row.unacked) },
   actionColumn((row) =>
-    button("Close", () => close(row), { look: "small", "aria-label": `Close: ${row.client || row.connection}` })),
+    button("Disconnect", () => close(row),
+      { look: "small", "aria-label": `Disconnect: ${row.client || row.connection}` })),
 ];
 
 export const channelsView = () => [

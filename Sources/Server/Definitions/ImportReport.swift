@@ -32,7 +32,7 @@ struct ImportReport: Sendable {
     /// Sums of the `PolicyPreview`s.
     private var effect = (queues: 0, exchanges: 0, dropped: Int64(0), deadLettered: Int64(0), expiring: 0, exact: true)
 
-    var removesMessages: Bool { effect.dropped > 0 || effect.deadLettered > 0 || effect.expiring > 0 }
+    var removesMessages: Bool { effect.dropped > 0 || effect.deadLettered > 0 || effect.expiring > 0 || !effect.exact }
 
     mutating func addProblem(_ label: String, _ reason: String) {
         problemCount += 1

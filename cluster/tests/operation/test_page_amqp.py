@@ -57,7 +57,7 @@ def test_a_hung_consumer_is_found_and_closed(cluster, tab, amqp):
         show(tab, cluster, "overview", ".verdict.warning", queue, "without an ack")
         assert Api(cluster.leader()).until(lambda answer: answer["incidents"], "/overview")["health"] == "green"
         show(tab, cluster, "channels", "tr", re.compile(f"printer.*{queue} 22"))
-        tab.press("Close: printer")
+        tab.press("Disconnect: printer")
         tab.answer("Close connection")
         amqp.wait_ready(queue, 3)
     show(tab, cluster, "overview", ".verdict.ok")
