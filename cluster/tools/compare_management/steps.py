@@ -39,7 +39,7 @@ class Recording:
         self.refuse_and_delete()
 
     def ask(self, line, body=None, fields="", user="guest"):
-        """Of a field that begins with "?", only the type is recorded."""
+        """A field that begins with "?" is recorded only by its type."""
         status, document = Management(self.port, user).request(line, body)
         if "bindings" in line and isinstance(document, list):  # Their order is not defined.
             document.sort(key=lambda one: (one["source"], one["destination"]))
