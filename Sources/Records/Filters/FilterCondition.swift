@@ -1,0 +1,136 @@
+import HoldfastBytes
+
+/// A parsed SQL92 filter. It has SQL's three truth values: nil is *unknown*, the result for a missing property.
+indirect enum FilterCondition: Equatable, Sendable {
+    enum Operand: Equatable, Sendable {
+        /// A property, by its position among the values.
+        case property(Int)
+        case text(ByteSlice)
+        case number(FilterNumber)
+        case boolean(Bool)
+    }
+
+    case and([FilterCondition])
+    case or([FilterCondition])
+    case not(FilterCondition)
+    case equal(Operand, Operand)
+    case less(Operand, Operand)
+    case isNull(Operand)
+    case startsWith(Operand, ByteSlice)
+    case endsWith(Operand, ByteSlice)
+    case contains(Operand, SubstringSearch)
+
+    func evaluate(_ values: [ByteSlice?], _ cost: inout Int) -> Bool? {
+        cost += MessageFilter.stepCost
+        switch self {
+        case .and(let parts): return Self.evaluate(parts, until: false, values, &cost)
+        case .or(let parts): return Self.evaluate(parts, until: true, values, &cost)
+        case .not(let inner): return inner.evaluate(values, &cost).map { !$0 }
+        case .equal(let other, .boolean(let flag)), .equal(.boolean(let flag), let other):
+            return other.boolean(values).map { $0 == flag }
+        case .equal(let other, .number(let number)), .equal(.number(let number), let other):
+            return other.number(values, &cost).map { !$0.isLess(than: number) && !number.isLess(than: $0) }
+        case .equal(let left, let right):
+            guard let left = left.text(values), let right = right.text(values) else { return nil }
+            cost += min(left.count, right.count)
+            return left == right
+        case .less(let left, let right):
+            guard let left = left.number(values, &cost), let right = right.number(values, &cost) else { return nil }
+            return left.isLess(than: right)
+        case .isNull(.property(let position)): return values[position] == nil
+        case .isNull: return false
+        case .startsWith(let operand, let part):
+            cost += part.count
+            return operand.text(values).map { $0.count >= part.count && $0.slice(0, part.count) == part }
+        case .endsWith(let operand, let part):
+            cost += part.count
+            return operand.text(values).map { $0.count >= part.count && $0.dropFirst($0.count - part.count) == part }
+        case .contains(let operand, let search):
+            guard let text = operand.text(values) else { return nil }
+            cost += text.count
+            return search.occurs(in: text)
+        }
+    }
+
+    private static func evaluate(
+        _ parts: [FilterCondition], until decisive: Bool, _ values: [ByteSlice?], _ cost: inout Int
+    ) -> Bool? {
+        var result: Bool? = !decisive
+        for part in parts {
+            let value = part.evaluate(values, &cost)
+            if value == decisive { return decisive }
+            if value == nil { result = nil }
+        }
+        return result
+    }
+}
+
+extension FilterCondition.Operand {
+    fileprivate func text(_ values: [ByteSlice?]) -> ByteSlice? {
+        switch self {
+        case .property(let position): values[position]
+        case .text(let text): text
+        case .number, .boolean: nil
+        }
+    }
+
+    fileprivate func number(_ values: [ByteSlice?], _ cost: inout Int) -> FilterNumber? {
+        if case .number(let number) = self { return number }
+        cost += FilterNumber.maximumBytes
+        return text(values).flatMap { FilterNumber($0) }
+    }
+
+    /// As in Java, each text but "true" is false.
+    fileprivate func boolean(_ values: [ByteSlice?]) -> Bool? {
+        if case .boolean(let flag) = self { return flag }
+        return text(values).map { $0.count == 4 && $0.text.lowercased() == "true" }
+    }
+}
+
+/// A decimal number. Two integers are compared exactly, because ids have more digits than a `Double`.
+struct FilterNumber: Equatable, Sendable {
+    static let maximumBytes = 64
+
+    private let integer: Int64?
+    private let real: Double
+
+    init?(_ bytes: ByteSlice) {
+        guard bytes.count <= Self.maximumBytes else { return nil }
+        let text = bytes.text
+        integer = Int64(text)
+        guard integer != nil || text.utf8.allSatisfy("0123456789.+-eE".utf8.contains),
+            let real = integer.map({ Double($0) }) ?? Double(text)
+        else { return nil }
+        self.real = real
+    }
+
+    func isLess(than other: FilterNumber) -> Bool {
+        if let integer, let other = other.integer { integer < other } else { real < other.real }
+    }
+}
+
+/// Finds a text in linear time (Knuth, Morris and Pratt).
+struct SubstringSearch: Equatable, Sendable {
+    private let pattern: [UInt8]
+    /// For each prefix of `pattern`, the length of the longest shorter prefix with which it ends.
+    private var borders = [0]
+
+    init(_ text: ByteSlice) {
+        pattern = text.array
+        for byte in pattern.dropFirst() { borders.append(advance(borders[borders.count - 1], by: byte)) }
+    }
+
+    private func advance(_ matched: Int, by byte: UInt8) -> Int {
+        var matched = matched
+        while matched > 0, pattern[matched] != byte { matched = borders[matched - 1] }
+        return pattern[matched] == byte ? matched + 1 : 0
+    }
+
+    func occurs(in text: ByteSlice) -> Bool {
+        var (matched, position) = (0, 0)
+        while matched < pattern.count, position < text.count {
+            (matched, position) = (advance(matched, by: text[position]), position + 1)
+        }
+        return matched == pattern.count
+    }
+}
