@@ -59,6 +59,7 @@ extension BrokerState {
         case .configuration(let command): apply(command)
         case .clock(let command): apply(command)
         case .queues(let command): apply(command, &changes)
+        case .subscriptions(let command): apply(command)
         case .virtualHosts(let command): apply(command)
         case .routing(.declare(let exchange)) where exchange.type == .delayed: declare(delayed: exchange)
         case .routing(let command): routing.apply(command, directory, index: appliedIndex)
@@ -74,6 +75,7 @@ extension BrokerState {
         if case .delete(let topic) = command, directory.slot(topic) == nil {
             forgetOffsets(ofTopic: topic)
             locks.remove(topic: topic)
+            subscriptions.remove(topic: topic)
         }
         switch (command, result) {
         case (.delete(let topic), .done), (.configure(let topic, _, _), .done), (_, .topicCreated(let topic)):

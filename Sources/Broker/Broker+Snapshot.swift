@@ -65,6 +65,7 @@ extension BrokerState {
             snapshot.writer.write(directory.exclusiveQueues.declarations)
         }
         if level >= .policies { virtualHosts.encode(into: &snapshot) }
+        if level >= .subscriptions { subscriptions.encode(into: &snapshot) }
         return snapshot.finish()
     }
 
@@ -113,6 +114,7 @@ extension BrokerState {
             directory.exclusiveQueues.declarations = try reader.read()
         }
         if level >= .policies { virtualHosts = try VirtualHostTable(from: &reader) }
+        if level >= .subscriptions { subscriptions = try SubscriptionTable(from: &reader) }
         try reader.requireEnd()
         directory.resolveSettings(defaults: configs.topicDefaults)
         for topic in directory.topics {

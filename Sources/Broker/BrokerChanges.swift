@@ -85,6 +85,7 @@ extension Command {
         case .transactions: [.transactions, .offsets]
         case .offsets, .groups: [.offsets, .groups]
         case .access, .accounts: .access
+        case .subscriptions: .groups
         case .imports: []
         case .quotas: .quotas
         case .configuration: .configuration

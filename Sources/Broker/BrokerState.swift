@@ -23,4 +23,5 @@ struct BrokerState: Sendable {
     var virtualHosts = VirtualHostTable()
     var lastImport = DefinitionImport()
     var sessions = SessionTable()
+    var subscriptions = SubscriptionTable()
 }

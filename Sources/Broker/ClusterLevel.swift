@@ -22,9 +22,11 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let sharedBatches = ClusterLevel(rawValue: 7)
     /// Adds virtual hosts, policies, streams, and exchanges that delay or hash.
     package static let policies = ClusterLevel(rawValue: 8)
+    /// Adds the subscriptions of groups that acknowledge each message by itself.
+    package static let subscriptions = ClusterLevel(rawValue: 9)
 
     /// Levels that this build reads and writes.
-    package static let supported = first...policies
+    package static let supported = first...subscriptions
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { "\(rawValue)" }
@@ -42,6 +44,8 @@ extension Command {
     package func refusal(at level: ClusterLevel) -> BrokerError? {
         let needed: ClusterLevel =
             switch self {
+            case .subscriptions: .subscriptions
+            case .queues(.update(let update)) where !update.subscriptions.isEmpty: .subscriptions
             case .queues(.update(let update)) where update.table.hasSharedBatches: .sharedBatches
             case .records(.replace(let replacement)) where replacement.table.hasSharedBatches: .sharedBatches
             case .queues(.declareExclusive): .sessions

@@ -24,6 +24,7 @@ extension Command {
         case .clock(let command): command.encode(into: &writer)
         case .queues(let command): command.encode(into: &writer)
         case .virtualHosts(let command): command.encode(into: &writer)
+        case .subscriptions(let command): command.encode(into: &writer)
         case .routing(let command): command.encode(into: &writer)
         }
         return writer.finish()
@@ -74,6 +75,8 @@ extension Command {
             command = .routing(try RoutingCommand(kind, from: &reader))
         } else if let kind = VirtualHostCommand.Kind(rawValue: kind) {
             command = .virtualHosts(try VirtualHostCommand(kind, from: &reader))
+        } else if let kind = SubscriptionCommand.Kind(rawValue: kind) {
+            command = .subscriptions(try SubscriptionCommand(kind, from: &reader))
         } else {
             throw .badValue("command kind", Int64(kind))
         }

@@ -15,4 +15,5 @@ package enum Command: Equatable, Sendable {
     case queues(QueueCommand)
     case routing(RoutingCommand)
     case virtualHosts(VirtualHostCommand)
+    case subscriptions(SubscriptionCommand)
 }

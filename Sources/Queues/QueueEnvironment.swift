@@ -20,6 +20,10 @@ package final class QueueEnvironment: QueueServiceFactory {
     package var findProducer: ((_ group: String, _ node: UInt32) -> ((HalfMessageCheck) -> Void)?)?
     /// Number of ranges in all `AttemptTable`s from which failed deliveries are counted only in the leader's memory.
     package var maximumAttemptRanges = 500_000
+    package var subscriptionLimits = SubscriptionLimits()
+    package internal(set) var subscriptionEvents = SubscriptionEvents()
+    /// Called with a warning about a subscription, at most once a second.
+    package var onSubscriptionWarning: ((String) -> Void)?
     var waitingEvents = WaitingEvents()
     var refusingTopics: [RefusingTopic] = []
     /// Delayed exchange that has postponed a due message, and the time by which that message has been tried again.

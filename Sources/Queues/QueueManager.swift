@@ -28,6 +28,7 @@ package final class QueueManager: QueueService {
     package let halfMessages: HalfMessageStore
     let checker: HalfMessageChecker
     let orphans: OrphanSweeper
+    package let subscriptions: SubscriptionManager
     private var isInEndTurn = false
     private var hasAdoptedHosts = false
 
@@ -52,6 +53,7 @@ package final class QueueManager: QueueService {
         halfMessages = HalfMessageStore(context, log, mover)
         checker = HalfMessageChecker(context, log, mover, halfMessages)
         orphans = OrphanSweeper(context, mover, delays, halfMessages)
+        subscriptions = SubscriptionManager(context, log, writer)
     }
 
     /// False once leadership has ended. The manager then refuses requests, and ignores all other calls.
@@ -83,6 +85,7 @@ package final class QueueManager: QueueService {
         log.tick()
         reader.prune(queueCount: registry.loaded.count)
         monitor.tick()
+        subscriptions.tick()
         guard !context.broker.internalQueues.isEmpty else { return }
         (delays.isDue, halfMessages.isDue, orphans.isDue) = (true, true, true)
         checker.tick()
@@ -93,6 +96,7 @@ package final class QueueManager: QueueService {
 
     package func onApplied(_ changes: BrokerChanges) {
         registry.onApplied(changes)
+        subscriptions.onApplied(changes)
         if changes.parts.contains(.topics) { orphans.needsSweep = true }
     }
 
@@ -126,6 +130,7 @@ package final class QueueManager: QueueService {
     /// Whether work is left for which this turn has budget.
     private var canContinue: Bool {
         let hasWork = scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork || hostRemover.hasWork
+            || subscriptions.hasWork
             || (halfMessages.isDue || checker.isDue || delays.isDue || orphans.isDue) && !context.replica.isCongested
         return hasWork && !context.budget.isSpent(.queues) || log.hasResults && !context.budget.isSpent(.replies)
     }
@@ -145,6 +150,7 @@ package final class QueueManager: QueueService {
         if checker.isDue { checker.serve() }
         if delays.isDue { delays.serve() }
         if orphans.isDue { orphans.serve() }
+        if subscriptions.hasWork { subscriptions.serve() }
         scheduler.admitBlocked()
         for _ in 0..<scheduler.dueCount {
             guard isOpen, !context.isBudgetSpent, let (queue, isConfirmed) = scheduler.takeDue() else { return }
@@ -166,6 +172,7 @@ package final class QueueManager: QueueService {
         let (cascades, awaited) = (lifecycle.close(), registry.close())
         let halfRequests = halfMessages.close()
         let hostRequests = hostRemover.close()
+        let failSubscribers = subscriptions.close()
         delays.close()
         scheduler.close()
         reader.close()
@@ -176,6 +183,7 @@ package final class QueueManager: QueueService {
         monitor.reportNotices(now: nil)
         commits.end()
         cascades.end()
+        failSubscribers()
         for fail in halfRequests { fail(.notLeading) }
         for reply in hostRequests { reply(.failure(.notLeading)) }
         for queue in awaited { queue.failWaiters(.notLeading) }

@@ -29,6 +29,10 @@ package enum ConfigCatalog {
             documentation: "Whether a record is acknowledged once a majority has it on disk, or in memory and up to "
                 + "10 ms later on disk; async loses records if a majority of the machines crashes at once."),
         ConfigDefinition(
+            name: SubscriptionSettings.messageTypeName, type: .string, defaultValue: "normal",
+            rule: .oneOf(["normal", "fifo"]),
+            documentation: "With fifo, RocketMQ's gRPC and POP consumers get the messages of each partition in order."),
+        ConfigDefinition(
             name: "max.compaction.lag.ms", type: .long, defaultValue: "9223372036854775807",
             rule: .integer(1...Int64.max),
             documentation: "The longest a record of a compacted topic stays uncompacted."),

@@ -12,6 +12,10 @@ package enum ConfigRule: Hashable, Sendable {
     case replicas
     /// A text of at most 255 bytes without control characters.
     case shortText
+    /// A list of 1 to 64 times such as "10s 5m 2h", each of at most 12 hours.
+    case delays
+    /// "earliest", "latest", or "by_duration:" with a duration of ISO 8601 (KIP-1106).
+    case offsetReset
 
     /// Description of the accepted values for users. It completes a sentence that ends with "expected".
     package var expected: String {
@@ -23,6 +27,8 @@ package enum ConfigRule: Hashable, Sendable {
         case .ratio: "a number from 0 to 1"
         case .version: "a version such as 3.0 or 3.0-IV1"
         case .shortText: "a text of at most 255 bytes without control characters"
+        case .delays: "1 to 64 times of at most 12 hours, such as '500ms 10s 5m 2h'"
+        case .offsetReset: "earliest, latest, or a duration such as by_duration:P1DT12H"
         case .replicas: "* or a comma-separated list of PARTITION:BROKER"
         }
     }
@@ -42,6 +48,8 @@ package enum ConfigRule: Hashable, Sendable {
         case .ratio: Self.isRatio(Array(value.utf8))
         case .version: Self.isVersion(value)
         case .shortText: value.utf8.count <= 255 && value.utf8.allSatisfy { $0 >= UInt8(ascii: " ") }
+        case .delays: SubscriptionSettings.delays(value) != nil
+        case .offsetReset: SubscriptionStart(value) != nil
         case .replicas: value.isEmpty || value == "*" || Self.isListOfReplicas(value)
         }
     }

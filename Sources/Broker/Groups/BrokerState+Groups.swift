@@ -16,13 +16,16 @@ extension BrokerState {
     }
 
     private mutating func deleteGroup(_ name: String) -> ApplyResult {
-        guard hasGroup(name) || locks.groups.slot(name) != nil else { return .refused(.unknownGroup) }
+        guard hasGroup(name) || locks.groups.slot(name) != nil || subscriptions.has(group: name) else {
+            return .refused(.unknownGroup)
+        }
         if let slot = groups.slot(name) {
             if groups[slot].memberCount > 0 { return .refused(.groupNotEmpty) }
             groups.remove(slot)
         }
         if let slot = offsets.slot(name) { offsets.remove(slot) }
         locks.remove(group: name)
+        for subscription in subscriptions.all(ofGroup: name) { subscriptions.remove(subscription.id) }
         return .done
     }
 }

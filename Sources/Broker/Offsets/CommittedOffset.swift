@@ -51,7 +51,9 @@ extension [CommittedOffset] {
         if position < count, self[position].key == key { remove(at: position) }
     }
 
-    func contains(topic: UInt32) -> Bool { lowerBound { $0.key.topic < topic } < lowerBound { $0.key.topic <= topic } }
+    package func contains(topic: UInt32) -> Bool {
+        lowerBound { $0.key.topic < topic } < lowerBound { $0.key.topic <= topic }
+    }
 
     mutating func remove(topic: UInt32) {
         removeSubrange(lowerBound { $0.key.topic < topic }..<lowerBound { $0.key.topic <= topic })

@@ -23,14 +23,14 @@ extension Admission {
     /// Makes the payload of a `QueueUpdate`, and gives the batches their offsets. Batches of deleted topics are left
     /// out. Call `seal` first, so that the batches in the open entry come earlier in the log.
     package mutating func updateQueues(
-        _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], sessions: [SessionChange] = [], index: UInt64,
-        broker: Broker
+        _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], sessions: [SessionChange] = [],
+        subscriptions: [SubscriptionStep] = [], index: UInt64, broker: Broker
     ) -> [ByteSlice] {
         guard openPartitions.isEmpty && index > lastSealed else {
             fatalError("Admission: entry \(index) after \(lastSealed)")
         }
         var update = QueueUpdate(steps: steps)
-        update.sessions = sessions
+        (update.sessions, update.subscriptions) = (sessions, subscriptions)
         var payload: [ByteSlice] = [.empty]
         var touched: [Int] = []
         var shared: [UInt32: ByteSlice] = [:]

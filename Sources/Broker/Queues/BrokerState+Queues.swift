@@ -16,6 +16,10 @@ extension BrokerState {
                 changes.insert(PartitionKey(queue: step.queue))
                 directory.apply(step, moved: done.map(\.offsets))
             }
+            for step in update.subscriptions {
+                let done = step.moves.filter { $0.targets.contains { hasTaken($0, refusing) } }
+                subscriptions.apply(step, moved: done.map(\.offsets))
+            }
             for change in update.sessions { sessions.apply(change) }
             return .produced(rejected: rejected)
         }

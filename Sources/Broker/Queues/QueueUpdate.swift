@@ -2,7 +2,8 @@ import HoldfastBytes
 
 /// Publishes, acknowledgements and dead letters of any number of queues. They share one log entry, so they are atomic.
 ///
-/// Layout: a `ProduceTable`, the steps, the changes of sessions if there are any, the batches.
+/// Layout: a `ProduceTable`, the steps, the changes of sessions, the steps of subscriptions, the batches. Of the last
+/// two lists, empty ones at the end are left out.
 package struct QueueUpdate: Equatable, Sendable {
     /// Changes of one queue's state.
     package struct Step: Equatable, Sendable {
@@ -33,6 +34,7 @@ package struct QueueUpdate: Equatable, Sendable {
 
     package var steps: [Step]
     package var sessions: [SessionChange] = []
+    package var subscriptions: [SubscriptionStep] = []
     /// One row for each batch. `Admission.updateQueues` adds these rows.
     package internal(set) var table = ProduceTable(items: [])
 
@@ -49,7 +51,8 @@ package struct QueueUpdate: Equatable, Sendable {
     var tail: ByteSlice {
         var writer = ByteWriter(capacity: 4 + 40 * (steps.count + sessions.count))
         writer.write(steps)
-        if !sessions.isEmpty { sessions.encode(into: &writer) }
+        if !sessions.isEmpty || !subscriptions.isEmpty { sessions.encode(into: &writer) }
+        if !subscriptions.isEmpty { subscriptions.encode(into: &writer) }
         return writer.finish()
     }
 
@@ -64,7 +67,11 @@ package struct QueueUpdate: Equatable, Sendable {
         steps = try reader.read()
         if reader.remaining > 0 {
             sessions = try reader.read()
-            if sessions.isEmpty { throw .badValue("number of changed sessions", 0) }
+            if sessions.isEmpty, reader.remaining == 0 { throw .badValue("number of changed sessions", 0) }
+        }
+        if reader.remaining > 0 {
+            subscriptions = try reader.read()
+            if subscriptions.isEmpty { throw .badValue("number of changed subscriptions", 0) }
         }
         try reader.requireEnd()
         self.table = table

@@ -60,7 +60,9 @@ package struct OffsetOperations {
             guard isCurrent else { return completion(.notLeader) }
             if group.isEmpty { return completion(.emptyGroupName) }
             if hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
-            if hub.broker.group(named: group) == nil { return completion(.refused(.unknownGroup)) }
+            guard hub.broker.group(named: group) != nil || hub.broker.subscriptions.has(group: group) else {
+                return completion(.refused(.unknownGroup))
+            }
             deleteEmptyGroups([group]) { completion($0[0]) }
         }
     }

@@ -33,6 +33,7 @@ package final class LeaderProxy {
     package let queues: QueueConnections
     let internalQueues: InternalAppender
     let halfMessages: HalfMessages
+    let subscriptions: SubscriptionOperations
     let budget: ProxyBudget
     private let calls: PendingCalls
     private var observers: [CallID: (ByteSlice) -> Void] = [:]
@@ -60,9 +61,11 @@ package final class LeaderProxy {
         budget = ProxyBudget(limit: hub.settings.maximumProxyBytes)
         calls = PendingCalls(budget)
         (internalQueues, halfMessages) = (InternalAppender(hub), HalfMessages(hub))
+        subscriptions = SubscriptionOperations(hub)
         serveOwnCalls()
         internalQueues.serveCalls(of: self)
         halfMessages.serveCalls(of: self)
+        subscriptions.serveCalls(of: self)
     }
 
     // MARK: On any node

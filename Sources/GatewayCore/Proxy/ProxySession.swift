@@ -16,6 +16,8 @@ package final class ProxySession {
     let channel: ProxyChannel
     /// Numbers of the calls that wait for their response.
     private var running: Set<UInt64> = []
+    /// Number of running calls that wait for messages. They have their own limit, and must not hold up other calls.
+    var waitingTakes = 0
 
     init(_ channel: ProxyChannel) { self.channel = channel }
 
@@ -35,7 +37,7 @@ package final class ProxySession {
 
     /// Runs the calls that have arrived, in order.
     func serve(by server: ProxyServer) {
-        while isOpen, server.isReady, running.count < Self.maximumRunningCalls, !isBacklogged,
+        while isOpen, server.isReady, running.count - waitingTakes < Self.maximumRunningCalls, !isBacklogged,
             let message = channel.next()
         {
             guard case .call(let number, let id, let payload) = message else { return channel.close() }

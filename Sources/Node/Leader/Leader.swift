@@ -165,7 +165,8 @@ package final class Leader {
 
     /// Proposes one entry with new queue messages, and with `steps` that settle or move existing messages.
     package func updateQueues(
-        _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], sessions: [SessionChange], waiter: any CommitWaiter
+        _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], sessions: [SessionChange],
+        subscriptions: [SubscriptionStep] = [], waiter: any CommitWaiter
     ) -> AppendResult {
         abortReplacedTransactions()
         stampIDs()
@@ -175,7 +176,8 @@ package final class Leader {
             context.metrics.sharedBytes += UInt64(batch.bytes.count)
         }
         return appendInOrder(waiter, 0) {
-            admission.updateQueues(batches, steps, sessions: sessions, index: $0, broker: machine.broker)
+            admission.updateQueues(
+                batches, steps, sessions: sessions, subscriptions: subscriptions, index: $0, broker: machine.broker)
         }
     }
 

@@ -118,7 +118,7 @@ struct MessageWindow: Sendable {
         _ batch: ByteSlice, _ header: RecordBatchHeader, at offset: Int64, _ queue: ByteString
     ) {
         guard offset >= offsets.lowerBound, messages.last?.offset != offset else { return }
-        let mark = RecordHeader(name: "x-unreadable-batch", value: ByteSlice(utf8: "true"))
+        let mark = RecordHeader.unreadableBatch
         let record = Record(offset: offset, timestamp: header.maxTimestamp, key: nil, value: batch, headers: [mark])
         if add(record, of: queue, true) { messages[messages.count - 1].isUnreadable = true }
         byteCount += batch.count

@@ -46,6 +46,9 @@ struct PendingQueueUpdate {
     /// Changes of internal queues.
     private var internalSteps: [QueueUpdate.Step] = []
     private(set) var sessions: [SessionChange] = []
+    private(set) var subscriptions: [SubscriptionStep] = []
+    /// Positions in `subscriptions`, by `SubscribedPartition.number`.
+    private var subscriptionSlots: [UInt64: Int] = [:]
     /// Latest operation, and the outcomes of its session that are not in `sessions` yet.
     private var lastOperation: OperationID?
     private var outcomes: [OperationOutcome] = []
@@ -181,6 +184,18 @@ struct PendingQueueUpdate {
         change(&internalSteps[index])
         byteCount += Self.settleBytes
         isUrgent = true
+    }
+
+    mutating func update(_ partition: SubscribedPartition, _ change: (inout SubscriptionStep) -> Void) {
+        let slot = subscriptionSlots[partition.number] ?? subscriptions.count
+        if slot == subscriptions.count {
+            subscriptionSlots[partition.number] = slot
+            subscriptions.append(
+                .init(subscription: partition.owner.id, partition: partition.key.partition, next: partition.next))
+            byteCount += 2 * Self.settleBytes
+        }
+        change(&subscriptions[slot])
+        byteCount += 2 * Self.settleBytes
     }
 
     mutating func save(_ attempt: Attempt, of queue: LeaderQueue) {

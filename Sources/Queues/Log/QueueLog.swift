@@ -137,6 +137,11 @@ final class QueueLog: CommitWaiter {
         pending.update(internal: key.topic, change)
     }
 
+    /// Changes the position of a subscription.
+    func update(_ partition: SubscribedPartition, _ change: (inout SubscriptionStep) -> Void) {
+        pending.update(partition, change)
+    }
+
     /// Logs the number of a message's failed deliveries for the next leader, unless the attempt tables are full.
     func save(failures: Int32, of offset: Int64, in queue: LeaderQueue) {
         guard context.broker.level >= .delayedMessages,
@@ -203,7 +208,8 @@ final class QueueLog: CommitWaiter {
         while context.isOpen, !commits.unproposed.isEmpty, leader.acceptsProposals {
             switch commits.takeUnproposed() {
             case .update(let update, let batches, let steps):
-                let result = leader.updateQueues(batches, steps, sessions: update.sessions, waiter: self)
+                let result = leader.updateQueues(
+                    batches, steps, sessions: update.sessions, subscriptions: update.subscriptions, waiter: self)
                 guard case .appended = result else { fatalError("QueueLog: \(result) in term \(leader.term)") }
                 for part in update.parts where part.queue.hasPriorities { rememberPriority(of: part) }
             case .command(let command, _):

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 
 /// Times and bounds for RocketMQ's consumers.
@@ -18,7 +19,7 @@ package struct ConsumerSettings: Sendable {
     /// Maximum number of offsets that wait on a node.
     package var maximumWaitingOffsets = 100_000
     /// Size in bytes below which a new group reads a partition from its beginning, if no record was deleted.
-    package var youngPartitionBytes: Int64 = 1 << 30
+    package var youngPartitionBytes = SubscriptionStart.youngPartitionBytes
     /// Time for which a pull waits before it is rewound to a message whose send-back has failed.
     package var rewindPause = Duration.seconds(10)
 

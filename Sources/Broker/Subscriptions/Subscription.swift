@@ -1,0 +1,79 @@
+import HoldfastBytes
+
+/// Progress of one group in one topic, if all members read the same partitions and acknowledge each message by itself.
+/// Kafka calls this a share group (KIP-932), and RocketMQ calls it pop.
+package struct Subscription: Equatable, Sendable {
+    /// Protocol of the first consumer. It decides the defaults of the group's settings.
+    package enum Kind: UInt8, Sendable, BinaryCodable {
+        case kafka, rocketMQ
+    }
+
+    /// Progress in one partition. An offset below `next` is settled unless it has an attempt.
+    package struct Position: Equatable, Sendable {
+        package let partition: UInt32
+        /// First offset that was never delivered.
+        package internal(set) var next: Int64 = 0
+        package internal(set) var attempts = AttemptTable()
+
+        /// Offset below which all messages are settled. Kafka calls it the share-partition start offset.
+        package var firstUnsettled: Int64 { attempts.ranges.first?.offsets.lowerBound ?? next }
+    }
+
+    /// Log index of the entry that has made or reset the subscription.
+    package let id: UInt64
+    package let group: String
+    package let topic: UInt32
+    package let kind: Kind
+    /// Positions, sorted by partition. A partition that was added later has none before its first delivery.
+    package internal(set) var positions: [Position]
+
+    package subscript(partition: UInt32) -> Position {
+        let slot = positions.lowerBound { $0.partition < partition }
+        let isStored = slot < positions.count && positions[slot].partition == partition
+        return isStored ? positions[slot] : Position(partition: partition)
+    }
+
+    /// Index of the partition in `positions`. The position is added if it is missing.
+    mutating func slot(of partition: UInt32) -> Int {
+        let slot = positions.lowerBound { $0.partition < partition }
+        if slot == positions.count || positions[slot].partition != partition {
+            positions.insert(Position(partition: partition), at: slot)
+        }
+        return slot
+    }
+
+    /// Name of the topic with the group's dead letters: `.DLQ.<group>`, with '.' for each '%'. If that is no valid
+    /// name, illegal characters become '_', and a hash of the group's name follows.
+    package static func deadLetterTopic(ofGroup group: String) -> String {
+        let bytes = (".DLQ." + group).utf8.map { $0 == UInt8(ascii: "%") ? UInt8(ascii: ".") : $0 }
+        let name = String(decoding: bytes, as: UTF8.self)
+        if TopicName.invalidReason(of: name) == nil { return name }
+        var digest = StateDigest()
+        digest.add(ByteSlice(utf8: group))
+        let legal = bytes.prefix(200).map { TopicName.isLegal($0) ? $0 : UInt8(ascii: "_") }
+        return String(decoding: legal, as: UTF8.self) + "-" + String(digest.value, radix: 16)
+    }
+}
+
+extension Subscription.Position: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(partition, next)
+        attempts.encode(into: &writer, hasTokens: true)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (partition, next) = (try reader.read(), try reader.read())
+        attempts = try AttemptTable(from: &reader, hasTokens: true)
+        if next < attempts.ranges.last?.offsets.upperBound ?? 0 { throw .badValue("next offset", next) }
+    }
+}
+
+extension Subscription: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(id, group, topic, kind, positions) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (id, group, topic) = (try reader.read(), try reader.read(), try reader.read())
+        (kind, positions) = (try reader.read(), try reader.read())
+        if !positions.isAscending({ $0.partition < $1.partition }) { throw .badValue("order of partitions", 0) }
+    }
+}

@@ -1,0 +1,94 @@
+import HoldfastBytes
+
+package enum SubscriptionCommand: Equatable, Sendable {
+    /// Makes a subscription that begins at `offsets`, one for each partition. If the subscription exists and `resets`
+    /// is true, it gets a new id and these offsets. A partition whose offset is nil keeps its position.
+    case start(group: String, topic: UInt32, Subscription.Kind, offsets: [Int64?], resets: Bool)
+    case delete(group: String, topics: [UInt32])
+}
+
+extension SubscriptionCommand {
+    enum Kind: UInt8 {
+        case start = 120
+        case delete = 121
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .start(let group, let topic, let kind, let offsets, let resets):
+            writer.command(Kind.start, group, topic, kind, offsets, resets)
+        case .delete(let group, let topics): writer.command(Kind.delete, group, topics)
+        }
+    }
+
+    init(_ kind: Kind, from reader: inout ByteReader) throws(DecodeError) {
+        let group: String = try reader.read()
+        switch kind {
+        case .start:
+            self = .start(
+                group: group, topic: try reader.read(), try reader.read(), offsets: try reader.read(),
+                resets: try reader.read())
+        case .delete: self = .delete(group: group, topics: try reader.read())
+        }
+    }
+}
+
+/// Changes of a subscription in one partition, as part of a `QueueUpdate`. They apply in the order of the fields.
+package struct SubscriptionStep: Equatable, Sendable {
+    package let subscription: UInt64
+    package let partition: UInt32
+    /// Old and new value of `Subscription.Position.next`.
+    package var passed: Range<Int64>
+    package var attempts = AttemptTable()
+    package var settled = OffsetRanges()
+    /// Messages whose dead letters are in the same entry.
+    package var moves: [QueueUpdate.Move] = []
+
+    package init(subscription: UInt64, partition: UInt32, next: Int64) {
+        (self.subscription, self.partition, passed) = (subscription, partition, next..<next)
+    }
+}
+
+extension SubscriptionStep: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(subscription, partition, passed.lowerBound, passed.upperBound)
+        attempts.encode(into: &writer, hasTokens: true)
+        writer.write(settled, moves)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (subscription, partition) = (try reader.read(), try reader.read())
+        let (old, new) = (try reader.int64(), try reader.int64())
+        guard old >= 0, new >= old else { throw .badValue("next offset", new) }
+        passed = old..<new
+        attempts = try AttemptTable(from: &reader, hasTokens: true)
+        (settled, moves) = (try reader.read(), try reader.read())
+    }
+}
+
+extension BrokerState {
+    mutating func apply(_ command: SubscriptionCommand) -> ApplyResult {
+        switch command {
+        case .start(let group, let topic, let kind, let offsets, let resets):
+            guard let slot = directory.visibleSlot(topic) else { return .refused(.unknownTopic) }
+            guard directory.topics[slot].queue == nil else { return .refused(.topicIsQueue) }
+            let old = subscriptions.find(group: group, topic: topic)
+            guard old == nil || resets else { break }
+            let partitions = directory.topics[slot].partitions
+            let positions = partitions.indices.map { index -> Subscription.Position in
+                let (number, offset) = (UInt32(index), index < offsets.count ? offsets[index] : nil)
+                if offset == nil, let old { return old[number] }
+                let next = min(max(offset ?? 0, partitions[index].logStartOffset), partitions[index].endOffset)
+                return Subscription.Position(partition: number, next: next)
+            }
+            if let old { subscriptions.remove(old.id) }
+            subscriptions.append(
+                Subscription(id: appliedIndex, group: group, topic: topic, kind: kind, positions: positions))
+        case .delete(let group, let topics):
+            for topic in topics {
+                if let id = subscriptions.id(group: group, topic: topic) { subscriptions.remove(id) }
+            }
+        }
+        return .done
+    }
+}

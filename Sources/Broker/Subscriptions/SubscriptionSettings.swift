@@ -1,0 +1,116 @@
+import HoldfastBytes
+
+/// Place in each partition at which a subscription begins.
+package enum SubscriptionStart: Equatable, Sendable {
+    case earliest, latest
+    /// The first record that is not older than this time, in milliseconds since 1970.
+    case timestamp(Int64)
+    /// The first record that is at most this old, in milliseconds.
+    case age(Int64)
+    /// The group's committed offset, or else the place where a RocketMQ consumer begins to pull.
+    case committed
+    /// Offsets by partition. Other partitions keep their positions; in a new subscription they begin at the log start.
+    case offsets([UInt32: Int64])
+
+    /// Size in bytes below which a new RocketMQ group reads a partition from its first record, if none is deleted.
+    package static let youngPartitionBytes: Int64 = 1 << 30
+
+    /// Parses a value of `share.auto.offset.reset`.
+    init?(_ text: String) {
+        let prefix = "by_duration:P"
+        guard text.hasPrefix(prefix) else {
+            guard text == "earliest" || text == "latest" else { return nil }
+            self = text == "latest" ? .latest : .earliest
+            return
+        }
+        var (rest, total) = (text.dropFirst(prefix.count), Int64?.none)
+        for (letter, unit) in [("D", TimeUnit.days), ("H", .hours), ("M", .minutes), ("S", .seconds)] {
+            if unit == .hours, let separator = rest.popFirst(), separator != "T" { return nil }
+            let digits = rest.prefix(while: \.isNumber)
+            guard rest.dropFirst(digits.count).hasPrefix(letter), let number = UInt32(digits) else { continue }
+            total = (total ?? 0) + Int64(number).converted(from: unit, to: .milliseconds)
+            rest = rest.dropFirst(digits.count + 1)
+        }
+        guard rest.isEmpty, let total else { return nil }
+        self = .age(total)
+    }
+}
+
+/// Settings of a group for one of its subscriptions.
+package struct SubscriptionSettings: Equatable, Sendable {
+    package static let messageTypeName = "holdfast.message.type"
+    /// Longest time for which one request can hide a message, in milliseconds: 12 hours.
+    package static let maximumInvisibleTime: Int64 = 43_200_000
+    fileprivate static let defaultDelays = "10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
+
+    /// Number of deliveries after which a message becomes a dead letter.
+    package let deliveryLimit: UInt32
+    /// Whether a partition gives no messages while earlier ones are with a consumer or wait for their retry.
+    package let isOrdered: Bool
+    package let isReadCommitted: Bool
+    /// Time for which a Kafka consumer holds a record, in milliseconds.
+    package let lockMilliseconds: Int64
+    package let start: SubscriptionStart
+    private let delayText: String?
+
+    /// Reads the settings. `topics` decide only the default of `isOrdered`.
+    package init(group: String, _ kind: Subscription.Kind, topics: [UInt32], _ broker: Broker) {
+        let entries = broker.configs[.group(group)]
+        func value(_ name: String) -> String? { entries.first { $0.name == name }?.value }
+        let limits = [value("share.delivery.count.limit"), value("holdfast.delivery.limit")].compactMap { $0 }
+        let isKafka = kind == .kafka
+        deliveryLimit = (isKafka ? limits.first : limits.last).flatMap { UInt32($0) } ?? (isKafka ? 5 : 17)
+        let fifo = ConfigEntry(name: Self.messageTypeName, value: "fifo")
+        isOrdered = value("holdfast.ordered").map { $0 == "true" }
+            ?? (!isKafka && topics.contains { broker.topic(number: $0)?.overrides.contains(fifo) == true })
+        isReadCommitted = !isKafka || value("share.isolation.level") == "read_committed"
+        lockMilliseconds = value("share.record.lock.duration.ms").flatMap { Int64($0) } ?? 30_000
+        start = value("share.auto.offset.reset").flatMap { SubscriptionStart($0) } ?? (isKafka ? .latest : .committed)
+        delayText = value("holdfast.retry.delays")
+    }
+
+    /// Waits of a push consumer before each retry, in milliseconds. The last one repeats.
+    package var retryDelays: [Int64] { delayText.flatMap(Self.delays) ?? Self.delays(Self.defaultDelays) ?? [] }
+
+    /// Parses a value of `holdfast.retry.delays`.
+    static func delays(_ text: String) -> [Int64]? {
+        let units: [Substring: TimeUnit] = ["ms": .milliseconds, "s": .seconds, "m": .minutes, "h": .hours]
+        let words = text.split { $0 == " " || $0 == "," }
+        let delays = words.prefix(64).compactMap { word -> Int64? in
+            let digits = word.prefix(while: \.isNumber)
+            guard let number = UInt32(digits), let unit = units[word.dropFirst(digits.count)] else { return nil }
+            return Int64(number).converted(from: unit, to: .milliseconds)
+        }
+        return delays.count == words.count && delays.max() ?? .max <= maximumInvisibleTime ? delays : nil
+    }
+}
+
+extension ConfigCatalog {
+    /// Settings of groups that `SubscriptionSettings` reads, sorted by name.
+    package static let ofSubscriptions = [
+        ConfigDefinition(
+            name: "holdfast.delivery.limit", type: .int, defaultValue: "17", rule: .integer(1...1_000_000_000),
+            documentation: "Number of deliveries to RocketMQ consumers after which a message becomes a dead letter."),
+        ConfigDefinition(
+            name: "holdfast.ordered", type: .boolean, defaultValue: "false", rule: .boolean,
+            documentation: "Whether a partition waits until its earlier messages are acknowledged. For RocketMQ "
+                + "consumers, the default is true if the topic has holdfast.message.type=fifo."),
+        ConfigDefinition(
+            name: "holdfast.retry.delays", type: .string, defaultValue: SubscriptionSettings.defaultDelays,
+            rule: .delays, documentation: "Waits of a RocketMQ push consumer before each retry. The last one repeats."),
+        ConfigDefinition(
+            name: "share.auto.offset.reset", type: .string, defaultValue: "latest", rule: .offsetReset,
+            documentation: "Place at which the group begins in a topic that it has not read before."),
+        ConfigDefinition(
+            name: "share.delivery.count.limit", type: .int, defaultValue: "5", rule: .integer(1...32_767),
+            documentation: "Number of deliveries to share consumers after which a record becomes a dead letter."),
+        ConfigDefinition(
+            name: "share.isolation.level", type: .string, defaultValue: "read_uncommitted",
+            rule: .oneOf(["read_uncommitted", "read_committed"]),
+            documentation: "Whether share consumers also get the records of open and aborted transactions."),
+        ConfigDefinition(
+            name: "share.record.lock.duration.ms", type: .int, defaultValue: "30000",
+            rule: .integer(100...SubscriptionSettings.maximumInvisibleTime),
+            documentation: "Time after which a record that a share consumer has not acknowledged is delivered again."),
+    ]
+}

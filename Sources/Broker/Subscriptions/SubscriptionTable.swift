@@ -1,0 +1,104 @@
+import HoldfastBytes
+
+/// All subscriptions. They never expire.
+package struct SubscriptionTable: Sendable {
+    /// Subscriptions, sorted by id.
+    package private(set) var all = ChunkedArray<Subscription>()
+    /// Number of messages that were delivered and are not settled.
+    package private(set) var unsettledCount = 0
+    package private(set) var positionCount = 0
+    /// Ids by group and topic.
+    private var idsOfGroup: [String: [UInt32: UInt64]] = [:]
+    private var idsOfTopic: [UInt32: Set<UInt64>] = [:]
+
+    init() {}
+
+    package subscript(id: UInt64) -> Subscription? { slot(of: id).map { all[$0] } }
+    package func has(_ id: UInt64) -> Bool { slot(of: id) != nil }
+    package func has(group: String) -> Bool { idsOfGroup[group] != nil }
+    package func id(group: String, topic: UInt32) -> UInt64? { idsOfGroup[group]?[topic] }
+    package func find(group: String, topic: UInt32) -> Subscription? {
+        id(group: group, topic: topic).flatMap { self[$0] }
+    }
+
+    /// Subscriptions of a group, sorted by id.
+    package func all(ofGroup group: String) -> [Subscription] {
+        (idsOfGroup[group]?.values.sorted() ?? []).compactMap { self[$0] }
+    }
+
+    package var groupCount: Int { idsOfGroup.count }
+
+    private func slot(of id: UInt64) -> ChunkedArray<Subscription>.Index? {
+        let slot = all.lowerBound { $0.id < id }
+        return all.element(at: slot)?.id == id ? slot : nil
+    }
+
+    // MARK: Changes
+
+    /// Adds a subscription whose id is larger than all others.
+    mutating func append(_ new: Subscription) {
+        all.insert(new, at: all.endIndex)
+        idsOfGroup[new.group, default: [:]][new.topic] = new.id
+        idsOfTopic[new.topic, default: []].insert(new.id)
+        positionCount += new.positions.count
+        for position in new.positions { unsettledCount &+= position.attempts.messageCount }
+    }
+
+    mutating func remove(_ id: UInt64) {
+        guard let slot = slot(of: id) else { return }
+        let old = all[slot]
+        all.remove(at: slot)
+        idsOfGroup[old.group]?[old.topic] = nil
+        if idsOfGroup[old.group]?.isEmpty == true { idsOfGroup[old.group] = nil }
+        idsOfTopic[old.topic]?.remove(id)
+        positionCount -= old.positions.count
+        for position in old.positions { unsettledCount &-= position.attempts.messageCount }
+    }
+
+    mutating func remove(topic: UInt32) {
+        let newestFirst = idsOfTopic.removeValue(forKey: topic)?.sorted(by: >) ?? []
+        for id in newestFirst { remove(id) }
+    }
+
+    /// Applies a step, unless its subscription was deleted or reset. `moved` has the offsets of stored dead letters.
+    mutating func apply(_ step: SubscriptionStep, moved: [OffsetRanges]) {
+        guard let slot = slot(of: step.subscription) else { return }
+        positionCount -= all[slot].positions.count
+        let index = all[slot].slot(of: step.partition)
+        positionCount += all[slot].positions.count
+        unsettledCount &+= all[slot].positions[index].apply(step, moved: moved)
+    }
+
+    // MARK: Snapshots
+
+    func encode(into snapshot: inout SnapshotWriter) { snapshot.list(Array(all)) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        for new in try reader.read() as [Subscription] {
+            guard new.id > all.last?.id ?? 0, id(group: new.group, topic: new.topic) == nil else {
+                throw .badValue("id of a subscription", Int64(truncatingIfNeeded: new.id))
+            }
+            append(new)
+        }
+    }
+}
+
+extension Subscription.Position {
+    /// Applies a step. Returns the change in the number of unsettled messages.
+    fileprivate mutating func apply(_ step: SubscriptionStep, moved: [OffsetRanges]) -> Int {
+        let before = attempts.messageCount
+        // An operator may have dropped a damaged entry. The messages that it passed must not count as settled.
+        if next < step.passed.lowerBound { attempts.set(Attempt(next..<step.passed.lowerBound, count: 0)) }
+        next = max(next, step.passed.upperBound)
+        for attempt in step.attempts.ranges { attempts.set(attempt.clamped(to: 0..<next)) }
+        for range in step.settled.ranges { attempts.remove(range) }
+        for offsets in moved {
+            for range in offsets.ranges { attempts.remove(range) }
+        }
+        return attempts.messageCount - before
+    }
+}
+
+extension Broker {
+    package var subscriptions: SubscriptionTable { _read { yield state.subscriptions } }
+}

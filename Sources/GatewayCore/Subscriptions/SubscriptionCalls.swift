@@ -1,0 +1,75 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastQueues
+import HoldfastRecords
+
+/// Call that takes messages. A repeated call has the same token, and gets the same messages.
+struct TakeCall: LeaderCall {
+    typealias Response = [TakenMessages]
+    static let id: CallID = 40
+
+    let request: TakeRequest
+}
+
+extension TakeCall {
+    func encode(into writer: inout ByteWriter) {
+        guard request.sources.count == 1, let time = request.invisibleTime else { fatalError("TakeCall: \(request)") }
+        writer.write(request.sources[0].topic, request.sources[0].partitions?.sorted())
+        writer.write(request.group, request.token, time, request.waitMilliseconds)
+        writer.write(UInt32(clamping: request.maximumCount), UInt32(clamping: request.maximumBytes))
+        writer.write(request.filter != nil)
+        if let filter = request.filter { writer.write(filter.language.rawValue, filter.expression) }
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        let (topic, partitions) = (try reader.uint32(), try [UInt32]?(from: &reader))
+        var request = TakeRequest(
+            group: try reader.read(), sources: [.init(topic: topic, partitions: partitions.map(Set.init))],
+            token: try reader.read(), invisibleTime: try reader.int64())
+        request.waitMilliseconds = try reader.read()
+        request.maximumCount = min(Int(try reader.uint32()), SubscriptionOperations.maximumMessages)
+        request.maximumBytes = Int(try reader.uint32())
+        if try reader.read() as Bool {
+            let (code, expression): (UInt8, String) = (try reader.read(), try reader.read())
+            guard let language = MessageFilter.Language(rawValue: code),
+                case .success(let filter) = Result(catching: { try MessageFilter(language, expression) })
+            else { throw .badValue("filter", Int64(code)) }
+            request.filter = filter
+        }
+        self.request = request
+    }
+}
+
+struct CancelTakeCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 41
+
+    let group: String
+    let token: UInt64
+}
+
+extension CancelTakeCall {
+    func encode(into writer: inout ByteWriter) { writer.write(group, token) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) { (group, token) = (try reader.read(), try reader.read()) }
+}
+
+struct SettleCall: LeaderCall {
+    typealias Response = [Bool]
+    static let id: CallID = 42
+
+    let receipts: [TakeReceipt]
+    let group: String
+    let topic: UInt32
+    let type: AckType
+    let milliseconds: Int64
+}
+
+extension SettleCall {
+    func encode(into writer: inout ByteWriter) { writer.write(receipts, group, topic, type, milliseconds) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        (receipts, group, topic) = (try reader.read(), try reader.read(), try reader.read())
+        (type, milliseconds) = (try reader.read(), try reader.read())
+    }
+}

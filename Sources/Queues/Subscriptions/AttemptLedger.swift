@@ -1,0 +1,214 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+/// Changes the attempts of subscriptions, in the leader's view and in the log. It also finds those that are due.
+final class AttemptLedger {
+    /// Messages of one partition that have the same token.
+    struct Holding {
+        let token: UInt64
+        let partition: SubscribedPartition
+        /// Offsets that contain the messages, perhaps among others.
+        var span: Range<Int64>
+        var count: Int
+    }
+
+    /// Number of ranges that are handled between two looks at the work budget.
+    private static let rangesPerStep = 128
+
+    private let context: QueueContext
+    private let log: QueueLog
+    private let writer: MessageWriter
+    private let agenda: SubscriptionAgenda
+    /// Holdings, sorted by token and `SubscribedPartition.number`.
+    private var holdings = ChunkedArray<Holding>()
+    /// Number of unsettled messages that the leader has examined.
+    private var examinedCount = 0
+
+    init(_ context: QueueContext, _ log: QueueLog, _ writer: MessageWriter, _ agenda: SubscriptionAgenda) {
+        (self.context, self.log, self.writer, self.agenda) = (context, log, writer, agenda)
+    }
+
+    /// Maximum number of unsettled messages of a partition, at this moment.
+    var partitionLimit: Int {
+        let total = max(examinedCount, context.broker.subscriptions.unsettledCount)
+        return context.environment.subscriptionLimits.unsettledOfPartition(total: total)
+    }
+
+    /// Monotonic time for locks, in milliseconds.
+    private var lockClock: Int64 { (context.now - Instant.zero).wholeMilliseconds }
+
+    /// Time that decides whether a message is due, in milliseconds since 1970. One fast clock cannot advance it.
+    private var dueClock: Int64 { context.replica.clusterClock.agreedMilliseconds ?? 0 }
+
+    func lockEnd(for owner: LeaderSubscription) -> Int64 { lockClock + owner.settings.lockMilliseconds }
+
+    func dueTime(after milliseconds: Int64) -> Int64 {
+        milliseconds > 0 ? writer.arrivalTime + min(milliseconds, SubscriptionSettings.maximumInvisibleTime) : 0
+    }
+
+    // MARK: Tokens
+
+    func holdings(of token: UInt64) -> [Holding] {
+        var (found, slot) = ([Holding](), holdings.lowerBound { $0.token < token })
+        while let holding = holdings.element(at: slot), holding.token == token {
+            found.append(holding)
+            slot = holdings.index(after: slot)
+        }
+        context.charge(Steps.message + found.count)
+        return found
+    }
+
+    func attempts(of holding: Holding) -> [Attempt] {
+        let parts = holding.partition.attempts.parts(in: holding.span)
+        context.charge(Steps.message + parts.count / 4)
+        return parts.filter { $0.token == holding.token }
+    }
+
+    // MARK: The leader's view
+
+    /// Replaces attempts without logging that.
+    func set(_ attempt: Attempt, in partition: SubscribedPartition) {
+        forget(attempt.offsets, in: partition)
+        partition.attempts.set(attempt)
+        count(attempt, in: partition, sign: 1)
+        noteDueTime(of: attempt, in: partition)
+    }
+
+    /// Removes attempts without logging that.
+    func forget(_ offsets: Range<Int64>, in partition: SubscribedPartition) {
+        for old in partition.attempts.parts(in: offsets) { count(old, in: partition, sign: -1) }
+        partition.attempts.remove(offsets)
+        agenda.markDue(partition)
+    }
+
+    /// Ends a delivery: the messages become ready, or dead at the delivery limit. A receipt stays valid.
+    func expire(_ attempt: Attempt, in partition: SubscribedPartition) {
+        var attempt = attempt
+        if attempt.phase == .locked { (attempt.token, attempt.due) = (0, 0) }
+        let isDead = attempt.mark == .rejected || attempt.count >= partition.owner.settings.deliveryLimit
+        attempt.phase = isDead ? .dead : .ready
+        set(attempt, in: partition)
+    }
+
+    /// Adds an attempt to the counts and indexes, or removes it if `sign` is -1.
+    private func count(_ attempt: Attempt, in partition: SubscribedPartition, sign: Int) {
+        context.charge(Steps.message)
+        let (offsets, change) = (attempt.offsets, sign * attempt.offsets.count)
+        switch attempt.phase {
+        case .stored: return partition.owner.storedCount += change
+        case .invisible where attempt.mark == .postponed, .ready: partition.counts.retrying += change
+        case .invisible, .locked: partition.counts.inFlight += change
+        case .dead, .moving: partition.counts.deadPending += change
+        }
+        examinedCount += change
+        if attempt.phase == .ready { sign > 0 ? partition.ready.insert(offsets) : partition.ready.remove(offsets) }
+        if attempt.phase == .dead { sign > 0 ? partition.dead.insert(offsets) : partition.dead.remove(offsets) }
+        let token = attempt.token
+        if token == 0 { return }
+        let slot = holdings.lowerBound { $0.token == token ? $0.partition.number < partition.number : $0.token < token }
+        guard var old = holdings.element(at: slot), old.token == token, old.partition === partition else {
+            return holdings.insert(Holding(token: token, partition: partition, span: offsets, count: change), at: slot)
+        }
+        old.count += change
+        old.span = min(old.span.lowerBound, offsets.lowerBound)..<max(old.span.upperBound, offsets.upperBound)
+        if old.count == 0 { holdings.remove(at: slot) } else { holdings[slot] = old }
+    }
+
+    private func noteDueTime(of attempt: Attempt, in partition: SubscribedPartition) {
+        if attempt.phase == .invisible { partition.earliest.due = min(partition.earliest.due, attempt.due) }
+        if attempt.phase == .locked { partition.earliest.lock = min(partition.earliest.lock, attempt.due) }
+    }
+
+    // MARK: Logged changes
+
+    /// Replaces attempts, and raises `next` beyond them. A lock is logged as a delivery that is due at once.
+    func record(_ attempt: Attempt, in partition: SubscribedPartition) {
+        var logged = attempt
+        if attempt.phase == .locked { (logged.token, logged.due) = (0, 0) }
+        logged.phase = .stored
+        update(partition, passing: attempt.offsets.upperBound) { step in
+            step.attempts.set(logged)
+            if !step.settled.isEmpty { step.settled.remove(logged.offsets) }
+            for index in step.moves.indices { step.moves[index].offsets.remove(logged.offsets) }
+        }
+        set(attempt, in: partition)
+    }
+
+    func settle(_ offsets: Range<Int64>, in partition: SubscribedPartition) {
+        update(partition, passing: 0) { $0.settled.insert(offsets) }
+        forget(offsets, in: partition)
+    }
+
+    /// Raises `next` without a delivery.
+    func skip(to offset: Int64, in partition: SubscribedPartition) {
+        if offset > partition.next { update(partition, passing: offset) { _ in } }
+    }
+
+    private func update(_ partition: SubscribedPartition, passing: Int64, _ change: (inout SubscriptionStep) -> Void) {
+        context.charge(Steps.message)
+        log.ensureCapacity(for: 4 * PendingQueueUpdate.settleBytes)
+        let next = max(partition.next, passing)
+        log.update(partition) { step in
+            step.passed = step.passed.lowerBound..<next
+            change(&step)
+        }
+        partition.next = next
+    }
+
+    // MARK: Time
+
+    /// Settles and counts the offsets before the log start. Returns false if some are left for a later call.
+    func dropDeleted(before start: Int64, in partition: SubscribedPartition) -> Bool {
+        guard partition.attempts.ranges.first?.offsets.lowerBound ?? partition.next < start else { return true }
+        let parts = partition.attempts.parts(in: 0..<start, limit: Self.rangesPerStep)
+        let count = parts.reduce(Int(max(start - partition.next, 0))) { $0 + $1.offsets.count }
+        if let last = parts.last { settle(0..<last.offsets.upperBound, in: partition) }
+        skip(to: start, in: partition)
+        partition.counts.deleted += count
+        context.environment.subscriptionEvents.deleted += count
+        agenda.warn(partition.owner, "retention or an operator has deleted messages that were not acknowledged")
+        return parts.count < Self.rangesPerStep
+    }
+
+    /// Forgets some attempts of a subscription that is gone. The partition is served again if it had any.
+    func drain(_ partition: SubscribedPartition) {
+        guard let last = partition.attempts.parts(in: 0..<Int64.max, limit: Self.rangesPerStep).last else { return }
+        forget(0..<last.offsets.upperBound, in: partition)
+    }
+
+    /// Ends the deliveries whose time has run out, and sets the partition's timer.
+    ///
+    /// This scans all attempts once the earliest time has passed. An index by time would slow down each
+    /// acknowledgement. The pause between two scans grows with the table, up to half a second.
+    func expireDue(in partition: SubscribedPartition) {
+        if partition.attempts.isEmpty { return (partition.earliest, partition.scanOffset) = ((.max, .max), nil) }
+        let (now, due, lock) = (context.now, max(dueClock, 0), max(lockClock, 0))
+        var wait: Int64 { min(partition.earliest.due - due, partition.earliest.lock - lock) }
+        if partition.scanOffset == nil, wait <= 0, now >= partition.nextScan {
+            (partition.earliest, partition.scanOffset) = ((.max, .max), 0)
+        }
+        while let offset = partition.scanOffset {
+            let parts = partition.attempts.parts(in: offset..<Int64.max, limit: Self.rangesPerStep)
+            context.charge(Steps.message + parts.count / 4)
+            for var attempt in parts {
+                switch attempt.phase {
+                case .stored where attempt.due <= due, .invisible where attempt.due <= due,
+                    .locked where attempt.due <= lock:
+                    expire(attempt, in: partition)
+                case .stored:
+                    attempt.phase = .invisible
+                    set(attempt, in: partition)
+                default: noteDueTime(of: attempt, in: partition)
+                }
+            }
+            partition.scanOffset = parts.count < Self.rangesPerStep ? nil : parts.last?.offsets.upperBound
+            partition.nextScan = now + .microseconds(2 * partition.attempts.ranges.count)
+            guard agenda.mayContinue else { return agenda.markDue(partition) }
+        }
+        // A longer wait needs no timer, because `SubscriptionManager.sweep` comes earlier.
+        if wait < 600_000 { agenda.wake(partition, at: max(now + .milliseconds(max(wait, 1)), partition.nextScan)) }
+    }
+
+    func close() { holdings = ChunkedArray() }
+}

@@ -1,0 +1,150 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Reads batches for all subscriptions, and limits their memory and the number of slow reads.
+final class BatchCache {
+    private typealias Entry = (key: PartitionKey, batch: IndexedBatch)
+    private typealias Stored = (bytes: ByteSlice, header: RecordBatchHeader)
+
+    /// Maximum number of concurrent reads that need the disk or another thread.
+    private static let maximumSlowReads = 4
+    /// Time for which a batch stays at least, so that its reader finds it; and at most.
+    private static let lifetime = Duration.milliseconds(50)...Duration.seconds(10)
+
+    private let context: QueueContext
+    private let agenda: SubscriptionAgenda
+    /// Batches, sorted by partition and offset. They do not overlap.
+    private var entries = ChunkedArray<Entry>()
+    private var evictionOrder = Deque<(entry: Entry, time: Instant)>()
+    private var byteCount = 0
+    private var slowReads = 0
+    /// Partitions that wait for memory, or for the end of another read.
+    private var blocked = Deque<SubscribedPartition>()
+
+    init(_ context: QueueContext, _ agenda: SubscriptionAgenda) { (self.context, self.agenda) = (context, agenda) }
+
+    private var isFull: Bool { byteCount > context.settings.queueReadAheadBytes / 4 }
+
+    /// Finds the batch at or after `offset`. If the result is nil, the partition is served again later.
+    func batch(at offset: Int64, for partition: SubscribedPartition) -> IndexedBatch? {
+        context.charge(Steps.message)
+        if let batch = cached(partition.key, offset) { return batch }
+        if partition.isReading { return nil }
+        guard context.now >= partition.nextRead else {
+            agenda.wake(partition, at: partition.nextRead)
+            return nil
+        }
+        evict()
+        partition.isReading = true
+        let reader = context.replica.reader
+        let isInMemory = reader.locateInMemory(partition.key, at: offset).map(reader.isInMemory) ?? false
+        if isFull || !isInMemory && slowReads >= Self.maximumSlowReads {
+            blocked.append(partition)
+        } else {
+            read(from: offset, for: partition)
+        }
+        return cached(partition.key, offset)
+    }
+
+    private func slot(_ key: PartitionKey, _ offset: Int64) -> ChunkedArray<Entry>.Index {
+        entries.lowerBound { $0.key == key ? $0.batch.offsets.upperBound <= offset : $0.key < key }
+    }
+
+    private func cached(_ key: PartitionKey, _ offset: Int64) -> IndexedBatch? {
+        guard let entry = entries.element(at: slot(key, offset)), entry.key == key else { return nil }
+        return entry.batch.offsets.contains(offset) ? entry.batch : nil
+    }
+
+    private func read(from offset: Int64, for partition: SubscribedPartition) {
+        let reader = RangeReader(context.replica.reader, partition.key, from: offset, to: .max)
+        reader.needsOnlyRecords = true
+        slowReads += 1
+        // Retries are scattered, so only new messages are read ahead.
+        let maximumBytes = offset < partition.next ? 0 : min(128 << 10, context.settings.stepsPerTurn)
+        reader.next(maximumBytes: maximumBytes, maximumRanges: 64) { [self] stretch in
+            guard context.isOpen else { return }
+            var stored: [Stored] = []
+            guard let stretch, stretch.forEachBatch({ if $1.lastOffset >= offset { stored.append(($0, $1)) } }) else {
+                return finishRead([], for: partition)
+            }
+            let steps = stored.reduce(0) {
+                $0 + Steps.queue + Steps.copying($1.bytes.count) + Int(max($1.header.recordCount, 0))
+            }
+            let offsets = offset..<max(offset, stretch.nextOffset)
+            if steps <= context.settings.stepsPerTurn / 2, stored.allSatisfy({ $0.header.codec == .some(.none) }) {
+                context.charge(steps)
+                finishRead(Self.index(stored, offsets), for: partition)
+            } else if slowReads > Self.maximumSlowReads {
+                slowReads -= 1
+                blocked.append(partition)
+            } else {
+                context.replica.compute({ [stored] in Self.index(stored, offsets) }) { [self] batches in
+                    if context.isOpen { finishRead(batches, for: partition) }
+                }
+            }
+        }
+    }
+
+    /// Decodes batches until they take 1 MiB. `offsets` are those of the read.
+    private static func index(_ stored: [Stored], _ offsets: Range<Int64>) -> [IndexedBatch] {
+        var (batches, bytes, start) = ([IndexedBatch](), 0, offsets.lowerBound)
+        var stored = stored
+        if stored.isEmpty {
+            let gap = RecordBatch.empty(before: offsets.upperBound)
+            if case .success(let header) = Result(catching: { try RecordBatchHeader(gap) }) { stored = [(gap, header)] }
+        }
+        for (batch, header) in stored where bytes < 1 << 20 && header.lastOffset >= start {
+            if batches.isEmpty { start = min(start, header.baseOffset) }
+            batches.append(IndexedBatch(batch, header, offsets: start..<header.lastOffset + 1))
+            (bytes, start) = (bytes + batches[batches.count - 1].memoryBytes, header.lastOffset + 1)
+        }
+        return batches
+    }
+
+    /// Ends a read. `batches` is empty if the log entry is being repaired, or its batches were moved.
+    private func finishRead(_ batches: [IndexedBatch], for partition: SubscribedPartition) {
+        let (key, now) = (partition.key, context.now)
+        for batch in batches {
+            var slot = slot(key, batch.offsets.lowerBound)
+            while let old = entries.element(at: slot), old.key == key, old.batch.offsets.overlaps(batch.offsets) {
+                slot = entries.remove(at: slot)
+            }
+            entries.insert((key, batch), at: slot)
+            evictionOrder.append(((key, batch), now))
+            byteCount += batch.memoryBytes
+        }
+        if batches.isEmpty { partition.nextRead = now + .milliseconds(QueueContext.retryMilliseconds) }
+        slowReads -= 1
+        // A partition that has waited comes first.
+        if slowReads < Self.maximumSlowReads { blocked.popFirst().map(resume) }
+        resume(partition)
+    }
+
+    private func resume(_ partition: SubscribedPartition) {
+        partition.isReading = false
+        agenda.markDue(partition)
+    }
+
+    private func evict() {
+        let now = context.now
+        for _ in 0..<4_096 {
+            guard let (entry, time) = evictionOrder.first,
+                now - time >= (isFull ? Self.lifetime.lowerBound : Self.lifetime.upperBound)
+            else { return }
+            evictionOrder.removeFirst()
+            byteCount -= entry.batch.memoryBytes
+            let slot = slot(entry.key, entry.batch.offsets.lowerBound)
+            if entries.element(at: slot)?.batch === entry.batch { entries.remove(at: slot) }
+        }
+    }
+
+    func tick() {
+        evict()
+        guard !isFull, slowReads < Self.maximumSlowReads else { return }
+        for _ in 0..<min(blocked.count, 64) { resume(blocked.removeFirst()) }
+    }
+
+    func close() { (entries, evictionOrder, blocked) = (ChunkedArray(), [], []) }
+}

@@ -1,0 +1,154 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
+
+/// The leader's view of a subscription: the replicated state with all changes that this leader has made since.
+final class LeaderSubscription {
+    typealias Waiter = (take: WaitingTake, partitions: Set<UInt32>?)
+
+    let id: UInt64
+    let group: String
+    let topic: UInt32
+    let kind: Subscription.Kind
+    var settings: SubscriptionSettings
+    /// Partitions that have had work in this term.
+    var partitions: [UInt32: SubscribedPartition] = [:]
+    /// Number of messages in the phase `stored`. Takes wait until it is 0, because they must find their tokens.
+    var storedCount = 0
+    /// Partitions that may have messages to deliver, in the order of their turns.
+    var candidates = Deque<SubscribedPartition>()
+    /// Takes that have just arrived, and may repeat an earlier take.
+    var arrivals = Deque<Waiter>()
+    /// Takes that wait for a candidate, oldest first. The lists of takes may also have some that have ended.
+    var waiters = Deque<Waiter>()
+    /// Takes that can use none of the current candidates.
+    var unmatched = Deque<Waiter>()
+    /// Number of takes that have not ended.
+    var takeCount = 0
+    /// Time until which new records make their partitions candidates, even without a take; nil if they do not.
+    var watchesUntil: Instant?
+    /// Filter of the last take; nil before the first.
+    var filter: MessageFilter?
+    var nextWarning = Instant.zero
+    var isDue = false
+
+    init(_ stored: Subscription, _ broker: Broker) {
+        (id, group, topic, kind) = (stored.id, stored.group, stored.topic, stored.kind)
+        settings = SubscriptionSettings(group: group, kind, topics: [topic], broker)
+    }
+
+    func refreshSettings(_ broker: Broker) {
+        settings = SubscriptionSettings(group: group, kind, topics: [topic], broker)
+    }
+
+    /// Forgets the takes that have ended, if they are the majority.
+    func prune() {
+        guard arrivals.count + waiters.count + unmatched.count > 2 * takeCount + 16 else { return }
+        arrivals.removeAll(where: \.take.hasEnded)
+        waiters.removeAll(where: \.take.hasEnded)
+        unmatched.removeAll(where: \.take.hasEnded)
+    }
+
+    /// Breaks the reference cycles.
+    func close() { (partitions, candidates, arrivals, waiters, unmatched) = ([:], [], [], [], []) }
+}
+
+/// The leader's view of a subscription in one partition. Only `AttemptLedger` changes its attempts.
+final class SubscribedPartition {
+    let owner: LeaderSubscription
+    let key: PartitionKey
+    /// Number that no other partition has in this term.
+    let number: UInt64
+    var next: Int64
+    var attempts: AttemptTable
+    /// Offsets in the phase `ready`.
+    var ready = OffsetRanges()
+    /// Offsets in the phase `dead`.
+    var dead = OffsetRanges()
+    var counts = SubscriptionCounts()
+
+    /// Lower bounds of the due times of invisible and of locked messages.
+    var earliest = (due: Int64.max, lock: Int64.max)
+    /// Offset at which the search for due messages goes on; nil between two searches.
+    var scanOffset: Int64? = 0
+    var nextScan = Instant.zero
+    /// The dead messages before `offset` could not be moved, and wait until `time`.
+    var deadRetry: (offset: Int64, time: Instant)?
+
+    var isReading = false
+    var nextRead = Instant.zero
+    var isDue = false
+    var isCandidate = false
+    var wakeTime: Instant?
+
+    init(_ position: Subscription.Position, of owner: LeaderSubscription, number: UInt64) {
+        (self.owner, self.number) = (owner, number)
+        key = PartitionKey(topic: owner.topic, partition: position.partition)
+        (next, attempts) = (position.next, position.attempts)
+        owner.storedCount += attempts.messageCount
+    }
+}
+
+/// A take from its arrival until its answer is complete.
+final class WaitingTake {
+    let request: TakeRequest
+    let number: UInt64
+    let deadline: Instant
+    let demand: () -> Demand
+    var reply: SubscriptionReply<[TakenMessages]>?
+    var subscriptions: [LeaderSubscription] = []
+    /// Messages of an earlier take with this token that the answer still lacks; nil before they are looked up.
+    var repeats: Deque<(partition: SubscribedPartition, attempt: Attempt)>?
+    /// Number of messages that the answer may still get.
+    var room: Int
+    private(set) var byteCount = 0
+    private var answer: [TakenMessages] = []
+    /// Records that will be the next batch of the answer.
+    private var open: (batch: IndexedBatch, parts: [Range<Int>])?
+
+    init(_ request: TakeRequest, number: UInt64, deadline: Instant, demand: @escaping () -> Demand) {
+        (self.request, self.number, self.deadline, self.demand) = (request, number, deadline, demand)
+        room = min(max(request.maximumCount, 1), TakeRequest.maximumHeld)
+    }
+
+    var hasEnded: Bool { reply == nil }
+    var isEmpty: Bool { answer.isEmpty }
+
+    /// Adds up to `limit` records with consecutive offsets, as far as they fit. Returns their offsets.
+    func add(
+        _ batch: IndexedBatch, from first: Int, limit: Int, count: UInt32, of partition: SubscribedPartition
+    ) -> Range<Int64> {
+        let start = batch.offset(at: first)
+        let bytes = min(request.maximumBytes, TakeRequest.maximumAnswerBytes) - byteCount - RecordBatchHeader.size
+        let fitting = (0..<min(limit, room, batch.count - first)).lowerBound {
+            batch.offset(at: first + $0) == start + Int64($0) && batch.size(of: first..<first + $0 + 1) <= bytes
+        }
+        let part = first..<first + max(fitting, isEmpty ? 1 : 0)
+        let offsets = start..<start + Int64(part.count)
+        room = part.isEmpty ? 0 : room - part.count
+        if part.isEmpty { return offsets }
+        if open?.batch !== batch {
+            finishBatch()
+            open = (batch, [])
+            byteCount += RecordBatchHeader.size
+        }
+        if answer.last?.key != partition.key {
+            answer.append(TakenMessages(subscription: partition.owner.id, key: partition.key))
+        }
+        open?.parts.append(part)
+        answer[answer.count - 1].deliveries.set(Attempt(offsets, count: count))
+        byteCount += batch.size(of: part)
+        return offsets
+    }
+
+    private func finishBatch() {
+        if let (batch, parts) = open.take() { answer[answer.count - 1].batches.append(batch.excerpt(parts)) }
+    }
+
+    /// Removes and returns the answer.
+    func finish() -> [TakenMessages] {
+        finishBatch()
+        defer { (answer, subscriptions, repeats) = ([], [], nil) }
+        return answer
+    }
+}

@@ -1,0 +1,172 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+
+/// Names of the headers that a subscription adds to a dead letter. All values are texts. See KIP-1191.
+package enum DeadLetterHeader {
+    package static let topic = "__dlq.errors.topic"
+    package static let partition = "__dlq.errors.partition"
+    package static let offset = "__dlq.errors.offset"
+    package static let group = "__dlq.errors.group"
+    package static let deliveryCount = "__dlq.errors.delivery.count"
+    package static let reason = "__dlq.errors.message"
+    /// Timestamp of the original, in milliseconds since 1970.
+    package static let timestamp = "__dlq.errors.timestamp"
+    /// Number of the original's topic. A later topic with the same name has another number.
+    package static let topicNumber = "hf.topic"
+}
+
+/// Moves dead messages to `.DLQ.<group>`. One log entry both stores the copy and settles the original. A message that
+/// cannot be moved stays unsettled, and is tried again.
+final class SubscriptionDeadLetters {
+    private static let retryDelay = Duration.seconds(1)
+    private static let topicConfigs = [
+        ("cleanup.policy", "delete"), ("max.message.bytes", "\(32 << 20)"), ("message.timestamp.type", "LogAppendTime"),
+        ("retention.bytes", "-1"), ("retention.ms", "-1"),
+    ].map(ConfigEntry.init)
+
+    private let context: QueueContext
+    private let log: QueueLog
+    private let writer: MessageWriter
+    private let agenda: SubscriptionAgenda
+    private let ledger: AttemptLedger
+    private let cache: BatchCache
+    /// Topics whose creation is in the log and not applied yet.
+    private var creating: Set<String> = []
+
+    init(
+        _ context: QueueContext, _ log: QueueLog, _ writer: MessageWriter, _ agenda: SubscriptionAgenda,
+        _ ledger: AttemptLedger, _ cache: BatchCache
+    ) {
+        (self.context, self.log, self.writer) = (context, log, writer)
+        (self.agenda, self.ledger, self.cache) = (agenda, ledger, cache)
+    }
+
+    func serve(_ partition: SubscribedPartition) {
+        if partition.dead.isEmpty { return (partition.deadRetry, partition.counts.deadLetterProblem) = (nil, nil) }
+        if let retry = partition.deadRetry {
+            // A pass ends before the next one begins, so that refused messages cannot hide the later ones.
+            guard partition.dead.first(from: retry.offset) == nil else { return moveAll(of: partition) }
+            guard retry.time <= context.now else { return agenda.wake(partition, at: retry.time) }
+            partition.deadRetry = nil
+        }
+        moveAll(of: partition)
+    }
+
+    private func moveAll(of partition: SubscribedPartition) {
+        if context.areWritesBlocked { return postpone(before: .max, in: partition, "disks are low on space") }
+        guard let target = target(for: partition) else { return }
+        var moved = OffsetRanges()
+        while let offset = partition.dead.first(from: partition.deadRetry?.offset ?? 0) {
+            // Dead letters must not fill the log ahead of the clients' writes.
+            guard !context.replica.isCongested, context.leader.uncommittedBytes < context.leader.windowBytes + (4 << 20)
+            else {
+                agenda.wake(partition, at: context.now)
+                break
+            }
+            guard let batch = cache.batch(at: offset, for: partition) else { break }
+            if move(offset, in: batch, of: partition, to: target) { moved.insert(offset..<offset + 1) }
+            agenda.markDue(partition)
+            guard agenda.mayContinue else { break }
+        }
+        if moved.isEmpty { return }
+        log.whenStored { [self, moved] _ in if context.isOpen { finish(moved, of: partition) } }
+    }
+
+    /// Finds the dead-letter topic. If it is missing, begins to create it, and returns nil.
+    private func target(for partition: SubscribedPartition) -> PartitionKey? {
+        let name = Subscription.deadLetterTopic(ofGroup: partition.owner.group)
+        context.charge(Steps.request)
+        if let topic = context.broker.topicNumber(named: name) { return PartitionKey(topic: topic, partition: 0) }
+        agenda.wake(partition, at: context.now + .milliseconds(QueueContext.retryMilliseconds))
+        if creating.contains(name) { return nil }
+        let id = TopicID(high: context.environment.entropy.next() | 1, low: context.environment.entropy.next())
+        let command = Command.topics(.create(name: name, id: id, partitionCount: 1, configs: Self.topicConfigs))
+        if case .refused(let error) = context.broker.preview(command) {
+            postpone(before: .max, in: partition, "\(error)")
+            return nil
+        }
+        creating.insert(name)
+        log.propose(command) { [self] result in
+            creating.remove(name)
+            if case .success = result { agenda.markDue(partition) }
+        }
+        return nil
+    }
+
+    private func postpone(before offset: Int64, in partition: SubscribedPartition, _ problem: String) {
+        let time = context.now + Self.retryDelay + .microseconds(100 * partition.dead.count)
+        (partition.deadRetry, partition.counts.deadLetterProblem) = ((offset, time), problem)
+        agenda.wake(partition, at: time)
+        agenda.warn(partition.owner, "dead letters wait, because they cannot be stored: \(problem)")
+    }
+
+    /// Adds the copy of a message to the log. Returns false if there is nothing to copy, or the target refuses it.
+    private func move(
+        _ offset: Int64, in batch: IndexedBatch, of partition: SubscribedPartition, to target: PartitionKey
+    ) -> Bool {
+        let position = batch.position(from: offset)
+        guard var attempt = partition.attempts[offset]?.clamped(to: offset..<offset + 1) else {
+            fatalError("\(partition.key): dead offset \(offset) has no attempt")
+        }
+        guard batch.offset(at: position) == offset else {
+            // Compaction has removed the record.
+            ledger.settle(attempt.offsets, in: partition)
+            return false
+        }
+        let record = copy(position, of: batch, attempt, partition)
+        let (size, limit) = (RecordBatchHeader.size + record.sizeInBatch, context.settings.maximumProposalBytes)
+        context.charge(2 * Steps.queue + 4 * record.headers.count + Steps.copying(size))
+        let tooLarge = size > limit ? BrokerError.messageTooLarge(size: size, limit: limit) : nil
+        if let error = tooLarge ?? context.broker.refusal(of: record, at: target) {
+            postpone(before: offset + 1, in: partition, "\(error)")
+            return false
+        }
+        log.ensureCapacity(for: size)
+        log.append(record, id: nil, to: target)
+        log.update(partition) { step in
+            if step.moves.last?.targets != [target.topic] { step.moves.append(.init(targets: [target.topic])) }
+            step.moves[step.moves.count - 1].offsets.insert(attempt.offsets)
+        }
+        attempt.phase = .moving
+        ledger.set(attempt, in: partition)
+        return true
+    }
+
+    private func copy(
+        _ position: Int, of batch: IndexedBatch, _ attempt: Attempt, _ partition: SubscribedPartition
+    ) -> Record {
+        let (key, offset) = (partition.key, attempt.offsets.lowerBound)
+        var record = batch.record(at: position) ?? Record(
+            offset: offset, timestamp: batch.header.maxTimestamp, key: nil,
+            value: batch.excerpt([position..<position + 1]), headers: [.unreadableBatch])
+        let added = [
+            (DeadLetterHeader.topic, context.broker.name(ofTopic: key.topic) ?? ""),
+            (DeadLetterHeader.partition, String(key.partition)), (DeadLetterHeader.offset, String(offset)),
+            (DeadLetterHeader.group, partition.owner.group), (DeadLetterHeader.deliveryCount, String(attempt.count)),
+            (DeadLetterHeader.reason, attempt.mark == .rejected ? "rejected" : "delivery limit"),
+            (DeadLetterHeader.timestamp, String(record.timestamp)), (DeadLetterHeader.topicNumber, String(key.topic)),
+        ]
+        record.headers.removeAll { header in added.contains { $0.0 == header.name } }
+        record.headers += added.map { RecordHeader(name: $0, value: ByteSlice(utf8: $1)) }
+        record.timestamp = writer.arrivalTime
+        return record
+    }
+
+    /// Completes the moves of an applied entry. If the target was deleted meanwhile, the messages are still unsettled.
+    private func finish(_ moved: OffsetRanges, of partition: SubscribedPartition) {
+        guard let stored = context.broker.subscriptions[partition.owner.id]?[partition.key.partition] else { return }
+        for var attempt in moved.ranges.flatMap({ partition.attempts.parts(in: $0) }) where attempt.phase == .moving {
+            ledger.forget(attempt.offsets, in: partition)
+            var count = attempt.offsets.count
+            attempt.phase = .dead
+            for left in stored.attempts.parts(in: attempt.offsets) {
+                ledger.set(attempt.clamped(to: left.offsets), in: partition)
+                count -= left.offsets.count
+            }
+            context.environment.subscriptionEvents.deadLettered += count
+        }
+    }
+}

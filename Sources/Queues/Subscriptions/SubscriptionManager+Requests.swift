@@ -1,0 +1,163 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+
+extension SubscriptionManager {
+    // MARK: Consumers
+
+    /// Applies a consumer's word to the messages of `receipts`. `milliseconds` is the time until the next delivery, for
+    /// `release` and `renew`. The reply tells for each receipt whether it was valid. Accepting or rejecting a settled
+    /// message succeeds, so the call can be repeated.
+    package func settle(
+        _ receipts: [TakeReceipt], group: String, topic: UInt32, _ type: AckType, milliseconds: Int64,
+        _ reply: @escaping SubscriptionReply<[Bool]>
+    ) {
+        guard context.isOpen else { return reply(.failure(.notLeading)) }
+        context.charge(Steps.request + receipts.count)
+        let owner = find(group: group, topic: topic)
+        let results = receipts.map { receipt in
+            guard let owner, owner.id == receipt.subscription,
+                let partition = agenda.partition(receipt.partition, of: owner), 0..<partition.next ~= receipt.offset
+            else { return false }
+            return settle(receipt, in: partition, type, milliseconds)
+        }
+        log.whenStored { [context] isStored in
+            guard isStored else { return reply(.failure(.notLeading)) }
+            let isCurrent = owner.map { context.broker.subscriptions.has($0.id) } ?? false
+            reply(.success(results.map { $0 && isCurrent }))
+        }
+    }
+
+    private func settle(
+        _ receipt: TakeReceipt, in partition: SubscribedPartition, _ type: AckType, _ milliseconds: Int64
+    ) -> Bool {
+        let (offsets, isFinal) = (receipt.offset..<receipt.offset + 1, type == .accept || type == .reject)
+        guard var attempt = partition.attempts[receipt.offset]?.clamped(to: offsets), attempt.mark != .rejected else {
+            return isFinal
+        }
+        guard attempt.token == receipt.token, receipt.token != 0, attempt.phase != .locked else { return false }
+        if isFinal {
+            finish(attempt, in: partition, type)
+            return true
+        }
+        if attempt.phase == .moving || type == .renew && attempt.mark == .postponed { return false }
+        (attempt.phase, attempt.due) = (.invisible, ledger.dueTime(after: milliseconds))
+        if type == .release { attempt.mark = .postponed }
+        ledger.record(attempt, in: partition)
+        return true
+    }
+
+    /// Accepts or rejects messages. A rejection is logged at once, because its dead letter may have to wait.
+    private func finish(_ attempt: Attempt, in partition: SubscribedPartition, _ type: AckType) {
+        if type == .accept {
+            context.environment.subscriptionEvents.accepted += attempt.offsets.count
+            return ledger.settle(attempt.offsets, in: partition)
+        }
+        if attempt.phase == .moving { return }
+        var rejected = Attempt(attempt.offsets, count: attempt.count)
+        (rejected.mark, rejected.phase) = (.rejected, .dead)
+        ledger.record(rejected, in: partition)
+    }
+
+    /// Applies a session's words to records that it has locked: all, or none if it does not hold all. Returns whether
+    /// it has done so. The ranges must ascend. The client may learn of success only after `QueueManager.whenStored`.
+    package func acknowledge(
+        _ ranges: [(offsets: Range<Int64>, type: AckType)], group: String, at key: PartitionKey,
+        token: UInt64
+    ) -> Bool {
+        context.charge(Steps.request + ranges.count)
+        guard context.isOpen, let owner = find(group: group, topic: key.topic),
+            let partition = agenda.partition(key.partition, of: owner),
+            var start = context.broker.partition(key)?.logStartOffset
+        else { return false }
+        var held: [(Attempt, AckType)] = []
+        for (offsets, type) in ranges {
+            start = max(start, offsets.lowerBound)
+            while start < offsets.upperBound {
+                context.charge(2)
+                guard let attempt = partition.attempts[start]?.clamped(to: start..<offsets.upperBound),
+                    attempt.phase == .locked, attempt.token == token
+                else { return false }
+                held.append((attempt, type))
+                start = attempt.offsets.upperBound
+            }
+        }
+        for (var attempt, type) in held {
+            switch type {
+            case .accept, .reject: finish(attempt, in: partition, type)
+            case .release: ledger.expire(attempt, in: partition)
+            case .renew:
+                attempt.due = ledger.lockEnd(for: owner)
+                ledger.set(attempt, in: partition)
+            }
+        }
+        return true
+    }
+
+    // MARK: Operators
+
+    /// Makes a subscription unless it exists. If `start` is nil, the group's settings decide.
+    package func subscribe(
+        group: String, topic: UInt32, _ kind: Subscription.Kind, at start: SubscriptionStart? = nil,
+        _ reply: @escaping SubscriptionReply<Void>
+    ) {
+        guard context.isOpen, context.broker.subscriptions.id(group: group, topic: topic) == nil else {
+            return log.whenStored { reply($0 ? .success(()) : .failure(.notLeading)) }
+        }
+        starter.start(group: group, topic: topic, kind, at: start, resets: false, reply)
+    }
+
+    /// Lets a subscription begin again at `start`, or makes it. All its receipts and locks become invalid.
+    package func reset(
+        group: String, topic: UInt32, _ kind: Subscription.Kind, to start: SubscriptionStart,
+        _ reply: @escaping SubscriptionReply<Void>
+    ) {
+        starter.start(group: group, topic: topic, kind, at: start, resets: true, reply)
+    }
+
+    /// Delivers settled messages to the group again, with a new delivery count. The error is `offsetOutOfRange` if a
+    /// message is deleted, and `entryFull` if the partition has too many unsettled messages. Nothing is changed then.
+    package func redeliver(
+        _ offsets: [Int64], group: String, at key: PartitionKey, _ reply: @escaping SubscriptionReply<Void>
+    ) {
+        guard context.isOpen else { return reply(.failure(.notLeading)) }
+        guard let owner = find(group: group, topic: key.topic), let state = context.broker.partition(key),
+            let partition = agenda.partition(key.partition, of: owner)
+        else { return reply(.failure(.refused(.unknownPartition))) }
+        guard offsets.allSatisfy((state.logStartOffset..<state.endOffset).contains) else {
+            return reply(.failure(.refused(.offsetOutOfRange(logStart: state.logStartOffset, end: state.endOffset))))
+        }
+        if partition.attempts.messageCount >= ledger.partitionLimit { return reply(.failure(.refused(.entryFull))) }
+        for offset in offsets where offset < partition.next {
+            var attempt = Attempt(offset..<offset + 1, count: 0)
+            attempt.phase = .ready
+            // A message that is still unsettled comes again, or gets another dead letter.
+            if partition.attempts[offset]?.phase ?? .moving == .moving { ledger.record(attempt, in: partition) }
+        }
+        log.whenStored { [context] isStored in
+            guard isStored else { return reply(.failure(.notLeading)) }
+            reply(context.broker.subscriptions.has(owner.id) ? .success(()) : .failure(.refused(.entryFull)))
+        }
+    }
+
+    /// Counts the messages of a subscription in one partition, or in all if `partition` is nil.
+    package func counts(of stored: Subscription, partition: UInt32? = nil) -> SubscriptionCounts {
+        let (broker, owner, limit) = (context.broker, agenda.loaded[stored.id], ledger.partitionLimit)
+        var sum = SubscriptionCounts()
+        let count = UInt32(broker.partitionCount(ofTopic: stored.topic) ?? 0)
+        for number in partition.map({ min($0, count)..<min($0, count) + 1 }) ?? 0..<count {
+            guard let state = broker.partition(PartitionKey(topic: stored.topic, partition: number)) else { continue }
+            let view = owner?.partitions[number]
+            let unsettled = view?.attempts.messageCount ?? stored[number].attempts.messageCount
+            let counts = view?.counts ?? SubscriptionCounts()
+            sum.waiting += Int(max(state.endOffset - max(view?.next ?? stored[number].next, state.logStartOffset), 0))
+            sum.inFlight += unsettled - counts.retrying - counts.deadPending
+            sum.retrying += counts.retrying
+            sum.deadPending += counts.deadPending
+            sum.deleted += counts.deleted
+            sum.isAtLimit = sum.isAtLimit || unsettled >= limit
+            sum.deadLetterProblem = sum.deadLetterProblem ?? counts.deadLetterProblem
+        }
+        return sum
+    }
+}

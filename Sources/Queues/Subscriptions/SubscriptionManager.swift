@@ -1,0 +1,238 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Runs all subscriptions while this node leads. It checks no rights and no quotas.
+///
+/// Each reply waits for its log entry or for a read barrier. Only that to a take without messages does not.
+/// `Queues.docc/Subscriptions.md` explains the design.
+package final class SubscriptionManager {
+    private static let sweepInterval = Duration.milliseconds(100)
+    /// Number of subscriptions and partitions that one call of `sweep` visits.
+    private static let sweepSize = 1_024
+    /// Time after the last take for which a subscription follows the new records of its topic.
+    private static let watchTime = Duration.seconds(10)
+
+    let context: QueueContext
+    let log: QueueLog
+    let agenda: SubscriptionAgenda
+    let ledger: AttemptLedger
+    let starter: SubscriptionStarter
+    private let cache: BatchCache
+    private let dispatcher: TakeDispatcher
+    private let deadLetters: SubscriptionDeadLetters
+    /// Subscriptions with recent takes, by topic.
+    private var watchers: [UInt32: [LeaderSubscription]] = [:]
+    /// Partitions with new records, of which the watchers must learn. The partition `.max` stands for all.
+    private var changed = Deque<PartitionKey>()
+    private var isChanged: Set<PartitionKey> = []
+    /// Watchers that have not learned of a change yet.
+    private var notices = Deque<(watcher: LeaderSubscription, partition: UInt32)>()
+    /// Tokens of ended sessions, whose locks are not released yet.
+    private var endedSessions = Deque<UInt64>()
+    private var nextSweep = Instant.zero
+    /// Id up to which `sweep` has loaded all subscriptions.
+    private var sweptID: UInt64 = 0
+
+    init(_ context: QueueContext, _ log: QueueLog, _ writer: MessageWriter) {
+        (self.context, self.log, agenda) = (context, log, SubscriptionAgenda(context))
+        ledger = AttemptLedger(context, log, writer, agenda)
+        starter = SubscriptionStarter(context, log, writer, agenda)
+        cache = BatchCache(context, agenda)
+        dispatcher = TakeDispatcher(context, log, agenda, ledger, cache)
+        deadLetters = SubscriptionDeadLetters(context, log, writer, agenda, ledger, cache)
+    }
+
+    // MARK: Takes
+
+    /// Gives due messages first, then new ones. Waits if there are none; the answer is empty at the end of the wait.
+    /// The take replaces a waiting one with the same group and token. `demand` must not call the manager.
+    package func take(
+        _ request: TakeRequest, demand: @escaping () -> Demand, _ reply: @escaping SubscriptionReply<[TakenMessages]>
+    ) {
+        dispatcher.cancel(group: request.group, token: request.token)
+        guard context.isOpen else { return reply(.failure(.notLeading)) }
+        let (limit, sources) = (context.environment.subscriptionLimits.waitingTakes, request.sources)
+        guard dispatcher.waitingCount + sources.count <= limit else {
+            return reply(.failure(.refused(.tooMany("waiting consumers", limit: limit))))
+        }
+        context.charge(Steps.request + Steps.message * sources.count)
+        let take = dispatcher.add(request, demand: demand, reply)
+        // The first topic with messages answers, so the order varies.
+        let first = Int((take.number &* 0x9e37_79b9_7f4a_7c15) >> 33) % max(sources.count, 1)
+        for source in sources[first...] + sources[..<first] where !attach(take, to: source) {
+            starter.start(group: request.group, topic: source.topic, request.kind, at: nil, resets: false) { [self] in
+                if case .failure(let error) = $0 { return dispatcher.end(take, error: error) }
+                if context.isOpen, !take.hasEnded, !attach(take, to: source) { dispatcher.end(take) }
+            }
+        }
+    }
+
+    /// Lets a take wait at a subscription. Returns false if there is no such subscription.
+    private func attach(_ take: WaitingTake, to source: TakeRequest.Source) -> Bool {
+        guard let owner = find(group: take.request.group, topic: source.topic) else { return false }
+        owner.refreshSettings(context.broker)
+        owner.prune()
+        owner.takeCount += 1
+        owner.arrivals.append((take, source.partitions))
+        take.subscriptions.append(owner)
+        if owner.watchesUntil == nil {
+            watchers[owner.topic, default: []].append(owner)
+            notices.append((owner, .max))
+        }
+        owner.watchesUntil = take.deadline + Self.watchTime
+        agenda.markDue(owner)
+        let filter = take.request.filter ?? .all
+        if let other = owner.filter, other != filter {
+            let both = "'\(other.expression.prefix(200))' and '\(filter.expression.prefix(200))'"
+            agenda.warn(owner, "members have the filters \(both), so each skips messages that the other wants")
+        }
+        owner.filter = filter
+        return true
+    }
+
+    func find(group: String, topic: UInt32) -> LeaderSubscription? {
+        context.broker.subscriptions.id(group: group, topic: topic).flatMap(agenda.subscription)
+    }
+
+    /// Ends a waiting take with an empty answer.
+    package func cancel(group: String, token: UInt64) { dispatcher.cancel(group: group, token: token) }
+
+    /// Ends the waiting take of a session, and releases its locks. The token must not be used again.
+    package func endSession(group: String, token: UInt64) {
+        cancel(group: group, token: token)
+        if context.isOpen { endedSessions.append(token) }
+    }
+
+    // MARK: Events
+
+    var hasWork: Bool {
+        !agenda.duePartitions.isEmpty || !agenda.dueSubscriptions.isEmpty && dispatcher.hasRoom || !changed.isEmpty
+            || !notices.isEmpty || !endedSessions.isEmpty || starter.hasWork
+    }
+
+    func onApplied(_ changes: BrokerChanges) {
+        if watchers.isEmpty { return }
+        let keys = changes.changedPartitions ?? changes.changedTopics.map { PartitionKey(topic: $0, partition: .max) }
+        for key in keys where watchers[key.topic] != nil && isChanged.insert(key).inserted { changed.append(key) }
+    }
+
+    func serve() {
+        agenda.beginWork()
+        starter.serve()
+        while agenda.mayContinue, let token = endedSessions.popFirst() {
+            for holding in ledger.holdings(of: token) {
+                let locked = ledger.attempts(of: holding).filter { $0.phase == .locked }
+                for attempt in locked { ledger.expire(attempt, in: holding.partition) }
+            }
+        }
+        agenda.beginWork()
+        while agenda.mayContinue, notifyWatcher() {}
+        agenda.beginWork()
+        while agenda.mayContinue, let partition = agenda.duePartitions.popFirst() { maintain(partition) }
+        agenda.beginWork()
+        while agenda.mayContinue, dispatcher.hasRoom, let owner = agenda.dueSubscriptions.popFirst() {
+            owner.isDue = false
+            dispatcher.serve(owner)
+            context.charge(Steps.queue)
+        }
+    }
+
+    /// Does one step of telling the watchers of new records. Returns false if nothing is left.
+    private func notifyWatcher() -> Bool {
+        if let (watcher, number) = notices.popFirst() {
+            let count = UInt32(context.broker.partitionCount(ofTopic: watcher.topic) ?? 0)
+            let numbers = number == .max ? 0..<count : number..<number + 1
+            context.charge(2 + numbers.count)
+            for number in numbers { agenda.partition(number, of: watcher).map(agenda.offer) }
+            return true
+        }
+        guard let key = changed.popFirst() else { return false }
+        isChanged.remove(key)
+        for watcher in watchers[key.topic] ?? [] { notices.append((watcher, key.partition)) }
+        context.charge(2 + notices.count)
+        return true
+    }
+
+    private func maintain(_ partition: SubscribedPartition) {
+        partition.isDue = false
+        defer { context.charge(Steps.queue) }
+        guard context.broker.subscriptions.has(partition.owner.id),
+            let start = context.broker.partition(partition.key)?.logStartOffset
+        else { return ledger.drain(partition) }
+        guard ledger.dropDeleted(before: start, in: partition) else { return }
+        ledger.expireDue(in: partition)
+        deadLetters.serve(partition)
+        agenda.offer(partition)
+    }
+
+    func tick() {
+        dispatcher.tick()
+        guard context.isOpen else { return }
+        agenda.tick()
+        cache.tick()
+        guard context.now >= nextSweep else { return }
+        nextSweep = context.now + Self.sweepInterval
+        sweep()
+    }
+
+    /// Visits some subscriptions. This finds the work that no client causes: attempts of an earlier leader, deleted
+    /// records, and changes of clocks, settings and limits.
+    private func sweep() {
+        var visited = 0
+        while visited < Self.sweepSize / 2 {
+            let all = context.broker.subscriptions.all
+            guard let stored = all.element(at: all.lowerBound { $0.id <= sweptID }) else { break }
+            (sweptID, visited) = (stored.id, visited + 1 + stored.positions.count)
+            _ = agenda.subscription(stored.id)
+        }
+        var (unwatched, ended) = (Set<UInt32>(), [WaitingTake]())
+        for _ in 0..<agenda.rotation.count {
+            let owner = agenda.rotation.removeFirst()
+            let stored = context.broker.subscriptions[owner.id]
+            if let time = owner.watchesUntil, stored == nil || owner.takeCount == 0 && time <= context.now {
+                owner.watchesUntil = nil
+                unwatched.insert(owner.topic)
+            }
+            if let stored {
+                agenda.rotation.append(owner)
+                revisit(owner, stored)
+            } else {
+                ended += [owner.arrivals, owner.waiters, owner.unmatched].joined().map(\.take)
+                agenda.unload(owner)
+            }
+            visited += 1 + (stored?.positions.count ?? 16)
+            if visited >= Self.sweepSize { break }
+        }
+        for topic in unwatched.sorted() {
+            watchers[topic]?.removeAll { $0.watchesUntil == nil }
+            if watchers[topic]?.isEmpty == true { watchers[topic] = nil }
+        }
+        for take in ended { dispatcher.end(take) }
+    }
+
+    private func revisit(_ owner: LeaderSubscription, _ stored: Subscription) {
+        owner.refreshSettings(context.broker)
+        agenda.retryUnmatched(of: owner)
+        for position in stored.positions {
+            let key = PartitionKey(topic: owner.topic, partition: position.partition)
+            if !position.attempts.isEmpty || position.next < context.broker.partition(key)?.logStartOffset ?? 0 {
+                agenda.partition(key.partition, of: owner).map(agenda.markDue)
+            }
+        }
+    }
+
+    /// Forgets all state. The result tells the waiting clients that leadership has ended.
+    func close() -> () -> Void {
+        let (takes, starts) = (dispatcher.close().compactMap { $0.reply.take() }, starter.close())
+        agenda.close()
+        ledger.close()
+        cache.close()
+        (watchers, changed, notices, endedSessions) = ([:], [], [], [])
+        return {
+            for reply in takes { reply(.failure(.notLeading)) }
+            for reply in starts { reply(.failure(.notLeading)) }
+        }
+    }
+}

@@ -1,0 +1,158 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastRecords
+
+package enum SubscriptionError: Error, Equatable, Sendable {
+    /// Leadership has ended. The next leader may still apply the change.
+    case notLeading
+    /// The log or its index cannot be read now.
+    case unreadable
+    case refused(BrokerError)
+}
+
+package typealias SubscriptionReply<Value> = (Result<Value, SubscriptionError>) -> Void
+
+/// Request of a consumer for messages.
+package struct TakeRequest: Sendable {
+    package struct Source: Sendable {
+        package let topic: UInt32
+        /// Partitions that the consumer wants; nil for all.
+        package let partitions: Set<UInt32>?
+
+        package init(topic: UInt32, partitions: Set<UInt32>? = nil) {
+            (self.topic, self.partitions) = (topic, partitions)
+        }
+    }
+
+    /// Maximum number of messages that one token holds.
+    package static let maximumHeld = 16_384
+    package static let maximumAnswerBytes = 1 << 20
+
+    package let group: String
+    /// Topics to take from. One answer has the messages of one topic. Missing subscriptions are made.
+    package let sources: [Source]
+    /// Number of the request if it has an invisible time, or else of the consumer's session. It is not 0.
+    package let token: UInt64
+    /// Time for which the messages are hidden, in milliseconds. Nil locks them in the leader's memory instead.
+    package let invisibleTime: Int64?
+    package var maximumCount = 32
+    /// Maximum size of the answer, in bytes. Its first message may be larger.
+    package var maximumBytes = TakeRequest.maximumAnswerBytes
+    /// Longest wait for a message, in milliseconds.
+    package var waitMilliseconds: Int64 = 0
+    /// Filter for messages that were never delivered. The whole group skips those that do not match.
+    package var filter: MessageFilter?
+
+    package init(group: String, sources: [Source], token: UInt64, invisibleTime: Int64?) {
+        (self.group, self.sources, self.token, self.invisibleTime) = (group, sources, token, invisibleTime)
+    }
+
+    var kind: Subscription.Kind { invisibleTime == nil ? .kafka : .rocketMQ }
+}
+
+/// Whether the caller of a waiting take can use messages now.
+package enum Demand {
+    case ready
+    /// The caller has too many unsent bytes.
+    case paused
+    case gone
+}
+
+/// Messages of one partition in the answer to a take.
+package struct TakenMessages: Sendable {
+    package let subscription: UInt64
+    package let key: PartitionKey
+    /// Offsets of the messages, with their delivery counts from 1. Each offset has a record.
+    package var deliveries = AttemptTable()
+    /// Uncompressed record batches with exactly these records, in ascending order.
+    package var batches: [ByteSlice] = []
+}
+
+/// Proof that a request has taken a message. It stays valid until the message is delivered again.
+package struct TakeReceipt: Hashable, Sendable {
+    package let subscription: UInt64
+    package let partition: UInt32
+    package let offset: Int64
+    package let token: UInt64
+
+    package init(subscription: UInt64, partition: UInt32, offset: Int64, token: UInt64) {
+        (self.subscription, self.partition, self.offset, self.token) = (subscription, partition, offset, token)
+    }
+}
+
+/// A consumer's word on messages.
+package enum AckType: UInt8, Sendable, BinaryCodable {
+    case accept
+    /// The messages are delivered again: at once if they are locked, or else after a given time.
+    case release
+    /// The messages become dead letters.
+    case reject
+    /// The consumer keeps the messages for longer. This is refused after a `release`.
+    case renew
+}
+
+package struct SubscriptionLimits: Sendable {
+    package var subscriptions = 100_000
+    /// Maximum number of partitions in all subscriptions together.
+    package var partitions = 500_000
+    /// Maximum number of waiting takes. A take counts once for each of its topics.
+    package var waitingTakes = 100_000
+    /// Number of unsettled messages from which a partition delivers only retries.
+    package var unsettledOfPartition = 250_000
+    /// Number of unsettled messages of all subscriptions from which each partition may have only one. From half of
+    /// this number on, each may have 1,000. So one stalled group does not stop the others.
+    package var unsettled = 2_000_000
+
+    /// Maximum number of unsettled messages of a partition, while all subscriptions together have `total`.
+    func unsettledOfPartition(total: Int) -> Int {
+        min(unsettledOfPartition, total < unsettled / 2 ? .max : total < unsettled ? 1_000 : 1)
+    }
+}
+
+/// Numbers of messages that this node has handled as the leader, since its start.
+package struct SubscriptionEvents: Sendable {
+    package internal(set) var delivered = 0
+    package internal(set) var redelivered = 0
+    package internal(set) var accepted = 0
+    package internal(set) var filtered = 0
+    package internal(set) var deadLettered = 0
+    /// Offsets that retention or an operator has deleted before their group had settled them.
+    package internal(set) var deleted = 0
+}
+
+/// Numbers of a subscription's messages.
+package struct SubscriptionCounts: Equatable, Sendable {
+    /// Offsets that were never delivered.
+    package var waiting = 0
+    package var inFlight = 0
+    /// Messages that wait for another delivery.
+    package var retrying = 0
+    /// Messages that wait to be copied to the dead-letter topic.
+    package var deadPending = 0
+    /// Offsets that were deleted in this term before they were settled.
+    package var deleted = 0
+    /// Whether a partition has so many unsettled messages that it delivers only retries.
+    package var isAtLimit = false
+    /// Reason why dead letters cannot be stored now; nil if they can.
+    package var deadLetterProblem: String?
+
+    package init() {}
+}
+
+extension TakeReceipt: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(subscription, partition, offset, token) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (subscription, partition) = (try reader.read(), try reader.read())
+        (offset, token) = (try reader.read(), try reader.read())
+    }
+}
+
+extension TakenMessages: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(subscription, key, deliveries, batches) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (subscription, key) = (try reader.read(), try reader.read())
+        (deliveries, batches) = (try reader.read(), try reader.read())
+    }
+}
