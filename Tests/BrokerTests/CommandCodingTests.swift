@@ -144,14 +144,27 @@ struct CommandCodingTests {
         .accounts(.setPermission(Permission(user: "u", host: "/", configure: "c", write: "w", read: ""))),
         .accounts(.deletePermission(user: "u", host: "/")), .imports(.begin(number: 1, steps: 2, plan: ByteSlice([3]))),
         .imports(.advance(steps: 1, bytes: 2, failures: ["f"])), .imports(.setPolicies("/", [])),
+        .subscriptions(.start(group: "é", topic: 1, .rocketMQ, offsets: [2, nil], resets: true)),
+        .subscriptions(.delete(group: "g", topics: [1, 2])), .queues(.update(withSubscriptions)),
     ]
 
-    @Test(arguments: [2, 3, 4, 5, 6, 7, 8]) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
+    @Test(arguments: 2...9) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
         for released in try FormatFiles.samples("level-\(level)/commands", present: commands.map { $0.encode() }) {
             let command = try Command.decode(released)
             #expect(commands.contains(command) && command.encode() == released)
         }
     }
+
+    private static let withSubscriptions: QueueUpdate = {
+        var step = SubscriptionStep(subscription: 1, partition: 2, next: 3)
+        var attempt = Attempt(4..<6, count: 7, due: 8)
+        (attempt.token, attempt.mark, step.passed, step.moves) = (9, .postponed, 3..<6, delivery.steps[0].moves)
+        step.attempts.set(attempt)
+        step.settled.insert(1..<2)
+        var update = QueueUpdate(steps: [])
+        update.subscriptions = [step]
+        return update
+    }()
 
     private static let withSessions: QueueUpdate = {
         let kinds: [OperationOutcome.Kind] = [

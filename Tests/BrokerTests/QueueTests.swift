@@ -172,6 +172,8 @@ struct QueueTests {
             for offset in range { twin[offset] = count == 0 ? nil : count }
             #expect((0..<50).allSatisfy { table[$0]?.count == twin[$0] })
             #expect(table.ranges.count == twin.count { twin[$0.key - 1] != $0.value })
+            let found = table.parts(in: 10..<30).flatMap(\.offsets)
+            #expect(table.messageCount == twin.count && found == (10..<30).filter { twin[$0] != nil })
         }
     }
 

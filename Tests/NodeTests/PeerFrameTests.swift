@@ -12,7 +12,7 @@ import Testing
         #expect(Set(encoded.map { $0[0] }) == Set((0...UInt8.max).filter { PeerFrameKind(rawValue: $0) != nil }))
     }
 
-    @Test(arguments: [2, 3, 4, 5, 6, 7, 8]) func framesOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
+    @Test(arguments: 2...9) func framesOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
         for released in try FormatFiles.samples("level-\(level)/peer-frames", present: encoded) {
             #expect(encoded.contains(released), "kind \(released[0]) is written differently now")
             #expect(ByteSlice.joined(try PeerFrame.decode(released).frame.encode(group: GroupID(0))) == released)

@@ -238,7 +238,7 @@ def test_an_upgrade_keeps_the_configured_virtual_hosts(new_cluster):
     assert "level 8" in holdfast(cluster, "vhost", "set", "new", "--admin", cluster.leader().admin, code=1)
     restart("--amqp-vhosts=idle;old")
     cluster.change("upgrade")
-    wait_until(lambda: all(node.status()["level"] == 8 for node in cluster.nodes), SECONDS, "level 8")
+    wait_until(lambda: all(node.status()["level"] == 9 for node in cluster.nodes), SECONDS, "level 9")
     assert names() == ["idle", "old", "used"]
     holdfast(cluster, "vhost", "delete", "old", "--admin", cluster.leader().admin)
     restart("--amqp-vhosts=old")

@@ -57,7 +57,7 @@ def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(new_cluster):
         cluster.change("upgrade")
     roll(cluster.nodes[2:], NEW)
     cluster.change("upgrade")
-    wait_until(lambda: all(node.status()["level"] == 8 for node in cluster.nodes), 20, "level 8")
+    wait_until(lambda: all(node.status()["level"] == 9 for node in cluster.nodes), 20, "level 9")
     for node in cluster.nodes:
         with Client(node.amqp_port) as client:
             client.channel.queue_declare("jobs")
@@ -66,7 +66,7 @@ def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(new_cluster):
     late = cluster.nodes[0]
     restart(late, OLD)
     late.wait_gone(30)
-    assert "the cluster is at level 8, but this node supports only levels 1 to 2" in late.log_tail(3)
+    assert "the cluster is at level 9, but this node supports only levels 1 to 2" in late.log_tail(3)
     roll([late], NEW)
     finish_and_judge(cluster, writer)
     with Client(late.amqp_port) as client:
@@ -89,7 +89,7 @@ def test_a_cluster_of_level_4_takes_rocketmq_clients_after_its_upgrade(new_clust
             for response in (raw.route("orders"), raw.send("orders", b"too early")):
                 assert response.code != SUCCESS and "level 5" in response.remark
     cluster.change("upgrade")
-    wait_until(lambda: all(node.status()["level"] == 8 for node in cluster.nodes), 20, "level 8")
+    wait_until(lambda: all(node.status()["level"] == 9 for node in cluster.nodes), 20, "level 9")
     consumer = rocketmq.consumer(PACKAGES[0], cluster.nodes[0], "readers", "orders")
     rocketmq.producer(PACKAGES[1], cluster.nodes[1]).send("orders", "delayed", level=1)
     assert bodies(consumer.wait(1)) == ["delayed"]
