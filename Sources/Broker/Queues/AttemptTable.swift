@@ -15,7 +15,7 @@ package struct Attempt: Equatable, Sendable {
     package enum Phase: UInt8, Sendable {
         /// The leader has not examined the messages yet.
         case stored
-        /// The messages are not due.
+        /// The messages are not due. `due` is a time of the leader's monotonic clock.
         case invisible
         /// The session `token` holds the messages. `due` is a time of the leader's monotonic clock.
         case locked
@@ -31,6 +31,8 @@ package struct Attempt: Equatable, Sendable {
     package var count: UInt32
     package var mark = Mark.none
     package var phase = Phase.stored
+    /// Time from the logging of a subscription's attempt until `due`, in seconds, rounded up.
+    package var waitSeconds: UInt16 = 0
     /// Earliest time of the next attempt, in milliseconds since 1970; 0 for at once.
     package var due: Int64
     /// Number of the request that has taken the messages from a subscription; 0 for none.
@@ -52,7 +54,7 @@ package struct Attempt: Equatable, Sendable {
     /// Whether `next` begins where this range ends, and has the same values.
     fileprivate func isContinued(by next: Attempt) -> Bool {
         offsets.upperBound == next.offsets.lowerBound && count == next.count && due == next.due && token == next.token
-            && mark == next.mark && phase == next.phase
+            && mark == next.mark && phase == next.phase && waitSeconds == next.waitSeconds
     }
 }
 
@@ -127,12 +129,12 @@ extension AttemptTable: BinaryCodable {
     package func encode(into writer: inout ByteWriter) { encode(into: &writer, hasTokens: false) }
     package init(from reader: inout ByteReader) throws(DecodeError) { try self.init(from: &reader, hasTokens: false) }
 
-    /// Encodes the table. Only the tables of subscriptions have tokens and marks.
+    /// Encodes the table. Only the tables of subscriptions have tokens, marks and waits.
     func encode(into writer: inout ByteWriter, hasTokens: Bool) {
         writer.uint32(UInt32(ranges.count))
         for range in ranges {
             writer.write(range.offsets.lowerBound, range.offsets.upperBound, range.count, range.due)
-            if hasTokens { writer.write(range.token, range.mark) }
+            if hasTokens { writer.write(range.token, range.mark, range.waitSeconds) }
         }
     }
 
@@ -141,7 +143,10 @@ extension AttemptTable: BinaryCodable {
             let (start, end) = (try reader.int64(), try reader.int64())
             guard start >= ranges.last?.offsets.upperBound ?? 0, end > start else { throw .badValue("attempt", start) }
             var attempt = Attempt(start..<end, count: try reader.read(), due: try reader.read())
-            if hasTokens { (attempt.token, attempt.mark) = (try reader.read(), try reader.read()) }
+            if hasTokens {
+                (attempt.token, attempt.mark) = (try reader.read(), try reader.read())
+                attempt.waitSeconds = try reader.read()
+            }
             if ranges.last?.isContinued(by: attempt) == true { throw .badValue("attempt", start) }
             ranges.insert(attempt, at: ranges.endIndex)
             messageCount += attempt.offsets.count

@@ -35,16 +35,21 @@ final class AttemptLedger {
         return context.environment.subscriptionLimits.unsettledOfPartition(total: total)
     }
 
-    /// Monotonic time for locks, in milliseconds.
-    private var lockClock: Int64 { (context.now - Instant.zero).wholeMilliseconds }
+    /// Monotonic time, in milliseconds. The leader's view has its due times by this clock.
+    private var clock: Int64 { max((context.now - Instant.zero).wholeMilliseconds, 0) }
 
-    /// Time that decides whether a message is due, in milliseconds since 1970. One fast clock cannot advance it.
-    private var dueClock: Int64 { context.replica.clusterClock.agreedMilliseconds ?? 0 }
-
-    func lockEnd(for owner: LeaderSubscription) -> Int64 { lockClock + owner.settings.lockMilliseconds }
+    func lockEnd(for owner: LeaderSubscription) -> Int64 { clock + owner.settings.lockMilliseconds }
 
     func dueTime(after milliseconds: Int64) -> Int64 {
-        milliseconds > 0 ? writer.arrivalTime + min(milliseconds, SubscriptionSettings.maximumInvisibleTime) : 0
+        milliseconds > 0 ? clock + min(milliseconds, SubscriptionSettings.maximumInvisibleTime) : 0
+    }
+
+    /// Time until an attempt of an earlier leader is due, in milliseconds. One wrong clock cannot shorten it. If the
+    /// clocks disagree by hours, the wait at most begins again.
+    private func remainingWait(of stored: Attempt) -> Int64 {
+        let agreed = max(context.replica.clusterClock.agreedMilliseconds ?? 0, 0)
+        let whole = Duration.seconds(stored.waitSeconds).wholeMilliseconds
+        return min(max(stored.due, agreed) - agreed, whole)
     }
 
     // MARK: Tokens
@@ -116,8 +121,8 @@ final class AttemptLedger {
     }
 
     private func noteDueTime(of attempt: Attempt, in partition: SubscribedPartition) {
-        if attempt.phase == .invisible { partition.earliest.due = min(partition.earliest.due, attempt.due) }
-        if attempt.phase == .locked { partition.earliest.lock = min(partition.earliest.lock, attempt.due) }
+        guard attempt.phase == .invisible || attempt.phase == .locked else { return }
+        partition.earliest = min(partition.earliest, attempt.due)
     }
 
     // MARK: Logged changes
@@ -125,7 +130,11 @@ final class AttemptLedger {
     /// Replaces attempts, and raises `next` beyond them. A lock is logged as a delivery that is due at once.
     func record(_ attempt: Attempt, in partition: SubscribedPartition) {
         var logged = attempt
-        if attempt.phase == .locked { (logged.token, logged.due) = (0, 0) }
+        if attempt.phase == .locked { logged.token = 0 }
+        let wait = attempt.phase == .invisible ? max(attempt.due - clock, 0) : 0
+        // The reports of the other clocks may have come late, so this node's clock counts, too.
+        logged.due = wait > 0 ? max(writer.arrivalTime, context.wallMilliseconds) + wait : 0
+        logged.waitSeconds = UInt16(clamping: Duration.milliseconds(wait + 999).wholeSeconds)
         logged.phase = .stored
         update(partition, passing: attempt.offsets.upperBound) { step in
             step.attempts.set(logged)
@@ -182,23 +191,22 @@ final class AttemptLedger {
     /// This scans all attempts once the earliest time has passed. An index by time would slow down each
     /// acknowledgement. The pause between two scans grows with the table, up to half a second.
     func expireDue(in partition: SubscribedPartition) {
-        if partition.attempts.isEmpty { return (partition.earliest, partition.scanOffset) = ((.max, .max), nil) }
-        let (now, due, lock) = (context.now, max(dueClock, 0), max(lockClock, 0))
-        var wait: Int64 { min(partition.earliest.due - due, partition.earliest.lock - lock) }
+        if partition.attempts.isEmpty { return (partition.earliest, partition.scanOffset) = (.max, nil) }
+        let (now, clock) = (context.now, clock)
+        var wait: Int64 { partition.earliest - clock }
         if partition.scanOffset == nil, wait <= 0, now >= partition.nextScan {
-            (partition.earliest, partition.scanOffset) = ((.max, .max), 0)
+            (partition.earliest, partition.scanOffset) = (.max, 0)
         }
         while let offset = partition.scanOffset {
             let parts = partition.attempts.parts(in: offset..<Int64.max, limit: Self.rangesPerStep)
             context.charge(Steps.message + parts.count / 4)
             for var attempt in parts {
                 switch attempt.phase {
-                case .stored where attempt.due <= due, .invisible where attempt.due <= due,
-                    .locked where attempt.due <= lock:
+                case .invisible where attempt.due <= clock, .locked where attempt.due <= clock:
                     expire(attempt, in: partition)
                 case .stored:
-                    attempt.phase = .invisible
-                    set(attempt, in: partition)
+                    (attempt.phase, attempt.due) = (.invisible, clock + remainingWait(of: attempt))
+                    if attempt.due > clock { set(attempt, in: partition) } else { expire(attempt, in: partition) }
                 default: noteDueTime(of: attempt, in: partition)
                 }
             }

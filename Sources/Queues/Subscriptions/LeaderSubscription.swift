@@ -67,8 +67,8 @@ final class SubscribedPartition {
     var dead = OffsetRanges()
     var counts = SubscriptionCounts()
 
-    /// Lower bounds of the due times of invisible and of locked messages.
-    var earliest = (due: Int64.max, lock: Int64.max)
+    /// Lower bound of the due times of invisible and of locked messages.
+    var earliest = Int64.max
     /// Offset at which the search for due messages goes on; nil between two searches.
     var scanOffset: Int64? = 0
     var nextScan = Instant.zero
