@@ -3,7 +3,7 @@ import HoldfastCOpenSSL
 
 /// SHA hashes, and two functions that are based on them: HMAC (RFC 2104) and PBKDF2 (RFC 8018).
 package enum Digest: Sendable {
-    /// Only for HMAC, where a protocol demands it: SHA-1 does not resist collisions.
+    /// Only for HMAC and checksums, where a protocol demands it: SHA-1 does not resist collisions.
     case sha1
     case sha256
     case sha512

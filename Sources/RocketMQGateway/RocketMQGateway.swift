@@ -34,6 +34,7 @@ package final class RocketMQGateway: Gateway {
     package private(set) var spool: SpoolRequests?
     private(set) lazy var admin = Admin(self)
     private(set) lazy var authenticator = Authenticator(self)
+    package private(set) lazy var grpc = GRPCGateway(self)
 
     package init(_ hub: GatewayHub, settings: RocketMQSettings) {
         self.hub = hub
@@ -60,7 +61,9 @@ package final class RocketMQGateway: Gateway {
         RocketMQListener.allCases.flatMap { [$0.listener(needsLogin: false), $0.listener(needsLogin: true)] }
     }
 
-    package func makeSession(_ link: ClientLink) -> any ClientSession {
+    package func makeSession(_ link: ClientLink) -> any ClientSession { openSession(link) }
+
+    func openSession(_ link: ClientLink) -> RocketMQSession {
         // Routes need the node's lag, which only a connected proxy measures.
         if hasLevel { hub.proxy.connect() }
         openedSessions += 1
@@ -77,8 +80,12 @@ package final class RocketMQGateway: Gateway {
         consumers.committer.flushAll()
     }
 
+    package func onProxyConnected() {
+        consumers.clients.onProxyConnected()
+        grpc.consumers.onProxyConnected()
+    }
+
     package func onRoleChange() { consumers.onRoleChange() }
-    package func onProxyConnected() { consumers.clients.onProxyConnected() }
     package func onProxyClosed(_ session: ProxySession) { consumers.members.onProxyClosed(session) }
     package var hasWaitingReaders: Bool { consumers.pulls.weight > 0 }
     package func hasMembers(inGroup name: String) -> Bool { consumers.members.hasMembers(inGroup: name) }
@@ -89,6 +96,7 @@ package final class RocketMQGateway: Gateway {
 
     package func tick() {
         bodies.tick()
+        grpc.tick()
         consumers.tick(now: hub.now)
         transactions.producers.tick(now: hub.now)
         admin.cluster.tick(now: hub.now)
@@ -103,6 +111,7 @@ package final class RocketMQGateway: Gateway {
 
     package func abandon() {
         bodies.abandon()
+        grpc.consumers.abandon()
         consumers.abandon()
     }
 

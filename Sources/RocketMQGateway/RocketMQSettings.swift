@@ -33,6 +33,7 @@ package struct RocketMQSettings: Sendable {
     /// Number of bytes that a search by key reads at most.
     package var maximumSearchBytes = 256 << 20
     package var consumers = ConsumerSettings()
+    package var grpc = GRPCSettings()
     /// Delay of each level, from level 1 on; never empty. The default is RocketMQ's `messageDelayLevel`.
     package var delayLevels =
         [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200]

@@ -34,7 +34,7 @@ struct FuzzTarget: Sendable {
         segmentIndex, offsetIndex, snapshotFile, logRecovery, brokerCommand, brokerLog, brokerSnapshot,
         httpRequest,
         httpResponse, adminRequest, json, configuration, peerAuthentication, amqpFrames, amqpTable, amqpMethod,
-        amqpSession, queueSession, rocketMQFrame, rocketMQHeader, rocketMQSession, planted,
+        amqpSession, queueSession, rocketMQFrame, rocketMQHeader, rocketMQSession, protobuf, grpcCalls, planted,
     ]
 
     /// A defect on purpose, to test the fuzzer itself: with coverage as its guide, it finds this in seconds. The target

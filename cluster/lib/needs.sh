@@ -205,7 +205,7 @@ require_venv() {
     python3 -m venv --clear "$venv" || fail "python3 -m venv failed"
     "${pip[@]}" -r "$repository/cluster/lib/requirements.txt" >&2 \
         || fail "pip could not install the packages in cluster/lib/requirements.txt"
-    # Both RocketMQ clients are imported as `rocketmq`, so each gets a folder for PYTHONPATH: .venv/rocketmq/PACKAGE.
+    # All RocketMQ clients are imported as `rocketmq`, so each remoting client gets a folder for PYTHONPATH.
     for client in $(rocketmq_clients); do
         "${pip[@]}" --only-binary :all: --no-deps --target "$venv/rocketmq/${client%==*}" "$client" >&2 \
             || fail "pip could not install $client"

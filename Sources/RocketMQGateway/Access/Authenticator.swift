@@ -29,10 +29,11 @@ final class Authenticator {
 
     init(_ gateway: RocketMQGateway) { self.gateway = gateway }
 
-    /// Returns whether the request may be handled now. Otherwise this method has ended it.
-    func admit(_ request: Request) -> Bool {
+    /// Returns whether the request may be handled now. Otherwise this method has ended it. `headers` are those of a
+    /// gRPC call.
+    func admit(_ request: Request, headers: CallHeaders? = nil) -> Bool {
         let link = request.session.link
-        if link.client.listener.needsLogin { return admitSigned(request) }
+        if link.client.listener.needsLogin { return admitSigned(request, headers) }
         if gateway.settings.allowsRemoteGuests || link.client.isOnLoopback || !link.client.isAnonymous {
             request.session.needsNoSignature = true
             return true
@@ -43,24 +44,28 @@ final class Authenticator {
         return false
     }
 
-    private func admitSigned(_ request: Request) -> Bool {
+    private func admitSigned(_ request: Request, _ headers: CallHeaders?) -> Bool {
         let (session, fields) = (request.session, request.command.fields)
-        let link = session.link
-        guard !link.isLoginRefused, let name = fields["AccessKey"], (1...255).contains(name.count),
-            let signature = fields["Signature"]
+        let (link, credential) = (session.link, headers?.credential)
+        // The signature of a gRPC call covers only a date, so it can be replayed like a password.
+        guard headers == nil || link.client.listener.usesTLS || link.client.isOnLoopback else {
+            return refuse(request, "gRPC clients of other hosts must use TLS to log in")
+        }
+        guard !link.isLoginRefused, let name = credential?.user ?? fields["AccessKey"], (1...255).contains(name.count),
+            let signature = credential?.signature ?? fields["Signature"]
         else { return refuse(request, "this port needs requests that are signed with a valid access key") }
         let attempt = Attempt(host: link.client.host, user: name.text)
         let isProven = signers[session.number]?.secrets[attempt.user] != nil
         if !isProven, paused[attempt] != nil { return wait(request, attempt) }
         let secret = gateway.hub.broker.accessKey(of: attempt.user)
-        guard Self.isSignature(signature, of: request.command, secret: secret ?? Self.decoy), let secret else {
+        guard Self.isSignature(signature, of: request.command, headers, secret: secret ?? Self.decoy), let secret else {
             if paused[attempt] == nil {
                 paused[attempt] = []
                 pauseEnds.append((attempt, gateway.hub.now + Self.pause))
             }
             // An unknown name is not logged: it may be a secret in the wrong place.
             let user = secret == nil ? "unknown" : attempt.user
-            let kind = "\(request.command.code) from \(request.command.language.name)"
+            let kind = headers?[.path] ?? "\(request.command.code) from \(request.command.language.name)"
             gateway.onWarning?(
                 "a RocketMQ request has a wrong signature", [("host", attempt.host), ("user", user), ("request", kind)])
             return refuse(request, "the access key or the signature is wrong")
@@ -71,8 +76,14 @@ final class Authenticator {
         return true
     }
 
-    /// Checks an HMAC-SHA1 in base64. The comparison takes constant time.
-    private static func isSignature(_ signature: ByteSlice, of command: RemotingCommand, secret: ByteSlice) -> Bool {
+    /// Checks an HMAC-SHA1: in base64 for remoting, and hexadecimal for gRPC. The comparison takes constant time.
+    private static func isSignature(
+        _ signature: ByteSlice, of command: RemotingCommand, _ headers: CallHeaders?, secret: ByteSlice
+    ) -> Bool {
+        if let headers {
+            let expected = Digest.sha1.authenticate(ByteSlice(utf8: headers[.date]), key: secret)
+            return expected.upperHex.isEqualInConstantTime(to: signature)
+        }
         let matches = { (omitted: [ByteString]) in
             let expected = Digest.sha1.authenticate(command.signedContent(omitting: omitted), key: secret)
             return ByteSlice(utf8: Base64.encode(expected)).isEqualInConstantTime(to: signature)

@@ -134,7 +134,9 @@ final class ClientRegistry {
 
     // MARK: Registrations
 
-    private func register(_ heartbeat: Heartbeat, _ request: Request) throws(RocketMQError) {
+    func renew(_ session: RocketMQSession) { session.registration?.expiry = hub.now + settings.memberLifetime }
+
+    func register(_ heartbeat: Heartbeat, _ request: Request) throws(RocketMQError) {
         let session = request.session
         var groups: [String: Registration.Group] = [:]
         for var consumer in heartbeat.consumers {

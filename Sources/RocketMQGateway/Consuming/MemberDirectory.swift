@@ -47,7 +47,9 @@ final class MemberDirectory {
         }
         hub.proxy.serve(ListMembersCall.self) { [unowned self] call, _, respond in
             whenComplete { [unowned self] in
-                respond($0 ? .success(members(of: call.group).map(\.id)) : .failure(.notLeader))
+                // Pulling members would leave partitions to the others, which have a position of their own.
+                let pulling = members(of: call.group).filter { $0.consumer.kind != .pop }
+                respond($0 ? .success(pulling.map(\.id)) : .failure(.notLeader))
             }
         }
     }

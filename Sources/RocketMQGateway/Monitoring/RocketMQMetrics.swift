@@ -35,6 +35,7 @@ extension RocketMQGateway {
 
     package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
         page.gauge("holdfast_rocketmq_connections", "open RocketMQ connections to this node", listeners.connections)
+        grpc.report(to: &page, listeners: listeners)
         page.gauge("holdfast_rocketmq_pulls", "pulls that wait for their response", consumers.pulls.weight)
         page.gauge("holdfast_rocketmq_send_backs", "send-backs that are not stored yet", consumers.sendBacks.count)
         for (name, help, count) in [

@@ -36,6 +36,8 @@ struct SendDecoder: Sendable {
     let timestamp: Int64
     /// Number of the producer's session.
     let sender: UInt64
+    /// Whether a zlib body may have the gzip format instead. gRPC has one name for both.
+    var acceptsGzip = false
 
     /// Whether decoding does more than refer to the body, so that its time grows with the body's size.
     var readsBody: Bool { header.isBatch || header.systemFlags.codec != SystemFlags.Codec.none }
@@ -77,6 +79,8 @@ struct SendDecoder: Sendable {
             switch codec {
             case .none: return body
             // A copy frees the rest of the codec's buffer, which is much larger than a small body.
+            case .zlib where acceptsGzip && body.count > 2 && body.uint16(at: 0) == 0x1f8b:
+                return try Compression.decompress(body, .gzip, limit: limit).detached()
             case .zlib: return try Zlib.decompress(body, limit: limit).detached()
             case .lz4: return try Compression.decompress(body, .lz4, limit: limit).detached()
             case .zstd: return try Compression.decompress(body, .zstd, limit: limit).detached()

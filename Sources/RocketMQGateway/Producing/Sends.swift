@@ -13,8 +13,8 @@ struct SendState {
     let bornAddress: UInt32
     /// The last lookup of a topic. Its result holds for a moment, so that the sends behind it do not each wait as long.
     fileprivate var lookup: (topic: RocketMQTopic, creates: Bool, error: RocketMQError?, end: Instant)?
-    /// Result from the worker thread, with the body that it belongs to.
-    fileprivate var decoded: (body: ByteSlice, result: Result<DecodedSend, RocketMQError>)?
+    /// Result from the worker thread, with the frame that it belongs to.
+    fileprivate var decoded: (frame: ByteSlice, result: Result<DecodedSend, RocketMQError>)?
 
     init(clientHost: String) {
         bornAddress = MessageHost(ipv4: clientHost, port: 0).map { UInt32($0.address) } ?? 0
@@ -44,8 +44,9 @@ final class Sends {
 
     func endTurn() { (inlineBytes, recent, turnMilliseconds) = (0, nil, nil) }
 
-    func send(_ request: Request) throws(RocketMQError) {
-        let header = try SendRequest(request.command)
+    func send(_ request: Request) throws(RocketMQError) { try send(request, try SendRequest(request.command)) }
+
+    func send(_ request: Request, _ header: SendRequest) throws(RocketMQError) {
         let named = try RocketMQTopic(header.topic)
         try request.require(.write, named)
         let topic = gateway.consumers.sendBacks.destination(of: header, to: named)
@@ -70,7 +71,7 @@ final class Sends {
             throw .illegal("the topic is an AMQP queue, which takes no delayed or half messages")
         }
         let deadline = hub.now + gateway.settings.sendTimeout
-        let receipt = Receipt(responder: responder, target: key, count: send.records.count, bytes: send.bytes)
+        let receipt = SendReceipt(responder: responder, target: key, count: send.records.count, bytes: send.bytes)
         if send.isHalf {
             return try gateway.transactions.prepare(
                 send.records[0], header, to: key, of: responder.session, deadline: deadline, completion: receipt.send)
@@ -146,9 +147,9 @@ final class Sends {
     private func decode(
         _ request: Request, _ header: SendRequest, _ topic: RocketMQTopic, _ key: PartitionKey
     ) throws(RocketMQError) -> DecodedSend? {
-        let (session, body) = (request.session, request.command.body)
-        if let decoded = session.sending.decoded.take(), decoded.body.storage === body.storage,
-            decoded.body.lower == body.lower
+        let (session, frame, body) = (request.session, request.frame, request.command.body)
+        if let decoded = session.sending.decoded.take(), decoded.frame.storage === frame.storage,
+            decoded.frame.lower == frame.lower
         {
             return try decoded.result.get()
         }
@@ -157,7 +158,7 @@ final class Sends {
             retryCount: topic.group == nil ? 0 : header.reconsumeTimes)
         let decoder = SendDecoder(
             header: header, body: body, envelope: envelope, timestamp: timestamp(header.bornTimestamp, in: key),
-            sender: session.number)
+            sender: session.number, acceptsGzip: session.grpc != nil)
         guard decoder.readsBody else { return try decoder.decode().get() }
         if inlineBytes < Self.inlineBytesPerTurn {
             // A failed attempt costs time, too.
@@ -168,7 +169,7 @@ final class Sends {
             }
         }
         request.responder.finish()
-        session.link.hold(request.frame, during: { decoder.decode() }) { session.sending.decoded = (body, $0) }
+        session.link.hold(frame, during: { decoder.decode() }) { session.sending.decoded = (frame, $0) }
         return nil
     }
 
@@ -185,7 +186,7 @@ final class Sends {
 }
 
 /// Makes the response to a send when its outcome is known.
-private struct Receipt {
+private struct SendReceipt {
     let responder: Responder
     let target: PartitionKey
     /// Number of messages.

@@ -45,7 +45,7 @@ package final class SpoolRequests {
         return true
     }
 
-    private static var onlyProducers: RocketMQError {
+    static var onlyProducers: RocketMQError {
         RocketMQError(.noPermission, "this is a spool, and serves only producers; connect to the cluster")
     }
 }

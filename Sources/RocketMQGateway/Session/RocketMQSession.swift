@@ -16,6 +16,8 @@ final class RocketMQSession: ClientSession {
     let number: UInt64
     /// This node's address in messages and their ids. C++ clients connect to it for a send-back.
     let storeHost: MessageHost
+    /// The session that translates for a gRPC client; nil for a remoting client, and after the end.
+    var grpc: GRPCSession?
     /// Whether the client is admitted on a listener without logins.
     var needsNoSignature = false
     var sending: SendState
@@ -119,12 +121,14 @@ final class RocketMQSession: ClientSession {
     /// Bytes that wait for the socket.
     var unsentBytes: Int { pieceBytes + output.count + link.queuedBytes }
 
+    /// Whether the client has so little unread output that the node may send it a request.
+    var takesRequests: Bool {
+        link.isOpen && unsentBytes <= (link.hub.responseBudget > 0 ? link.hub.settings.maximumQueuedBytes : 0)
+    }
+
     /// Sends a oneway request to the client. Returns false and sends nothing if the client has too much unread output.
     @discardableResult func send(oneway code: RequestCode, fields: HeaderFields, body: ByteSlice = .empty) -> Bool {
-        let hub = link.hub
-        guard link.isOpen, unsentBytes <= (hub.responseBudget > 0 ? hub.settings.maximumQueuedBytes : 0) else {
-            return false
-        }
+        guard grpc == nil, takesRequests else { return false }
         lastOpaque &+= 1
         write(RemotingCommand(code, opaque: lastOpaque, isOneway: true, fields: fields, body: body))
         return true
@@ -132,6 +136,7 @@ final class RocketMQSession: ClientSession {
 
     func write(_ command: RemotingCommand) {
         guard link.isOpen else { return }
+        if let grpc { return grpc.translate(command) }
         if output.count == 0 { output.reserve(512) }
         command.encodeHead(into: &output)
         if command.body.count < Self.largeBodyBytes {
@@ -140,6 +145,14 @@ final class RocketMQSession: ClientSession {
             pieceBytes += output.count + command.body.count
             pieces += [.memory(output.finish()), .memory(command.body)]
         }
+        link.markDirty()
+    }
+
+    func write(_ output: CallOutput) {
+        guard link.isOpen else { return }
+        let frame = output.prefixedFrame
+        pieceBytes += frame.count
+        pieces.append(.memory(frame))
         link.markDirty()
     }
 

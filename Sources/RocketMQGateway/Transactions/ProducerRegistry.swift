@@ -44,6 +44,11 @@ final class ProducerRegistry {
         expiries[session.number, default: [:]][group] = hub.now + lifetime
     }
 
+    func renew(_ number: UInt64) {
+        let expiry = hub.now + lifetime
+        expiries[number] = expiries[number]?.mapValues { _ in expiry }
+    }
+
     func remove(_ number: UInt64, from group: String) {
         guard expiries[number]?.removeValue(forKey: group) != nil else { return }
         if expiries[number]?.isEmpty == true { expiries[number] = nil }

@@ -56,10 +56,14 @@ final class Transactions {
         // The producer does not know the outcome yet. The next check follows by itself.
         guard header.outcome == .commit || header.outcome == .rollback else { return request.respond() }
         let responder = try request.responder.holding(Self.endBytes + request.frame.count)
+        end(header, for: responder) { Self.respond($0, to: responder) }
+    }
+
+    func end(_ header: EndTransactionRequest, for responder: Responder, _ then: @escaping HalfMessages.EndCompletion) {
         let deadline = hub.now + Self.endTimeout
-        ends.add(request.session.link, outlivesLink: true) { [unowned hub] done in
+        ends.add(responder.session.link, outlivesLink: true) { [unowned hub] done in
             let finish: HalfMessages.EndCompletion = {
-                Self.respond($0, to: responder)
+                then($0)
                 done()
             }
             guard hub.now < deadline else { return finish(.failure(.timedOut)) }
@@ -70,7 +74,7 @@ final class Transactions {
         }
     }
 
-    private static func respond(_ result: Result<HalfMessageOutcome, OperationError>, to responder: Responder) {
+    static func respond(_ result: Result<HalfMessageOutcome, OperationError>, to responder: Responder) {
         switch result {
         case .success(.ended): responder.respond()
         // The producer's own end and its response to a check often both arrive.
@@ -109,6 +113,7 @@ final class Transactions {
         record.headers.append(RecordHeader(name: "TRANSACTION_CHECK_TIMES", value: ByteSlice(utf8: "\(check.count)")))
         var message = MessageEncoder(topic, check.position.key, session.storeHost).message(record)
         message.partition = Int32(check.target.partition)
+        if let grpc = session.grpc { return grpc.send(check, message) }
         var body = ByteWriter(capacity: message.encodedSize)
         message.encode(into: &body)
         let header = CheckTransactionRequest.with {

@@ -52,6 +52,13 @@ final class RocketMQClient: ClientConnection {
         return lastOpaque
     }
 
+    /// Takes the messages that a gRPC session has sent so far.
+    func takeMessages() throws -> [ProtobufMessage] {
+        var messages: [ByteSlice] = []
+        while let frame = try input.next() { messages += try CallOutput(frame: frame).messages() }
+        return try messages.map(ProtobufMessage.init)
+    }
+
     /// Takes those of the node's commands so far for which `isWanted` is true.
     func take(where isWanted: (RemotingCommand) -> Bool = { _ in true }) throws -> [RemotingCommand] {
         while let frame = try input.next() { received.append(try RemotingCommand(frame: frame)) }

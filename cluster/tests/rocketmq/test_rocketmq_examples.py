@@ -47,6 +47,12 @@ def test_the_examples_for_rocketmq_print_what_they_promise(cluster, scratch):
 
 
 @pytest.mark.slow
+def test_the_example_for_grpc_prints_what_it_promises(cluster, scratch):
+    [program] = examples("GRPCClients.md", "python")
+    run_python(program, cluster, {"HOME": str(scratch)})
+
+
+@pytest.mark.slow
 def test_the_examples_for_kafka_print_what_they_promise(cluster):
     producer, *consumers = examples("WhereMessagesGetLost.md", "python")
     assert len(consumers) == 2

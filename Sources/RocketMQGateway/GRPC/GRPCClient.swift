@@ -1,0 +1,149 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+/// Handles the calls with which a client starts, stays known and ends: routes, settings and heartbeats.
+struct GRPCClient {
+    /// Number of partitions of a topic that a route creates; the default of remoting producers.
+    private static let newPartitions = 4
+
+    let call: GRPCCall
+    let request: Request
+    let headers: CallHeaders
+
+    private var gateway: RocketMQGateway { call.gateway }
+
+    // MARK: Routes
+
+    func route(_ message: ProtobufMessage) throws {
+        let topic = try message.topic(1)
+        try request.require(.describe, topic)
+        let (call, topics, queue) = (call, gateway.topics, try Self.queue(0, of: message, endpoints: 2))
+        let finish = { (error: RocketMQError?) in
+            if topics.find(topic) == nil { return call.responder.fail(error ?? .unknown(topic)) }
+            call.respond { $0.bytes(2, queue) }
+        }
+        if topics.find(topic) != nil { return finish(nil) }
+        let creates = gateway.settings.autoCreateTopics && topic.group == nil && topic != .template && topic != .parked
+            && request.rights.allowCreating(topic: topic.storedName)
+        let lookUp = {
+            guard creates else { return topics.catchUp(deadline: call.leaderDeadline, completion: finish) }
+            topics.create(topic, partitions: Self.newPartitions, deadline: call.leaderDeadline) { finish($0.error) }
+        }
+        try call.hold(message)
+        if let spool = gateway.spool { spool.findTopic(topic.storedName, lookUp) } else { lookUp() }
+    }
+
+    func assignment(_ message: ProtobufMessage) throws {
+        try request.require(.read, try message.topic(1))
+        try request.require(.read, group: try message.group(2))
+        let queue = try Self.queue(-1, of: message, endpoints: 3)
+        call.respond { $0.message(2) { $0.bytes(1, queue) } }
+    }
+
+    /// Encodes the one `MessageQueue` that stands for all partitions: the node chooses among them. Its broker has the
+    /// client's own endpoints, so the client's list of nodes is its failover.
+    private static func queue(_ id: Int, of request: ProtobufMessage, endpoints: Int) throws -> ByteSlice {
+        guard try request.message(endpoints).has(2) else {
+            throw GRPCStatus(.illegalAccessPoint, "the request names no endpoints")
+        }
+        var queue = ProtobufWriter()
+        queue.bytes(1, request.bytes(1))
+        queue.integer(2, id)
+        queue.integer(3, 4)  // READ_WRITE
+        queue.message(4) {
+            $0.text(1, Routes.brokerName)
+            $0.bytes(3, request.bytes(endpoints))
+        }
+        for kind in GRPCMessage.Kind.allCases { queue.integer(5, kind.rawValue) }
+        return queue.finish()
+    }
+
+    // MARK: Settings
+
+    /// Handles one message of the stream Telemetry. A new stream replaces the connection's old one.
+    func exchangeSettings(_ command: ProtobufMessage) throws {
+        if call.session.telemetry?.stream != call.stream { call.session.endTelemetry() }
+        call.session.telemetry = (call.stream, headers)
+        guard command.has(2) else { return call.responder.respond() }
+        let own = try command.message(2)
+        var settings = ProtobufWriter()
+        settings.integer(1, own.integer(1))
+        switch own.integer(1) {
+        case 1: try configureProducer(own, &settings)
+        case 2, 3: try configureConsumer(try own.message(6), &settings)
+        default: throw GRPCStatus(.unrecognizedClientType, "only producers, push and simple consumers are supported")
+        }
+        call.respond { $0.bytes(2, settings.finish()) }
+    }
+
+    private func configureProducer(_ own: ProtobufMessage, _ settings: inout ProtobufWriter) throws {
+        for resource in try own.message(5).messages(1).prefix(ProducerRegistry.maximumGroupsPerSession) {
+            gateway.transactions.producers.add(request.session, to: try resource.text(2))
+        }
+        let attempts = try own.message(3).integer(1)
+        settings.message(3) { policy in
+            policy.integer(1, attempts > 0 ? attempts : 3)
+            policy.message(2) { backoff in
+                backoff.duration(1, .milliseconds(10))
+                backoff.duration(2, .seconds(1))
+                backoff.float(3, 2)
+            }
+        }
+        settings.message(5) { publishing in
+            publishing.integer(2, SendDecoder.maximumBodyBytes)
+            publishing.integer(3, 1)  // validate_message_type
+        }
+    }
+
+    private func configureConsumer(_ own: ProtobufMessage, _ settings: inout ProtobufWriter) throws {
+        let (group, entries) = (try own.group(1), try own.messages(2))
+        let topics = try entries.map { try $0.topic(1) }
+        try join(group, try zip(topics, entries).map { topic, entry in
+            let filter = try entry.message(2)
+            var subscription = HoldfastRocketMQWire.Subscription(topic: topic.name, expression: try filter.text(2))
+            if filter.integer(1) == 2 { subscription.expressionType = "SQL92" }
+            return subscription
+        })
+        let numbers = topics.compactMap { gateway.topics.find($0)?.number }
+        let rules = SubscriptionSettings(group: group, .rocketMQ, topics: numbers, gateway.hub.broker)
+        settings.message(3) { policy in
+            policy.integer(1, rules.deliveryLimit)
+            policy.message(3) { for delay in rules.retryDelays { $0.duration(1, .milliseconds(delay)) } }
+        }
+        settings.message(6) { subscription in
+            subscription.bytes(1, own.bytes(1))
+            subscription.integer(3, rules.isOrdered ? 1 : 0)
+            subscription.integer(4, 32)  // receive_batch_size
+            subscription.duration(5, .seconds(20))  // long_polling_timeout
+        }
+    }
+
+    // MARK: Membership
+
+    func heartbeat(_ message: ProtobufMessage) throws {
+        gateway.transactions.producers.renew(request.session.number)
+        gateway.consumers.clients.renew(request.session)
+        // A client that has changed its node sends its settings only minutes later.
+        if request.session.registration == nil, try !message.message(1).bytes(2).isEmpty {
+            try join(try message.group(1), [])
+        }
+        request.respond()
+    }
+
+    func terminate() {
+        gateway.transactions.producers.onEnd(request.session)
+        gateway.consumers.clients.onEnd(request.session)
+        request.respond()
+    }
+
+    /// Lists the client as a member, for operators and for the warning of different filters.
+    private func join(_ group: String, _ subscriptions: [HoldfastRocketMQWire.Subscription]) throws(RocketMQError) {
+        if gateway.spool != nil { throw SpoolRequests.onlyProducers }
+        try request.require(.read, group: group)
+        try ClientRegistry.check(clientID: headers[.clientID])
+        let consumer = Heartbeat.Consumer(group: group, kind: .pop, subscriptions: subscriptions)
+        try gateway.consumers.clients.register(Heartbeat(clientID: headers[.clientID], consumers: [consumer]), request)
+    }
+}

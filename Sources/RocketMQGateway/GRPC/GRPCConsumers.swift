@@ -1,0 +1,245 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// Handles the calls of simple and push consumers with `SubscriptionOperations`.
+final class GRPCConsumers {
+    /// Range of the time for which a call waits for messages. A group's first call needs time to subscribe.
+    private static let waits = Duration.milliseconds(200)...Duration.seconds(120)
+    /// Unread output of a connection from which it gets no messages, in bytes.
+    private static let maximumUnsentBytes = 32 << 20
+
+    let renewals: Renewals
+    private unowned let gateway: RocketMQGateway
+    private unowned let hub: GatewayHub
+    /// The newest waiting call of each token, with the end of its wait.
+    private var waiting: [UInt64: (call: GRPCCall, end: Instant)] = [:]
+    /// Calls whose wait a new leader has begun again, latest end first. This node ends them in time.
+    private var repeated: [(call: GRPCCall, end: Instant)] = []
+
+    init(_ gateway: RocketMQGateway) { (self.gateway, hub, renewals) = (gateway, gateway.hub, Renewals(gateway)) }
+
+    var waitingCount: Int { waiting.count }
+
+    /// Checks the client's rights, and returns the topic's number.
+    private func open(_ topic: RocketMQTopic, for group: String, _ call: GRPCCall) throws(RocketMQError) -> UInt32 {
+        try call.responder.require(.read, group: group)
+        try call.responder.require(.read, topic)
+        guard let number = gateway.topics.find(topic)?.number else { throw .unknown(topic) }
+        guard hub.broker.isQueue(topic: number) == false else {
+            throw RocketMQError(.noPermission, "topic \(topic.name) is an AMQP queue; only AMQP consumers can read it")
+        }
+        return number
+    }
+
+    private static func milliseconds(ofInvisibleTime time: Duration, minimum: Int64) throws(GRPCStatus) -> Int64 {
+        guard minimum...SubscriptionSettings.maximumInvisibleTime ~= time.millisecondsRoundedUp else {
+            throw GRPCStatus(.illegalInvisibleTime, "the invisible time must be between \(minimum) ms and 12 hours")
+        }
+        return time.millisecondsRoundedUp
+    }
+
+    // MARK: Receiving
+
+    func receive(_ call: GRPCCall, _ message: ProtobufMessage, clientID: String) throws {
+        let (group, topic) = (try message.group(1), try message.message(2).topic(1))
+        let (number, renews, attempt) = (try open(topic, for: group, call), message.integer(6) != 0, message.bytes(8))
+        guard message.integer(4) > 0 else { throw GRPCStatus(.badRequest, "the batch size must be at least 1") }
+        try requireRoom(call.session, renews: renews)
+        let time = renews ? gateway.settings.grpc.renewalTime : try message.duration(5)
+        let (token, mayRepeat) = (token(attempt, of: [clientID, group, topic.name]), !attempt.isEmpty)
+        var take = TakeRequest(
+            group: group, sources: [.init(topic: number)], token: token,
+            invisibleTime: try Self.milliseconds(ofInvisibleTime: time, minimum: 10))
+        take.maximumCount = min(Int(message.integer(4)), SubscriptionOperations.maximumMessages)
+        take.filter = try Self.filter(try message.message(3))
+        let wanted = min(message.has(7) ? try message.duration(7) : .hours(1), call.deadline - hub.now - .seconds(1))
+        let wait = min(max(wanted, Self.waits.lowerBound), Self.waits.upperBound)
+        take.waitMilliseconds = wait.wholeMilliseconds
+        try call.hold(message)
+        waiting[token] = (call, hub.now + wait)
+        call.onCancel = { [unowned self, id = ObjectIdentifier(call)] in
+            // A repeat with the same token may have replaced this call.
+            guard let newest = waiting[token]?.call, ObjectIdentifier(newest) == id else { return }
+            hub.subscriptions.cancel(group: group, token: token)
+        }
+        hub.subscriptions.take(take, deadline: call.leaderDeadline + wait) { [unowned self] result in
+            if waiting[token]?.call === call { waiting[token] = nil }
+            var receipts: [Receipt] = []
+            do {
+                let taken = try result.mapError { RocketMQError($0) }.get()
+                receipts = taken.flatMap { part in
+                    part.deliveries.ranges.flatMap(\.offsets).map { Receipt(part, offset: $0, token: token) }
+                }
+                if taken.isEmpty { return call.respond(GRPCStatus(.messageNotFound, "no new message")) { _ in } }
+                guard call.isOpen else { throw GRPCStatus(.unavailable, "the client has gone") }
+                _ = try open(topic, for: group, call)
+                try requireRoom(call.session, renews: renews)
+                try deliver(taken, of: topic, token: token, for: time, to: call)
+                if renews { renewals.add(receipts, group: group, topic: number, of: call.session) }
+            } catch {
+                call.fail(error)
+                if mayRepeat || receipts.isEmpty { return }
+                // Nobody has these receipts. If the release fails, the messages return after their invisible time.
+                let deadline = call.leaderDeadline
+                hub.subscriptions.settle(receipts, group: group, topic: number, .release, deadline: deadline) { _ in }
+            }
+        }
+    }
+
+    /// The same `attempt_id` of a client has the same token at every node, and so gets the same messages.
+    private func token(_ attempt: ByteSlice, of names: [String]) -> UInt64 {
+        let name = (names + [attempt.text]).joined(separator: "\n")
+        let bits = attempt.isEmpty ? hub.node.entropy.next() : Digest.sha256.hash(ByteSlice(utf8: name)).uint64(at: 0)
+        return max(bits >> 1, 1)
+    }
+
+    private static func filter(_ message: ProtobufMessage) throws -> MessageFilter {
+        let text = try message.text(2)
+        do { return try MessageFilter(message.integer(1) == 2 ? .sql92 : .tags, text) } catch {
+            throw GRPCStatus(.illegalFilter, error.description)
+        }
+    }
+
+    private func requireRoom(_ session: GRPCSession, renews: Bool) throws(GRPCStatus) {
+        guard session.base.unsentBytes <= (hub.responseBudget > 0 ? Self.maximumUnsentBytes : 64 << 10) else {
+            throw GRPCStatus(.tooManyRequests, "the client has not read its earlier responses")
+        }
+        guard !renews || renewals.hasRoom(for: session) else {
+            throw GRPCStatus(.tooManyRequests, "push consumers hold too many unacknowledged messages")
+        }
+    }
+
+    private func deliver(
+        _ taken: [TakenMessages], of topic: RocketMQTopic, token: UInt64, for time: Duration, to call: GRPCCall
+    ) throws(RocketMQError) {
+        var responses: [ByteSlice] = []
+        for part in taken {
+            let encoder = MessageEncoder(topic, part.key, call.session.base.storeHost)
+            for record in try Self.records(in: part.batches) {
+                let (message, receipt) = (encoder.message(record), Receipt(part, offset: record.offset, token: token))
+                let delivery = (receipt.handle, Int(part.deliveries[record.offset]?.count ?? 1), time)
+                responses.append(ProtobufWriter.encode { response in
+                    let digest = Digest.sha1.hash(message.body)
+                    response.message(2) { message.encode(into: &$0, digest: digest, delivery: delivery) }
+                })
+            }
+        }
+        let (bytes, link) = (responses.reduce(0) { $0 + $1.count }, call.session.link)
+        gateway.traffic.countOut(Int64(responses.count), bytes: bytes, topic: taken[0].key.topic)
+        if link.hasFetchQuota { _ = link.chargeFetch(bytes) }
+        let timestamp = ProtobufWriter.encode { $0.duration(3, .milliseconds(hub.proxy.leaderMilliseconds)) }
+        call.respond(more: responses + [timestamp]) { _ in }
+    }
+
+    private static func records(in batches: [ByteSlice]) throws(RocketMQError) -> [Record] {
+        var all: [Record] = []
+        do {
+            for batch in batches {
+                let header = try RecordBatchHeader(batch)
+                var records = RecordIterator(header: header, body: batch.dropFirst(RecordBatchHeader.size))
+                while let record = try RecordCursor.read(&records) { all.append(record) }
+            }
+        } catch {
+            throw RocketMQError(.systemError, "the leader's records cannot be decoded: \(error)")
+        }
+        return all
+    }
+
+    // MARK: Settling
+
+    func acknowledge(_ call: GRPCCall, _ message: ProtobufMessage) throws {
+        let entries = try message.messages(3).map { (id: try $0.text(1), handle: try $0.text(2)) }
+        guard (1...SubscriptionOperations.maximumMessages).contains(entries.count) else {
+            throw GRPCStatus(.badRequest, "a call must have 1 to \(SubscriptionOperations.maximumMessages) receipts")
+        }
+        try settle(entries.map(\.handle), .accept, call, message) { results in
+            let isUniform = results.allSatisfy { $0 == results[0] }
+            call.respond(isUniform ? results[0] : GRPCStatus(.multipleResults, "some receipts are invalid")) { writer in
+                for (entry, result) in zip(entries, results) {
+                    writer.message(2) {
+                        $0.text(1, entry.id)
+                        $0.text(2, entry.handle)
+                        $0.message(3, result.encode)
+                    }
+                }
+            }
+        }
+    }
+
+    func postpone(_ call: GRPCCall, _ message: ProtobufMessage) throws {
+        let handle = try message.text(3)
+        // Python stores whatever receipt comes, also with an error.
+        call.addFields = { writer, _ in writer.text(2, handle) }
+        let time = try Self.milliseconds(ofInvisibleTime: try message.duration(4), minimum: 0)
+        try settle([handle], .release, milliseconds: time, call, message) { call.respond($0[0]) { $0.text(2, handle) } }
+    }
+
+    func reject(_ call: GRPCCall, _ message: ProtobufMessage) throws {
+        try settle([try message.text(3)], .reject, call, message) { call.respond($0[0]) { _ in } }
+    }
+
+    /// `respond` gets one result for each handle, unless the whole call fails.
+    private func settle(
+        _ handles: [String], _ disposition: Disposition, milliseconds: Int64 = 0, _ call: GRPCCall,
+        _ message: ProtobufMessage, _ respond: @escaping ([GRPCStatus]) -> Void
+    ) throws {
+        let (group, receipts) = (try message.group(1), handles.map(Receipt.init(handle:)))
+        let topic = try open(try message.topic(2), for: group, call)
+        try call.hold(message)
+        renewals.remove(receipts, of: call.session)
+        hub.subscriptions.settle(
+            receipts, group: group, topic: topic, disposition, milliseconds: milliseconds, deadline: call.leaderDeadline
+        ) { result in
+            let invalid = GRPCStatus(.invalidReceipt, "the receipt is not that of the message's newest delivery")
+            do { respond(try result.mapError { RocketMQError($0) }.get().map { $0 ? .ok : invalid }) } catch {
+                call.fail(error)
+            }
+        }
+    }
+
+    // MARK: Events
+
+    func onProxyConnected() {
+        // The new leader needs a moment to find the messages that the old one has given to a token.
+        let earliest = hub.now + .milliseconds(500)
+        repeated = waiting.sorted { ($0.value.end, $0.key) > ($1.value.end, $1.key) }
+            .map { ($0.value.call, max($0.value.end, earliest)) }
+    }
+
+    func tick() {
+        renewals.tick()
+        for _ in 0..<min(repeated.count, 1024) where repeated[repeated.count - 1].end <= hub.now {
+            repeated.removeLast().call.onCancel.take()?()
+        }
+    }
+
+    func abandon() {
+        (waiting, repeated) = ([:], [])
+        renewals.abandon()
+    }
+}
+
+extension Receipt {
+    fileprivate init(_ part: TakenMessages, offset: Int64, token: UInt64) {
+        self.init(subscription: part.subscription, partition: part.key.partition, offset: offset, token: token)
+    }
+
+    /// A malformed handle becomes a receipt that is never valid.
+    fileprivate init(handle: String) {
+        let parts = handle.utf8.prefix(96).split(separator: UInt8(ascii: "-")).compactMap { UInt64(Substring($0)) }
+        guard parts.count == 4, let partition = UInt32(exactly: parts[1]), let offset = Int64(exactly: parts[2]) else {
+            self.init(subscription: 0, partition: 0, offset: -1, token: 0)
+            return
+        }
+        self.init(subscription: parts[0], partition: partition, offset: offset, token: parts[3])
+    }
+
+    fileprivate var handle: String { "\(subscription)-\(partition)-\(offset)-\(token)" }
+}

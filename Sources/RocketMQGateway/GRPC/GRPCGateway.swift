@@ -1,0 +1,60 @@
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastRocketMQWire
+
+package struct GRPCSettings: Sendable {
+    /// Time without a leader after which the node closes its connections. Only then do clients try another node.
+    package var maximumTimeWithoutLeader = Duration.seconds(5)
+    /// Invisible time of a push consumer's messages, from their delivery and from each renewal.
+    package var renewalTime = Duration.seconds(30)
+    package var renewalInterval = Duration.seconds(10)
+    /// Time without a call after which a connection's messages are no longer renewed. Heartbeats come every 10 s.
+    package var maximumSilence = Duration.seconds(30)
+    /// Time after a delivery at which its renewals end.
+    package var maximumRenewalAge = Duration.hours(6)
+}
+
+/// Opens the sessions of RocketMQ's gRPC clients, whose frames are `CallInput` and `CallOutput`. It is a part of
+/// `RocketMQGateway`, and gets its events from there.
+package final class GRPCGateway: Gateway {
+    private unowned let gateway: RocketMQGateway
+    /// Open sessions by their numbers.
+    var sessions: [UInt64: GRPCSession] = [:]
+    var callCount: UInt64 = 0
+    var malformedCount: UInt64 = 0
+    let consumers: GRPCConsumers
+
+    init(_ gateway: RocketMQGateway) { (self.gateway, consumers) = (gateway, GRPCConsumers(gateway)) }
+
+    package var descriptor: GatewayDescriptor {
+        GatewayDescriptor(
+            name: "rocketmq", displayName: "RocketMQ", framing: .lengthPrefixed(maximum: CallInput.maximumMessageBytes),
+            maximumLoginFrame: gateway.descriptor.maximumLoginFrame)
+    }
+
+    package var protocolID: ProtocolID { .rocketMQ }
+    package var listeners: [ClientListener] { gateway.listeners }
+
+    /// Whether the transport may accept a connection. A client that is refused tries its next address.
+    package var acceptsClients: Bool { gateway.hub.timeWithoutLeader < gateway.settings.grpc.maximumTimeWithoutLeader }
+
+    package func makeSession(_ link: ClientLink) -> any ClientSession {
+        let session = GRPCSession(gateway.openSession(link))
+        sessions[session.base.number] = session
+        return session
+    }
+
+    package func tick() {
+        consumers.tick()
+        if acceptsClients { return }
+        for number in sessions.keys.sorted() { sessions[number]?.link.close(reason: "this node has no leader") }
+    }
+
+    package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
+        page.gauge("holdfast_rocketmq_grpc_connections", "open connections of gRPC clients", sessions.count)
+        page.gauge("holdfast_rocketmq_grpc_receives", "calls that wait for messages", consumers.waitingCount)
+        page.gauge("holdfast_rocketmq_grpc_renewing", "messages that push consumers hold", consumers.renewals.count)
+        page.counter("holdfast_rocketmq_grpc_calls_total", "calls of gRPC clients", callCount)
+        page.counter("holdfast_rocketmq_grpc_malformed_total", "calls with malformed protobuf", malformedCount)
+    }
+}

@@ -1,0 +1,90 @@
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastQueues
+
+/// Keeps the messages of this node's push consumers invisible while they work on them. The renewals of a message end
+/// when its consumer decides, disconnects or falls silent, and when the leader refuses one.
+final class Renewals {
+    /// The undecided messages of one response.
+    private struct Delivery {
+        let session: GRPCSession
+        let group: String
+        let topic: UInt32
+        let end: Instant
+        var receipts: Set<Receipt>
+        var due: Instant
+    }
+
+    /// Number of messages from which only connections with few get more.
+    private static let crowdedCount = 100_000
+    /// Work of one tick. A message counts 1, and a call to the leader 8.
+    private static let workPerTick = 8192
+
+    /// Number of messages.
+    private(set) var count = 0
+    private unowned let hub: GatewayHub
+    private let settings: GRPCSettings
+    private var deliveries: [UInt64: Delivery] = [:]
+    /// Tokens by the time of their next renewal. An entry is stale unless its delivery has this time.
+    private var order = Deque<(token: UInt64, due: Instant)>()
+
+    init(_ gateway: RocketMQGateway) { (hub, settings) = (gateway.hub, gateway.settings.grpc) }
+
+    /// Clients keep 1,024 messages by default.
+    func hasRoom(for session: GRPCSession) -> Bool {
+        count < 4 * Self.crowdedCount && session.renewalCount < (count < Self.crowdedCount ? 32_768 : 32)
+    }
+
+    /// Adds the messages of one token, or replaces them.
+    func add(_ receipts: [Receipt], group: String, topic: UInt32, of session: GRPCSession) {
+        guard let token = receipts.first?.token else { return }
+        if let old = deliveries[token] { remove(Array(old.receipts), of: old.session) }
+        let new = Delivery(
+            session: session, group: group, topic: topic, end: hub.now + settings.maximumRenewalAge,
+            receipts: Set(receipts), due: hub.now + settings.renewalInterval)
+        deliveries[token] = new
+        order.append((token, new.due))
+        count += new.receipts.count
+        session.renewalCount += new.receipts.count
+    }
+
+    func remove(_ receipts: [Receipt], of session: GRPCSession) {
+        for receipt in receipts where deliveries[receipt.token]?.session === session {
+            guard deliveries[receipt.token]?.receipts.remove(receipt) != nil else { continue }
+            if deliveries[receipt.token]?.receipts.isEmpty == true { deliveries[receipt.token] = nil }
+            count -= 1
+            session.renewalCount -= 1
+        }
+    }
+
+    func tick() {
+        let (now, next) = (hub.now, hub.now + settings.renewalInterval)
+        var work = 0
+        while work < Self.workPerTick, let (token, due) = order.first, due <= now {
+            order.removeFirst()
+            work += 1
+            guard let delivery = deliveries[token], delivery.due == due else { continue }
+            let receipts = delivery.receipts.sorted { ($0.partition, $0.offset) < ($1.partition, $1.offset) }
+            let session = delivery.session
+            work += 8 + receipts.count
+            // A quota keeps the node from reading the client's heartbeats.
+            let isAlive = session.link.isMuted || now - session.lastCall < settings.maximumSilence
+            guard session.link.isOpen, isAlive, now < delivery.end else {
+                remove(receipts, of: session)
+                continue
+            }
+            deliveries[token]?.due = next
+            order.append((token, next))
+            hub.subscriptions.settle(
+                receipts, group: delivery.group, topic: delivery.topic, .renew,
+                milliseconds: settings.renewalTime.wholeMilliseconds, deadline: next
+            ) { [unowned self] result in
+                // After a failure, the next renewal is still in time.
+                guard case .success(let areValid) = result else { return }
+                remove(zip(receipts, areValid).filter { !$1 }.map(\.0), of: session)
+            }
+        }
+    }
+
+    func abandon() { deliveries = [:] }
+}
