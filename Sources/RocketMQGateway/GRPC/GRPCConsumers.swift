@@ -71,11 +71,11 @@ final class GRPCConsumers {
         }
         hub.subscriptions.take(take, deadline: call.leaderDeadline + wait) { [unowned self] result in
             if waiting[token]?.call === call { waiting[token] = nil }
-            var receipts: [Receipt] = []
+            var receipts: [TakeReceipt] = []
             do {
                 let taken = try result.mapError { RocketMQError($0) }.get()
                 receipts = taken.flatMap { part in
-                    part.deliveries.ranges.flatMap(\.offsets).map { Receipt(part, offset: $0, token: token) }
+                    part.deliveries.ranges.flatMap(\.offsets).map { TakeReceipt(part, offset: $0, token: token) }
                 }
                 if taken.isEmpty { return call.respond(GRPCStatus(.messageNotFound, "no new message")) { _ in } }
                 guard call.isOpen else { throw GRPCStatus(.unavailable, "the client has gone") }
@@ -123,7 +123,8 @@ final class GRPCConsumers {
         for part in taken {
             let encoder = MessageEncoder(topic, part.key, call.session.base.storeHost)
             for record in try Self.records(in: part.batches) {
-                let (message, receipt) = (encoder.message(record), Receipt(part, offset: record.offset, token: token))
+                let message = encoder.message(record)
+                let receipt = TakeReceipt(part, offset: record.offset, token: token)
                 let delivery = (receipt.handle, Int(part.deliveries[record.offset]?.count ?? 1), time)
                 responses.append(ProtobufWriter.encode { response in
                     let digest = Digest.sha1.hash(message.body)
@@ -190,7 +191,7 @@ final class GRPCConsumers {
         _ handles: [String], _ disposition: Disposition, milliseconds: Int64 = 0, _ call: GRPCCall,
         _ message: ProtobufMessage, _ respond: @escaping ([GRPCStatus]) -> Void
     ) throws {
-        let (group, receipts) = (try message.group(1), handles.map(Receipt.init(handle:)))
+        let (group, receipts) = (try message.group(1), handles.map(TakeReceipt.init(handle:)))
         let topic = try open(try message.topic(2), for: group, call)
         try call.hold(message)
         renewals.remove(receipts, of: call.session)
@@ -226,7 +227,7 @@ final class GRPCConsumers {
     }
 }
 
-extension Receipt {
+extension TakeReceipt {
     fileprivate init(_ part: TakenMessages, offset: Int64, token: UInt64) {
         self.init(subscription: part.subscription, partition: part.key.partition, offset: offset, token: token)
     }

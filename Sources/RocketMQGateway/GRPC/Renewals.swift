@@ -11,7 +11,7 @@ final class Renewals {
         let group: String
         let topic: UInt32
         let end: Instant
-        var receipts: Set<Receipt>
+        var receipts: Set<TakeReceipt>
         var due: Instant
     }
 
@@ -36,7 +36,7 @@ final class Renewals {
     }
 
     /// Adds the messages of one token, or replaces them.
-    func add(_ receipts: [Receipt], group: String, topic: UInt32, of session: GRPCSession) {
+    func add(_ receipts: [TakeReceipt], group: String, topic: UInt32, of session: GRPCSession) {
         guard let token = receipts.first?.token else { return }
         if let old = deliveries[token] { remove(Array(old.receipts), of: old.session) }
         let new = Delivery(
@@ -48,7 +48,7 @@ final class Renewals {
         session.renewalCount += new.receipts.count
     }
 
-    func remove(_ receipts: [Receipt], of session: GRPCSession) {
+    func remove(_ receipts: [TakeReceipt], of session: GRPCSession) {
         for receipt in receipts where deliveries[receipt.token]?.session === session {
             guard deliveries[receipt.token]?.receipts.remove(receipt) != nil else { continue }
             if deliveries[receipt.token]?.receipts.isEmpty == true { deliveries[receipt.token] = nil }

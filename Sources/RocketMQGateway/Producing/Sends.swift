@@ -71,7 +71,7 @@ final class Sends {
             throw .illegal("the topic is an AMQP queue, which takes no delayed or half messages")
         }
         let deadline = hub.now + gateway.settings.sendTimeout
-        let receipt = SendReceipt(responder: responder, target: key, count: send.records.count, bytes: send.bytes)
+        let receipt = Receipt(responder: responder, target: key, count: send.records.count, bytes: send.bytes)
         if send.isHalf {
             return try gateway.transactions.prepare(
                 send.records[0], header, to: key, of: responder.session, deadline: deadline, completion: receipt.send)
@@ -186,7 +186,7 @@ final class Sends {
 }
 
 /// Makes the response to a send when its outcome is known.
-private struct SendReceipt {
+private struct Receipt {
     let responder: Responder
     let target: PartitionKey
     /// Number of messages.
