@@ -8,10 +8,10 @@
 
 FROM swift:6.3-bookworm AS build
 WORKDIR /source
-# Libraries for TLS and passwords, topic patterns and compressed records. The packages include static libraries.
+# Libraries for TLS and passwords, topic patterns, compressed records and HTTP/2. The packages include static ones.
 RUN apt-get update -q \
     && apt-get install -y -q --no-install-recommends \
-        libssl-dev libpcre2-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev \
+        libssl-dev libpcre2-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev libnghttp2-dev \
     && rm -rf /var/lib/apt/lists/*
 COPY Package.swift ./
 COPY Sources Sources

@@ -41,8 +41,9 @@ enum Layers {
             "Queues",
         ],
         "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
+        "HTTP2": ["CNghttp2", "RocketMQWire", "Bytes"],
         "Server": cores.union(codecs).union(gateways).union([
-            "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess", "NamePatterns",
+            "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess", "NamePatterns", "HTTP2",
         ]),
         "HoldfastClient": codecs.union(["SystemIO", "Digests", "Compression", "Bytes", "Records"]),
         "Spool": cores.union(codecs).union(gateways).union([

@@ -10,15 +10,17 @@ final class ClientListeners {
         let gateway: any Gateway
         /// Listener that serves the port's connections. For a TLS port, it gets them from the `TLSListener`.
         let listener: Listener
+        let tls: TLSListener?
     }
 
     private var ports: [Port] = []
-    private var tls: [TLSListener] = []
     private var isClosed = false
+    private var hasWarnedOfCertificate = false
     /// Memory for large length-prefixed requests, shared by all ports.
     let memory: ReceiveMemory
     /// Memory for the large requests of clients that have not logged in yet. Strangers cannot take it from users.
     private let loginMemory: ReceiveMemory
+    let http2: HTTP2Connection.Shared
     let hosts: HostLimit
     private let loop: EventLoop
     private let files: SystemDiskQueue
@@ -37,14 +39,14 @@ final class ClientListeners {
         memory.isOverloaded = { [limit = configuration.arrivingRequestBytes] in
             hub.replica.isCongested || hub.offloadedBytes > limit
         }
+        http2 = .init(loop, hub, logger, memory: HTTP2Memory(limit: configuration.arrivingRequestBytes))
         maximumConnections = Self.connectionLimit(configuration, logger)
         hub.maximumWaitingLogins = maximumConnections / 2
         hosts = HostLimit(maximum: configuration.connectionsPerHost ?? max(maximumConnections / 2, 1), logger: logger)
         for (client, gateway) in zip(configuration.access.protocols, gateways) {
             for port in client.listeners {
                 do throws(ServerError) {
-                    let listener = try open(port, for: gateway, configuration.access.tlsFiles)
-                    ports.append(Port(configuration: port, gateway: gateway, listener: listener))
+                    ports.append(try open(port, for: gateway, configuration.access.tlsFiles))
                 } catch {
                     guard port.isOptional else { throw error }
                     let advice = "set \(port.setting) to a free address, or to off"
@@ -55,19 +57,21 @@ final class ClientListeners {
             }
         }
         // All ports without TLS share one connection limit, so that adding a protocol needs no more file descriptors.
-        let sharing = ports.filter(\.configuration.sharesConnectionLimit).map(\.listener)
-        for listener in sharing {
-            listener.otherConnectionCount = { [others = sharing.filter { $0 !== listener }] in
-                others.reduce(0) { $0 + $1.connectionCount }
+        let sharing = ports.filter(\.configuration.sharesConnectionLimit)
+        for listener in sharing.map(\.listener) {
+            let (others, tls) = (sharing.map(\.listener).filter { $0 !== listener }, sharing.compactMap(\.tls))
+            listener.otherConnectionCount = {
+                others.reduce(0) { $0 + $1.connectionCount } + tls.reduce(0) { $0 + $1.handshakeCount }
             }
         }
     }
 
     private func open(
         _ port: ListenerConfiguration, for gateway: any Gateway, _ certificate: TLSFiles?
-    ) throws(ServerError) -> Listener {
+    ) throws(ServerError) -> Port {
         var connection = ConnectionSettings(receive: .raw)
         connection.yieldsWhenBusy = true
+        connection.reportsFirstByte = gateway is any HTTP2Gateway
         if case .lengthPrefixed(let maximum) = gateway.descriptor.framing {
             connection.receive = .frames(maximum: maximum)
             connection.receiveBuffer = 128 * 1024
@@ -76,45 +80,74 @@ final class ClientListeners {
             host: port.address.host, port: port.address.port, maximumConnections: maximumConnections,
             connection: connection)
         settings.hosts = hosts
-        guard port.listener.usesTLS, let certificate else {
-            do throws(SystemError) {
-                return try Listener(
-                    loop: loop, settings: settings, files: files, onAccept: serve(port.listener, gateway, subject: nil))
-            } catch {
-                throw .system(error)
-            }
-        }
-        let adopter = Listener(adoptingOn: loop, settings: settings, files: files)
-        let arrivals = loop.makeMailbox(of: TLSListener.Arrival.self) { [unowned self] arrivals in
-            for arrival in arrivals {
-                // Refuse a client whose TLS handshake finished after the ports were closed.
-                if isClosed {
-                    arrival.stream.refuse()
-                    continue
+        let tls = try port.listener.usesTLS || connection.reportsFirstByte ? startTLS(port, gateway, certificate) : nil
+        do throws(SystemError) {
+            let listener = try port.listener.usesTLS
+                ? Listener(adoptingOn: loop, settings: settings, files: files)
+                : Listener(loop: loop, settings: settings, files: files) { [unowned self] in
+                    serve($0, port.listener, gateway, subject: nil, optionalTLS: tls)
                 }
-                let makeHandler = serve(port.listener, gateway, subject: arrival.stream.peerSubject)
-                adopter.adopt(arrival.stream.descriptor, tls: arrival.stream, peer: arrival.peer, makeHandler)
-            }
+            return Port(configuration: port, gateway: gateway, listener: listener, tls: tls)
+        } catch {
+            throw .system(error)
         }
+    }
+
+    private func startTLS(
+        _ port: ListenerConfiguration, _ gateway: any Gateway, _ certificate: TLSFiles?
+    ) throws(ServerError) -> TLSListener {
+        let arrivals = loop.makeMailbox(of: TLSListener.Arrival.self) { [unowned self, index = ports.count] in
+            for arrival in $0 { adopt(arrival, at: ports[index]) }
+        }
+        let isRequired = port.listener.usesTLS
         do throws(TLSSetupError) {
-            tls.append(try TLSListener(
-                host: port.address.host, port: port.address.port, files: certificate,
+            return try TLSListener(
+                host: port.address.host, port: isRequired ? port.address.port : nil,
+                files: isRequired ? certificate : port.optionalTLSFiles, offersHTTP2: gateway is any HTTP2Gateway,
                 maximumConnections: maximumConnections, hosts: hosts, logger: logger
-            ) { arrivals.post($0) })
+            ) { arrivals.post($0) }
         } catch {
             throw .configuration(ConfigurationError(error.description))
         }
-        return adopter
     }
 
-    private func serve(
-        _ listener: ClientListener, _ gateway: any Gateway, subject: String?
-    ) -> (Connection) -> GatewayConnection {
-        { [memory, loginMemory, hub, logger] connection in
-            connection.receiveMemory = listener.needsLogin ? loginMemory : memory
-            return GatewayConnection(
-                connection, listener, gateway, hub, subject: subject, memory: memory, logger: logger)
+    private func adopt(_ arrival: TLSListener.Arrival, at port: Port) {
+        // Refuse a client whose TLS handshake finished after the ports were closed.
+        if isClosed { return arrival.stream.refuse() }
+        var listener = port.configuration.listener
+        let isSelfSigned = !listener.usesTLS && port.configuration.optionalTLSFiles == nil
+        if isSelfSigned, !exchange(&hasWarnedOfCertificate, with: true) {
+            logger.warning(
+                "clients use TLS with a self-signed certificate, and cannot verify this node; set tls-certificate and "
+                    + "tls-key", ["port": port.configuration.address])
         }
+        // Without a login the listener stays plain, so that a guest does not lose rights by choosing TLS.
+        if listener.needsLogin { listener = ClientListener(name: listener.name, usesTLS: true, needsLogin: true) }
+        port.listener.adopt(arrival.stream.descriptor, tls: arrival.stream, peer: arrival.peer) {
+            serve($0, listener, port.gateway, subject: arrival.stream.peerSubject, optionalTLS: nil)
+        }
+    }
+
+    /// Every connection begins in the gateway's own protocol, so its limits hold for a client that sends nothing.
+    private func serve(
+        _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, subject: String?,
+        optionalTLS: TLSListener?
+    ) -> GatewayConnection {
+        connection.receiveMemory = listener.needsLogin ? loginMemory : memory
+        let handler = GatewayConnection(
+            connection, listener, gateway, hub, subject: subject, memory: memory, logger: logger)
+        guard let gateway = gateway as? any HTTP2Gateway else { return handler }
+        // TLS begins with 0x16, and HTTP/2 with "PRI". As the start of a frame's length, both would be too large.
+        handler.otherProtocol = { [http2] byte in
+            if byte == 0x16, let optionalTLS { return { connection.switchToTLS(optionalTLS) } }
+            guard byte == UInt8(ascii: "P") else { return nil }
+            guard let calls = gateway.callGateway else {
+                return { connection.close(.closedLocally("this node cannot serve gRPC clients without a leader")) }
+            }
+            let user = listener.needsLogin ? nil : subject
+            return { connection.switchToRaw(HTTP2Connection(connection, listener, calls, user: user, shared: http2)) }
+        }
+        return handler
     }
 
     private static func connectionLimit(_ configuration: Configuration, _ logger: LineLogger) -> Int {
@@ -166,6 +199,7 @@ final class ClientListeners {
         var metrics = ListenerMetrics()
         metrics.connections = connectionCount(of: gateway)
         (metrics.arrivingBytes, metrics.waitingConnections) = (memory.usedBytes, memory.waitingCount)
+        metrics.arrivingBytes += http2.memory.usedBytes
         return metrics
     }
 
@@ -173,7 +207,7 @@ final class ClientListeners {
     func close() {
         isClosed = true
         for port in ports { port.listener.close() }
-        for listener in tls { listener.close() }
+        for port in ports { port.tls?.close() }
     }
 
     func closeConnections(_ reason: String) {

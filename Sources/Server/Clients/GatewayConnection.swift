@@ -13,6 +13,8 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
     /// Whether the session has closed the connection with its protocol's closing handshake, which is the normal end.
     private var isClosingInOrder = false
     private var link: ClientLink?
+    /// Gets the client's first byte. Returns an action that passes the connection on, if it is for another protocol.
+    var otherProtocol: ((UInt8) -> (() -> Void)?)?
 
     /// Memory for the large frames of clients that have logged in.
     private let memory: ReceiveMemory
@@ -37,6 +39,12 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
     func loginSucceeded() {
         connection.replaceReceiveMemory(memory)
         if case .lengthPrefixed(let maximum) = descriptor.framing { connection.maximumFrame = maximum }
+    }
+
+    func connection(_ connection: Connection, beginsWith byte: UInt8) {
+        guard let passOn = otherProtocol.take()?(byte) else { return }
+        link.take()?.connectionEnded()
+        passOn()
     }
 
     func connection(_ connection: Connection, received bytes: ByteSlice) {

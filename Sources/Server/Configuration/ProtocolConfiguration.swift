@@ -59,4 +59,6 @@ struct ListenerConfiguration: Sendable {
     var advertised: Address?
     /// Whether the node still starts if this port cannot be opened.
     var isOptional = false
+    /// Certificate for clients that choose TLS on a port that does not require it; nil if the node must make one.
+    var optionalTLSFiles: TLSFiles?
 }

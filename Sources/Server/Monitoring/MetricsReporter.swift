@@ -168,7 +168,7 @@ final class MetricsReporter: AdminHandler {
         page.gauge("holdfast_unread_answer_bytes", "responses that clients have not read yet", hub.unreadBytes)
         for (reason, count) in [
             ("silent", hub.metrics.closedSilent), ("unread", hub.metrics.closedUnread),
-            ("host", context.listeners.hosts.refusedConnections),
+            ("host", context.listeners.hosts.refusedConnections), ("http2", context.listeners.http2.failedConnections),
             ("admin", port.evictedConnections), ("login", hub.metrics.closedBeforeLogin),
         ] {
             page.counter(

@@ -52,6 +52,11 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         settings.halfMessages.firstCheck = .milliseconds(try values.integer("rocketmq-first-check-ms", in: times))
         settings.halfMessages.checkInterval = .milliseconds(try values.integer("rocketmq-check-interval-ms", in: times))
         settings.halfMessages.maximumChecks = try values.integer("rocketmq-max-checks", in: 1...10_000)
+        var files: TLSFiles?
+        if let certificate = try values.optionalText("tls-certificate"), let key = try values.optionalText("tls-key") {
+            // A port that accepts clients without TLS gains nothing by asking the others for a certificate.
+            files = TLSFiles(certificate: certificate, key: key, clientAuthorities: nil)
+        }
         for kind in RocketMQListener.allCases where try values.text("\(kind.rawValue)-listen") != "off" {
             let setting = "\(kind.rawValue)-listen"
             let address = try values.address(setting)
@@ -62,7 +67,8 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             let isDefault = !values.isGiven(setting)
             listeners.append(ListenerConfiguration(
                 setting: setting, listener: kind.listener(needsLogin: needsLogin), address: address,
-                sharesConnectionLimit: kind == .plain, advertised: isDefault ? nil : advertised, isOptional: isDefault))
+                sharesConnectionLimit: kind == .plain, advertised: isDefault ? nil : advertised, isOptional: isDefault,
+                optionalTLSFiles: files))
         }
     }
 
@@ -119,4 +125,8 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         }
         return gateway
     }
+}
+
+extension RocketMQGateway: HTTP2Gateway {
+    var callGateway: (any Gateway)? { grpc.acceptsClients ? grpc : nil }
 }

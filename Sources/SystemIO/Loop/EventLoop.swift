@@ -145,7 +145,7 @@ extension EventLoop {
 extension EventLoop {
     /// Whether this turn has used up its time for clients. This runs after every request, so it uses the kernel's cheap
     /// coarse clock, which lags by a few milliseconds.
-    var isTurnOverBudget: Bool {
+    package var isTurnOverBudget: Bool {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
         let coarse = Instant(sinceStart: .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec))

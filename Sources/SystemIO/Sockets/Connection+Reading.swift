@@ -4,6 +4,7 @@ import HoldfastCSystem
 
 extension Connection {
     func readSocket() {
+        if settings.reportsFirstByte, !reportFirstByte() { return }
         switch settings.receive {
         case .frames: readFrames()
         case .raw: readRaw()
@@ -59,7 +60,7 @@ extension Connection {
     }
 
     /// Reads into `buffer` and returns the number of bytes; 0 if there are none, or if the connection has ended.
-    private func receive(into buffer: UnsafeMutableRawBufferPointer) -> Int {
+    func receive(into buffer: UnsafeMutableRawBufferPointer) -> Int {
         let count = tls?.receive(into: buffer) ?? holdfast_receive(descriptor, buffer.baseAddress, buffer.count)
         if count > 0 {
             countReceived(count)

@@ -21,7 +21,7 @@ package final class Connection {
     let loop: EventLoop
     let descriptor: Int32
     let tls: TLSStream?
-    let settings: ConnectionSettings
+    var settings: ConnectionSettings
     let files: SystemDiskQueue?
     var handler: (any ConnectionHandler)?
     /// Called on the loop after `connectionClosed`, for example to count connections.

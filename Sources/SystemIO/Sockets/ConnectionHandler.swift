@@ -11,6 +11,12 @@ package protocol ConnectionHandler: AnyObject {
     func connectionClosed(_ connection: Connection, reason: CloseReason)
     /// The operating system has taken all queued output.
     func connectionDrained(_ connection: Connection)
+    /// Shows the first byte before any input is delivered, if the settings have `reportsFirstByte`.
+    func connection(_ connection: Connection, beginsWith byte: UInt8)
+}
+
+extension ConnectionHandler {
+    package func connection(_ connection: Connection, beginsWith byte: UInt8) {}
 }
 
 package enum CloseReason: Equatable, Sendable {
@@ -58,6 +64,8 @@ package struct ConnectionSettings: Sendable {
     package var isPeer = false
     /// Whether input waits for a later turn of the event loop when this turn has taken too long. Client ports set this.
     package var yieldsWhenBusy = false
+    /// Whether the handler may choose another protocol when it sees the first byte.
+    package var reportsFirstByte = false
 
     package init(receive: ReceiveMode) { self.receive = receive }
 }

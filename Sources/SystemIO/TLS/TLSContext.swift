@@ -44,6 +44,8 @@ package struct TLSSetupError: Error, CustomStringConvertible {
         description = "\(setting): \(file) has the common name '\(name)'; this node needs one with '\(expected)'"
     }
 
+    init(description: String) { self.description = description }
+
     init(_ error: SystemError) { description = error.description }
 
     private static func accessError(to file: String) -> String? {
@@ -60,7 +62,7 @@ package struct TLSSetupError: Error, CustomStringConvertible {
 package final class TLSContext {
     let context: OpaquePointer
 
-    private init(_ method: OpaquePointer) {
+    init(_ method: OpaquePointer) {
         guard let context = SSL_CTX_new(method), holdfast_tls_configure(context) == 1 else {
             fatalError("OpenSSL offers no TLS 1.2")
         }

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastCSystem
+import Synchronization
 
 /// TLS port. Its own thread does the handshakes, because each takes a millisecond or more. The node then takes over
 /// the connection.
@@ -12,21 +13,30 @@ package final class TLSListener {
     }
 
     private let commands: Mailbox<Void>
+    private let sockets: Mailbox<(descriptor: Int32, peer: String)>
+    private let clients: TLSClients
 
     /// Opens the port and starts a thread, which runs until the process ends. `onArrival` is called on that thread.
+    /// Without `port`, the listener serves only sockets from `adopt`. Without `files`, it makes a certificate.
     package init(
-        host: String, port: UInt16, files: TLSFiles, maximumConnections: Int, hosts: HostLimit, logger: LineLogger,
-        onArrival: @escaping @Sendable (Arrival) -> Void
+        host: String, port: UInt16?, files: TLSFiles?, offersHTTP2: Bool = false, maximumConnections: Int,
+        hosts: HostLimit, logger: LineLogger, onArrival: @escaping @Sendable (Arrival) -> Void
     ) throws(TLSSetupError) {
-        let context = try TLSContext(files)
+        let context = if let files { try TLSContext(files) } else { try TLSContext.selfSigned() }
+        if offersHTTP2 { context.offerHTTP2() }
         do throws(SystemError) {
             let loop = try EventLoop()
             let clients = TLSClients(
                 loop: loop, context: context, maximumConnections: maximumConnections, hosts: hosts, logger: logger,
                 onArrival: onArrival)
-            let acceptor = try Acceptor(loop: loop, host: host, port: port)
-            acceptor.onAccept = clients.accept
-            commands = loop.makeMailbox { _ in acceptor.close() }
+            self.clients = clients
+            let acceptor: Acceptor? = if let port { try Acceptor(loop: loop, host: host, port: port) } else { nil }
+            acceptor?.onAccept = { descriptor, address in
+                clients.socketCount.add(1, ordering: .relaxed)
+                clients.accept(descriptor, peer: address.description)
+            }
+            commands = loop.makeMailbox { _ in acceptor?.close() }
+            sockets = loop.makeMailbox { for socket in $0 { clients.accept(socket.descriptor, peer: socket.peer) } }
             // From here on, only the new thread uses the loop.
             nonisolated(unsafe) let thread = loop
             _ = try WorkerThread("tls") { thread.run() }
@@ -35,12 +45,22 @@ package final class TLSListener {
         }
     }
 
+    /// Number of sockets whose handshake is not complete.
+    package var handshakeCount: Int { clients.socketCount.load(ordering: .relaxed) }
+
+    /// Takes over a socket that another port has accepted.
+    func adopt(_ descriptor: Int32, peer: String) {
+        clients.socketCount.add(1, ordering: .relaxed)
+        sockets.post((descriptor, peer))
+    }
+
     /// Stops accepting; open connections stay.
     package func close() { commands.post(()) }
 }
 
-/// Clients of one `TLSListener`. For the TLS thread only.
+/// Clients of one `TLSListener`. For the TLS thread only, except for `socketCount`.
 private final class TLSClients {
+    let socketCount = Atomic(0)
     private let loop: EventLoop
     private let context: TLSContext
     private let hosts: HostLimit
@@ -61,9 +81,9 @@ private final class TLSClients {
         handshakes = FairConnectionLimiter(limit: max(maximumConnections / 2, 1))
     }
 
-    func accept(_ descriptor: Int32, _ address: SocketAddress) {
-        let peer = address.description
+    func accept(_ descriptor: Int32, peer: String) {
         guard hosts.admit(peer) else {
+            socketCount.subtract(1, ordering: .relaxed)
             holdfast_close(descriptor)
             return
         }
@@ -82,6 +102,7 @@ private final class TLSClients {
 
     private func finish(_ id: UInt64, _ peer: String, _ outcome: TLSHandshake.Outcome) {
         handshakes.remove(id)
+        socketCount.subtract(1, ordering: .relaxed)
         // The listener that adopts an open connection counts it again.
         hosts.release(peer)
         switch outcome {

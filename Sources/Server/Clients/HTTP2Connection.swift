@@ -1,0 +1,183 @@
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastHTTP2
+import HoldfastNode
+import HoldfastSystemIO
+
+/// A gateway whose ports also serve gRPC. Its port without TLS accepts TLS, too.
+protocol HTTP2Gateway: Gateway {
+    /// Gateway for the calls of a new connection; nil while clients should try another node.
+    var callGateway: (any Gateway)? { get }
+}
+
+/// Connects the socket of a gRPC client with its session in the gateway, which sees only whole messages.
+///
+/// A paused link stops the client by HTTP/2's windows. The socket is still read: the link may wait for its responses to
+/// be sent, and those may wait for a WINDOW_UPDATE.
+final class HTTP2Connection: ConnectionHandler, ClientConnection {
+    /// State that all HTTP/2 connections of a node share.
+    final class Shared {
+        let loop: EventLoop
+        let hub: GatewayHub
+        let logger: LineLogger
+        let memory: HTTP2Memory
+        /// Memory for clients that have not logged in yet. Strangers cannot take it from users.
+        let loginMemory = HTTP2Memory()
+        /// Number of connections that were closed for a flood, or for an error in HTTP/2.
+        var failedConnections: UInt64 = 0
+
+        init(_ loop: EventLoop, _ hub: GatewayHub, _ logger: LineLogger, memory: HTTP2Memory) {
+            (self.loop, self.hub, self.logger, self.memory) = (loop, hub, logger, memory)
+        }
+    }
+
+    /// Size of the socket's queue at which sending and reading stop. Frames such as PING cause output, too.
+    private static let maximumSocketBytes = 1 << 20
+    /// Maximum time for which an incomplete request may get no data.
+    private static let stallTimeout = Duration.seconds(30)
+
+    private let connection: Connection
+    private let shared: Shared
+    private let maximumMessageBytes: Int
+    private var memory: HTTP2Memory
+    /// The state of HTTP/2; nil once the connection is closing.
+    private var session: HTTP2Session?
+    private var link: ClientLink?
+    private var isReading = true
+    private var isDeliveryQueued = false
+    private var stallTimer: TimerID?
+
+    init(_ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, user: String?, shared: Shared) {
+        let session = HTTP2Session()
+        (self.connection, self.shared, self.session) = (connection, shared, session)
+        maximumMessageBytes = session.maximumMessageBytes
+        memory = listener.needsLogin ? shared.loginMemory : shared.memory
+        if listener.needsLogin { session.maximumMessageBytes = gateway.descriptor.maximumLoginFrame }
+        flush()
+        link = shared.hub.open(self, by: listener, of: gateway, user: user)
+    }
+
+    // MARK: Requests
+
+    func connection(_ connection: Connection, received bytes: ByteSlice) {
+        let hadOutput = queuedBytes > 0
+        session?.receive(bytes, now: shared.loop.now)
+        deliver()
+        // A reset drops the output of its call.
+        if hadOutput, queuedBytes == 0 { link?.drained() }
+    }
+
+    private func deliver() {
+        while isReading, !isDeliveryQueued, let frame = session?.takeInput() {
+            link?.receive(frame)
+            if shared.loop.isTurnOverBudget { deliverSoon() }
+        }
+        if isReading, !isDeliveryQueued { session?.grantWindows() }
+        flush()
+        guard let session else { return }
+        memory.update(self, bytes: session.heldBytes, since: session.heldSince)
+        guard isReading, session.heldBytes > 0, stallTimer == nil else { return }
+        let timeout = min(Self.stallTimeout, .milliseconds(shared.hub.settings.idleMilliseconds))
+        stallTimer = shared.loop.schedule(after: timeout / 2) { [self] in
+            stallTimer = nil
+            if !connection.isReadingPaused { session.refuseStalledCalls() }
+            deliver()
+        }
+    }
+
+    private func deliverSoon() {
+        guard !exchange(&isDeliveryQueued, with: true) else { return }
+        shared.loop.soon {
+            self.isDeliveryQueued = false
+            self.deliver()
+        }
+    }
+
+    func setReading(_ enabled: Bool) {
+        isReading = enabled
+        if enabled { deliverSoon() } else if let timer = stallTimer.take() { shared.loop.cancel(timer) }
+    }
+
+    func refuseHeldCalls(reason: String) {
+        shared.logger.warning("refusing gRPC calls", ["peer": connection.peer, "reason": reason])
+        session?.refuseHeldCalls(reason: reason)
+        deliverSoon()
+    }
+
+    func loginSucceeded() {
+        memory.release(self)
+        memory = shared.memory
+        session?.maximumMessageBytes = maximumMessageBytes
+        deliverSoon()
+    }
+
+    // MARK: Responses
+
+    func send(_ pieces: [StoredBytes]) {
+        for piece in pieces {
+            guard case .memory(let frame) = piece else { fatalError("HTTP2Connection: output from a file") }
+            session?.send(frame)
+        }
+        flush()
+    }
+
+    private func flush() {
+        guard let session else { return }
+        let output = session.takeOutput(limit: Self.maximumSocketBytes - connection.queuedBytes)
+        if !output.isEmpty { connection.send(output) }
+        if let failure = session.failure {
+            shared.failedConnections += 1
+            return finish(failure.reason)
+        }
+        if connection.queuedBytes < Self.maximumSocketBytes { return connection.resumeReading() }
+        connection.pauseReading()
+    }
+
+    func connectionDrained(_ connection: Connection) {
+        flush()
+        if connection.queuedBytes == 0 { link?.drained() }
+    }
+
+    var queuedBytes: Int { connection.queuedBytes + (session?.unsentBytes ?? 0) }
+    var clientHost: String { HostLimit.host(of: connection.peer) }
+    var clientAddress: String? { connection.peer }
+
+    // MARK: Closing
+
+    func close(reason: String) {
+        if let session { connection.send(session.takeOutput(limit: .max)) }
+        finish(reason)
+    }
+
+    func abort(reason: String) {
+        let canSend = connection.queuedBytes == 0
+        finish(reason)
+        // Give the GOAWAY frame one turn to leave.
+        guard canSend else { return connection.close() }
+        _ = shared.loop.schedule(after: .milliseconds(1)) { [connection] in connection.close() }
+    }
+
+    private func finish(_ reason: String) {
+        guard let session else { return }
+        shared.logger.info("closing client connection", ["peer": connection.peer, "reason": reason])
+        connection.send(session.finish(reason: reason))
+        connection.closeAfterFlush()
+        releaseSession()
+        // The calls can no longer be answered, so they must not take messages while the socket lingers.
+        if session.failure != nil { shared.loop.soon { self.link.take()?.connectionEnded() } }
+    }
+
+    private func releaseSession() {
+        session = nil
+        memory.release(self)
+        setReading(false)
+    }
+
+    func connectionClosed(_ connection: Connection, reason: CloseReason) {
+        if session != nil, reason != .closedByPeer {
+            shared.logger.info("client connection closed", ["peer": connection.peer, "reason": reason])
+        }
+        releaseSession()
+        link.take()?.connectionEnded()
+    }
+}
