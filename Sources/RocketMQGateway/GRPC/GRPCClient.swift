@@ -88,7 +88,7 @@ struct GRPCClient {
             policy.message(2) { backoff in
                 backoff.duration(1, .milliseconds(10))
                 backoff.duration(2, .seconds(1))
-                backoff.float(3, 2)
+                backoff.fixed32(3, 0x4000_0000)  // multiplier: 2 as a float
             }
         }
         settings.message(5) { publishing in

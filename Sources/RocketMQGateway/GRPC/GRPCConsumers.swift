@@ -14,6 +14,8 @@ final class GRPCConsumers {
     private static let waits = Duration.milliseconds(200)...Duration.seconds(120)
     /// Unread output of a connection from which it gets no messages, in bytes.
     private static let maximumUnsentBytes = 32 << 20
+    /// Memory of a connection's waiting calls from which it can add no receive, in bytes.
+    private static let maximumWaitingBytes = 1 << 20
 
     let renewals: Renewals
     private unowned let gateway: RocketMQGateway
@@ -52,6 +54,9 @@ final class GRPCConsumers {
         let (number, renews, attempt) = (try open(topic, for: group, call), message.integer(6) != 0, message.bytes(8))
         guard message.integer(4) > 0 else { throw GRPCStatus(.badRequest, "the batch size must be at least 1") }
         try requireRoom(call.session, renews: renews)
+        guard call.session.base.heldBytes < Self.maximumWaitingBytes else {
+            throw GRPCStatus(.tooManyRequests, "too many calls of this connection wait")
+        }
         let time = renews ? gateway.settings.grpc.renewalTime : try message.duration(5)
         let (token, mayRepeat) = (token(attempt, of: [clientID, group, topic.name]), !attempt.isEmpty)
         var take = TakeRequest(
@@ -188,7 +193,7 @@ final class GRPCConsumers {
 
     /// `respond` gets one result for each handle, unless the whole call fails.
     private func settle(
-        _ handles: [String], _ disposition: Disposition, milliseconds: Int64 = 0, _ call: GRPCCall,
+        _ handles: [String], _ type: AckType, milliseconds: Int64 = 0, _ call: GRPCCall,
         _ message: ProtobufMessage, _ respond: @escaping ([GRPCStatus]) -> Void
     ) throws {
         let (group, receipts) = (try message.group(1), handles.map(TakeReceipt.init(handle:)))
@@ -196,7 +201,7 @@ final class GRPCConsumers {
         try call.hold(message)
         renewals.remove(receipts, of: call.session)
         hub.subscriptions.settle(
-            receipts, group: group, topic: topic, disposition, milliseconds: milliseconds, deadline: call.leaderDeadline
+            receipts, group: group, topic: topic, type, milliseconds: milliseconds, deadline: call.leaderDeadline
         ) { result in
             let invalid = GRPCStatus(.invalidReceipt, "the receipt is not that of the message's newest delivery")
             do { respond(try result.mapError { RocketMQError($0) }.get().map { $0 ? .ok : invalid }) } catch {

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRocketMQWire
 
 package struct GRPCSettings: Sendable {

@@ -64,7 +64,7 @@ extension CallHeaders {
         guard let count = Int32(self[.timeout].dropLast()), count >= 0 else { return nil }
         switch self[.timeout].last {
         case "H": return .hours(count)
-        case "M": return .seconds(count) * 60
+        case "M": return .seconds(Int64(count).converted(from: .minutes, to: .seconds))
         case "S": return .seconds(count)
         case "m": return .milliseconds(count)
         case "u": return .microseconds(count)

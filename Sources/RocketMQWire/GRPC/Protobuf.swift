@@ -80,9 +80,9 @@ package struct ProtobufWriter {
         writer.unsignedVarint(UInt64(truncatingIfNeeded: value))
     }
 
-    package mutating func float(_ number: Int, _ value: Float) {
+    package mutating func fixed32(_ number: Int, _ value: UInt32) {
         writer.unsignedVarint(UInt64(number << 3 | 5))
-        writer.uint32(value.bitPattern.byteSwapped)
+        writer.uint32(value.byteSwapped)
     }
 
     package mutating func bytes(_ number: Int, _ value: ByteSlice) {
