@@ -62,7 +62,7 @@ def static_binary(packages):
 def test_the_image_is_a_static_binary_and_runs_as_a_user(static_binary):
     build = " ".join(words for stage, instruction, words in instructions() if stage == 1 and instruction == "RUN")
     assert "--static-swift-stdlib -Xswiftc -static-executable --product holdfast" in build
-    assert "-Xlinker --icf=safe" in build
+    assert "-Xlinker --icf=all" in build
     stated = image()
     assert stated["FROM"] == "scratch" and "RUN" not in stated, "there is no shell in the image"
     assert re.fullmatch(r"[1-9]\d*:[1-9]\d*", stated["USER"])
