@@ -49,7 +49,7 @@ def link(build, optimisation, title):
                "6", "-module-name", "Fuzz", "-package-name", re.sub(r"\W", "_", REPOSITORY.name.lower()),
                "-I", build.products / "Modules", "-Xcc", f"-I{REPOSITORY}/Sources/CPage/include",
                *(word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
-               "-lssl", "-lcrypto", "-lpcre2-8", "-lz", "-llz4", "-lzstd", "-lsnappy",
+               "-lssl", "-lcrypto", "-lpcre2-8", "-lz", "-llz4", "-lzstd", "-lsnappy", "-lnghttp2",
                *sources, checksum, *objects, "-o", program]
     read = [*sources, CHECKSUM, *objects, *sorted(build.products.glob("Modules/*.swiftmodule"))]
     inputs = hashlib.sha256(repr([command, [path.stat().st_mtime_ns for path in read]]).encode()).hexdigest()
