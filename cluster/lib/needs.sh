@@ -142,7 +142,7 @@ require_prometheus() {
 }
 
 # Debian packages that every build needs besides the Swift toolchain. Package.swift names the same libraries.
-library_packages=(g++ libc6-dev libssl-dev libpcre2-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev)
+library_packages=(g++ libc6-dev libssl-dev libpcre2-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev libnghttp2-dev)
 
 # require_build_packages [NAME...]: installs the libraries of a build and the packages NAME, with one call of apt-get.
 require_build_packages() {
@@ -205,7 +205,7 @@ require_venv() {
     python3 -m venv --clear "$venv" || fail "python3 -m venv failed"
     "${pip[@]}" -r "$repository/cluster/lib/requirements.txt" >&2 \
         || fail "pip could not install the packages in cluster/lib/requirements.txt"
-    # Both RocketMQ clients are imported as `rocketmq`, so each gets a folder for PYTHONPATH: .venv/rocketmq/PACKAGE.
+    # All RocketMQ clients are imported as `rocketmq`, so each remoting client gets a folder for PYTHONPATH.
     for client in $(rocketmq_clients); do
         "${pip[@]}" --only-binary :all: --no-deps --target "$venv/rocketmq/${client%==*}" "$client" >&2 \
             || fail "pip could not install $client"
