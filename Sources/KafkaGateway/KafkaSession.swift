@@ -177,6 +177,7 @@ package final class KafkaSession: ClientSession {
         case .listTransactions(let body): listTransactions(header, body)
         case .consumerGroupHeartbeat(let body): consumerGroupHeartbeat(header, body, frame: frame)
         case .consumerGroupDescribe(let body): consumerGroupDescribe(header, body, frame: frame)
+        default: link.close(reason: "\(header.apiKey) is not served")
         }
     }
 

@@ -95,6 +95,27 @@ struct ApiCase: Sendable, CustomStringConvertible {
         ApiCase(
             key: .describeTopicPartitions, request: DescribeTopicPartitionsRequest.self,
             response: DescribeTopicPartitionsResponse.self),
+        ApiCase(
+            key: .shareGroupHeartbeat, request: ShareGroupHeartbeatRequest.self,
+            response: ShareGroupHeartbeatResponse.self),
+        ApiCase(
+            key: .shareGroupDescribe, request: ShareGroupDescribeRequest.self,
+            response: ShareGroupDescribeResponse.self),
+        ApiCase(
+            key: .shareFetch, request: ShareFetchRequest.self,
+            response: ShareFetchResponse.self),
+        ApiCase(
+            key: .shareAcknowledge, request: ShareAcknowledgeRequest.self,
+            response: ShareAcknowledgeResponse.self),
+        ApiCase(
+            key: .describeShareGroupOffsets, request: DescribeShareGroupOffsetsRequest.self,
+            response: DescribeShareGroupOffsetsResponse.self),
+        ApiCase(
+            key: .alterShareGroupOffsets, request: AlterShareGroupOffsetsRequest.self,
+            response: AlterShareGroupOffsetsResponse.self),
+        ApiCase(
+            key: .deleteShareGroupOffsets, request: DeleteShareGroupOffsetsRequest.self,
+            response: DeleteShareGroupOffsetsResponse.self),
     ]
 
     static subscript(key: ApiKey) -> ApiCase { all.first { $0.key == key }! }
@@ -183,6 +204,13 @@ extension KafkaRequest {
         case .consumerGroupDescribe(let body): body
         case .listConfigResources(let body): body
         case .describeTopicPartitions(let body): body
+        case .shareGroupHeartbeat(let body): body
+        case .shareGroupDescribe(let body): body
+        case .shareFetch(let body): body
+        case .shareAcknowledge(let body): body
+        case .describeShareGroupOffsets(let body): body
+        case .alterShareGroupOffsets(let body): body
+        case .deleteShareGroupOffsets(let body): body
         }
     }
 }

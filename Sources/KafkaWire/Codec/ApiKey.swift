@@ -52,6 +52,13 @@ package enum ApiKey: Int16, CaseIterable, Sendable {
     case consumerGroupDescribe = 69
     case listConfigResources = 74
     case describeTopicPartitions = 75
+    case shareGroupHeartbeat = 76
+    case shareGroupDescribe = 77
+    case shareFetch = 78
+    case shareAcknowledge = 79
+    case describeShareGroupOffsets = 90
+    case alterShareGroupOffsets = 91
+    case deleteShareGroupOffsets = 92
 
     /// The name in Kafka's protocol guide.
     package var name: String { SupportedApis[self].name.description }

@@ -90,6 +90,9 @@ package struct KafkaErrorCode: RawRepresentable, Hashable, Sendable {
     package static let staleMemberEpoch = KafkaErrorCode(rawValue: 113)
     package static let mismatchedEndpointType = KafkaErrorCode(rawValue: 114)
     package static let unsupportedEndpointType = KafkaErrorCode(rawValue: 115)
+    package static let invalidRecordState = KafkaErrorCode(rawValue: 121)
+    package static let shareSessionNotFound = KafkaErrorCode(rawValue: 122)
+    package static let invalidShareSessionEpoch = KafkaErrorCode(rawValue: 123)
     package static let invalidRegularExpression = KafkaErrorCode(rawValue: 128)
     package static let shareSessionLimitReached = KafkaErrorCode(rawValue: 133)
 }

@@ -55,6 +55,13 @@ package struct KafkaRequest: Equatable, Sendable {
         case consumerGroupDescribe(ConsumerGroupDescribeRequest)
         case listConfigResources(ListConfigResourcesRequest)
         case describeTopicPartitions(DescribeTopicPartitionsRequest)
+        case shareGroupHeartbeat(ShareGroupHeartbeatRequest)
+        case shareGroupDescribe(ShareGroupDescribeRequest)
+        case shareFetch(ShareFetchRequest)
+        case shareAcknowledge(ShareAcknowledgeRequest)
+        case describeShareGroupOffsets(DescribeShareGroupOffsetsRequest)
+        case alterShareGroupOffsets(AlterShareGroupOffsetsRequest)
+        case deleteShareGroupOffsets(DeleteShareGroupOffsetsRequest)
     }
 
     package let header: KafkaRequestHeader
@@ -147,6 +154,13 @@ extension KafkaRequest.Body {
             case .consumerGroupDescribe: .consumerGroupDescribe(try read())
             case .listConfigResources: .listConfigResources(try read())
             case .describeTopicPartitions: .describeTopicPartitions(try read())
+            case .shareGroupHeartbeat: .shareGroupHeartbeat(try read())
+            case .shareGroupDescribe: .shareGroupDescribe(try read())
+            case .shareFetch: .shareFetch(try read())
+            case .shareAcknowledge: .shareAcknowledge(try read())
+            case .describeShareGroupOffsets: .describeShareGroupOffsets(try read())
+            case .alterShareGroupOffsets: .alterShareGroupOffsets(try read())
+            case .deleteShareGroupOffsets: .deleteShareGroupOffsets(try read())
             }
     }
 }

@@ -85,6 +85,13 @@ package enum SupportedApis {
         entry(.consumerGroupDescribe, "ConsumerGroupDescribe", 0, 1, flexible: 0),
         entry(.listConfigResources, "ListConfigResources", 0, 1, flexible: 0),
         entry(.describeTopicPartitions, "DescribeTopicPartitions", 0, 0, flexible: 0),
+        entry(.shareGroupHeartbeat, "ShareGroupHeartbeat", 1, 1, flexible: 0),
+        entry(.shareGroupDescribe, "ShareGroupDescribe", 1, 1, flexible: 0),
+        entry(.shareFetch, "ShareFetch", 1, 2, flexible: 0),
+        entry(.shareAcknowledge, "ShareAcknowledge", 1, 2, flexible: 0),
+        entry(.describeShareGroupOffsets, "DescribeShareGroupOffsets", 0, 1, flexible: 0),
+        entry(.alterShareGroupOffsets, "AlterShareGroupOffsets", 0, 0, flexible: 0),
+        entry(.deleteShareGroupOffsets, "DeleteShareGroupOffsets", 0, 0, flexible: 0),
     ]
 
     package static subscript(key: ApiKey) -> SupportedApi {

@@ -1,0 +1,108 @@
+/// Asks for the first unacknowledged offset and the lag of share groups.
+package struct DescribeShareGroupOffsetsRequest: KafkaRequestBody {
+    package static let apiKey = ApiKey.describeShareGroupOffsets
+
+    package var groups: [ShareOffsetsQuery] = []
+
+    package init() {}
+    package init(groups: [ShareOffsetsQuery]) {
+        self.groups = groups
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        coder.field(&groups)
+    }
+}
+
+package struct ShareOffsetsQuery: KafkaStructure {
+    package var groupId = ""
+    /// Partitions to describe; nil for all that the group reads.
+    package var topics: [KafkaTopicIndexes]?
+
+    package init() {}
+    package init(groupId: String, topics: [KafkaTopicIndexes]? = nil) {
+        self.groupId = groupId
+        self.topics = topics
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        coder.field(&groupId)
+        coder.field(&topics)
+    }
+}
+
+package struct DescribeShareGroupOffsetsResponse: KafkaResponseBody {
+    package static let apiKey = ApiKey.describeShareGroupOffsets
+
+    package var throttleTimeMs: Int32 = 0
+    package var groups: [ShareGroupOffsets] = []
+
+    package init() {}
+    package init(throttleTimeMs: Int32 = 0, groups: [ShareGroupOffsets]) {
+        self.throttleTimeMs = throttleTimeMs
+        self.groups = groups
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        coder.field(&throttleTimeMs)
+        coder.field(&groups)
+    }
+}
+
+package struct ShareGroupOffsets: KafkaStructure {
+    package var groupId = ""
+    package var topics: [NamedShareTopic<SharePartitionOffset>] = []
+    package var errorCode: KafkaErrorCode = .none
+    package var errorMessage: String?
+
+    package init() {}
+    package init(
+        groupId: String, topics: [NamedShareTopic<SharePartitionOffset>] = [], errorCode: KafkaErrorCode = .none,
+        errorMessage: String? = nil
+    ) {
+        self.groupId = groupId
+        self.topics = topics
+        self.errorCode = errorCode
+        self.errorMessage = errorMessage
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        coder.field(&groupId)
+        coder.field(&topics)
+        coder.field(&errorCode)
+        coder.field(&errorMessage)
+    }
+}
+
+package struct SharePartitionOffset: KafkaStructure {
+    package var index: Int32 = 0
+    /// First offset that is not settled; -1 if the group does not read the partition.
+    package var startOffset: Int64 = -1
+    package var leaderEpoch: Int32 = -1
+    /// Number of offsets that are not settled (KIP-1226); -1 if unknown.
+    package var lag: Int64 = -1
+    package var errorCode: KafkaErrorCode = .none
+    package var errorMessage: String?
+
+    package init() {}
+    package init(
+        index: Int32, startOffset: Int64 = -1, leaderEpoch: Int32 = -1, lag: Int64 = -1,
+        errorCode: KafkaErrorCode = .none, errorMessage: String? = nil
+    ) {
+        self.index = index
+        self.startOffset = startOffset
+        self.leaderEpoch = leaderEpoch
+        self.lag = lag
+        self.errorCode = errorCode
+        self.errorMessage = errorMessage
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        coder.field(&index)
+        coder.field(&startOffset)
+        coder.field(&leaderEpoch)
+        coder.field(&lag, from: 1)
+        coder.field(&errorCode)
+        coder.field(&errorMessage)
+    }
+}

@@ -1,0 +1,114 @@
+/// Asks for the state and members of share groups.
+package struct ShareGroupDescribeRequest: KafkaRequestBody {
+    package static let apiKey = ApiKey.shareGroupDescribe
+
+    package var groupIds: [String] = []
+    package var includeAuthorizedOperations = false
+
+    package init() {}
+    package init(groupIds: [String], includeAuthorizedOperations: Bool = false) {
+        self.groupIds = groupIds
+        self.includeAuthorizedOperations = includeAuthorizedOperations
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        coder.field(&groupIds)
+        coder.field(&includeAuthorizedOperations)
+    }
+}
+
+package struct ShareGroupDescribeResponse: KafkaResponseBody {
+    package static let apiKey = ApiKey.shareGroupDescribe
+
+    package var throttleTimeMs: Int32 = 0
+    package var groups: [DescribedShareGroup] = []
+
+    package init() {}
+    package init(throttleTimeMs: Int32 = 0, groups: [DescribedShareGroup]) {
+        self.throttleTimeMs = throttleTimeMs
+        self.groups = groups
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        coder.field(&throttleTimeMs)
+        coder.field(&groups)
+    }
+}
+
+package struct DescribedShareGroup: KafkaStructure {
+    package var errorCode: KafkaErrorCode = .none
+    package var errorMessage: String?
+    package var groupId = ""
+    package var groupState = ""
+    package var groupEpoch: Int32 = 0
+    package var assignmentEpoch: Int32 = 0
+    package var assignorName = ""
+    package var members: [DescribedShareMember] = []
+    /// Allowed operations as a bit field (KIP-430); `Int32.min` if not requested.
+    package var authorizedOperations: Int32 = .min
+
+    package init() {}
+    package init(
+        errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, groupId: String, groupState: String = "",
+        groupEpoch: Int32 = 0, assignmentEpoch: Int32 = 0, assignorName: String = "",
+        members: [DescribedShareMember] = [], authorizedOperations: Int32 = .min
+    ) {
+        self.errorCode = errorCode
+        self.errorMessage = errorMessage
+        self.groupId = groupId
+        self.groupState = groupState
+        self.groupEpoch = groupEpoch
+        self.assignmentEpoch = assignmentEpoch
+        self.assignorName = assignorName
+        self.members = members
+        self.authorizedOperations = authorizedOperations
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        coder.field(&errorCode)
+        coder.field(&errorMessage)
+        coder.field(&groupId)
+        coder.field(&groupState)
+        coder.field(&groupEpoch)
+        coder.field(&assignmentEpoch)
+        coder.field(&assignorName)
+        coder.field(&members)
+        coder.field(&authorizedOperations)
+    }
+}
+
+package struct DescribedShareMember: KafkaStructure {
+    package var memberId = ""
+    package var rackId: String?
+    package var memberEpoch: Int32 = 0
+    package var clientId = ""
+    package var clientHost = ""
+    package var subscribedTopicNames: [String] = []
+    package var assignment: [ConsumerGroupDescribeResponse.TopicPartitions] = []
+
+    package init() {}
+    package init(
+        memberId: String, rackId: String? = nil, memberEpoch: Int32 = 0, clientId: String = "",
+        clientHost: String = "", subscribedTopicNames: [String] = [],
+        assignment: [ConsumerGroupDescribeResponse.TopicPartitions] = []
+    ) {
+        self.memberId = memberId
+        self.rackId = rackId
+        self.memberEpoch = memberEpoch
+        self.clientId = clientId
+        self.clientHost = clientHost
+        self.subscribedTopicNames = subscribedTopicNames
+        self.assignment = assignment
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        coder.field(&memberId)
+        coder.field(&rackId)
+        coder.field(&memberEpoch)
+        coder.field(&clientId)
+        coder.field(&clientHost)
+        coder.field(&subscribedTopicNames)
+        coder.field(&assignment)
+        coder.endStructure()
+    }
+}

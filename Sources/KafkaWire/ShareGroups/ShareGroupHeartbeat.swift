@@ -1,0 +1,45 @@
+/// Joins, stays in or leaves a share group (KIP-932).
+package struct ShareGroupHeartbeatRequest: KafkaRequestBody {
+    package static let apiKey = ApiKey.shareGroupHeartbeat
+
+    package var groupId = ""
+    /// Id that the client has chosen.
+    package var memberId = ""
+    /// Current epoch of the member; 0 to join, -1 to leave.
+    package var memberEpoch: Int32 = 0
+    package var rackId: String?
+    /// Topics of the member; nil if they have not changed.
+    package var subscribedTopicNames: [String]?
+
+    package init() {}
+    package init(
+        groupId: String, memberId: String, memberEpoch: Int32 = 0, rackId: String? = nil,
+        subscribedTopicNames: [String]? = nil
+    ) {
+        self.groupId = groupId
+        self.memberId = memberId
+        self.memberEpoch = memberEpoch
+        self.rackId = rackId
+        self.subscribedTopicNames = subscribedTopicNames
+    }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) {
+        coder.field(&groupId)
+        coder.field(&memberId)
+        coder.field(&memberEpoch)
+        coder.field(&rackId)
+        coder.field(&subscribedTopicNames)
+    }
+}
+
+package struct ShareGroupHeartbeatResponse: KafkaResponseBody {
+    package static let apiKey = ApiKey.shareGroupHeartbeat
+
+    /// All fields. They are the same as in the consumer protocol.
+    package var content = ConsumerGroupHeartbeatResponse()
+
+    package init() {}
+    package init(_ content: ConsumerGroupHeartbeatResponse) { self.content = content }
+
+    package mutating func fields(_ coder: inout some KafkaCoder) { content.fields(&coder) }
+}

@@ -1,0 +1,238 @@
+import HoldfastKafkaWire
+
+extension TestValues {
+    fileprivate mutating func samples<Element: Sampled>(_ version: Int16) -> [Element] {
+        array { Element.sample(&$0, version: version) }
+    }
+
+    fileprivate mutating func endpoints() -> [KafkaNodeEndpoint] {
+        array { .init(nodeId: $0.int32(), host: $0.string(), port: $0.int32(), rack: $0.nullableString()) }
+    }
+}
+
+extension ShareGroupHeartbeatResponse: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self { Self(.sample(&values, version: version)) }
+}
+
+extension ShareGroupHeartbeatRequest: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            groupId: values.string(), memberId: values.string(), memberEpoch: values.int32(),
+            rackId: values.nullableString(), subscribedTopicNames: values.nullableStringArray())
+    }
+}
+
+extension ShareGroupDescribeRequest: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(groupIds: values.stringArray(), includeAuthorizedOperations: values.bool())
+    }
+}
+
+extension ShareGroupDescribeResponse: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(throttleTimeMs: values.int32(), groups: values.samples(version))
+    }
+}
+
+extension DescribedShareGroup: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            errorCode: values.errorCode(), errorMessage: values.nullableString(), groupId: values.string(),
+            groupState: values.string(), groupEpoch: values.int32(), assignmentEpoch: values.int32(),
+            assignorName: values.string(), members: values.samples(version), authorizedOperations: values.int32())
+    }
+}
+
+extension DescribedShareMember: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            memberId: values.string(), rackId: values.nullableString(), memberEpoch: values.int32(),
+            clientId: values.string(), clientHost: values.string(), subscribedTopicNames: values.stringArray(),
+            assignment: values.samples(version))
+    }
+}
+
+extension ShareFetchRequest: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        var sample = Self(
+            groupId: values.nullableString(), memberId: values.nullableString(), shareSessionEpoch: values.int32(),
+            maxWaitMs: values.int32(), minBytes: values.int32(), maxBytes: values.int32(), maxRecords: values.int32(),
+            batchSize: values.int32(), shareAcquireMode: values.int8(), isRenewAck: values.bool(),
+            topics: values.samples(version), forgottenTopics: values.samples(version))
+        if version < 2 { sample.shareAcquireMode = 0 }
+        if version < 2 { sample.isRenewAck = false }
+        return sample
+    }
+}
+
+extension ShareFetchResponse: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            acquisitionLockTimeoutMs: values.int32(), topics: values.samples(version),
+            nodeEndpoints: values.endpoints())
+    }
+}
+
+extension ShareFetchPartition: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            index: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            acknowledgeErrorCode: values.errorCode(), acknowledgeErrorMessage: values.nullableString(),
+            currentLeader: KafkaLeader(leaderId: values.int32(), leaderEpoch: values.int32()),
+            records: values.bytes(), acquiredRecords: values.samples(version))
+    }
+}
+
+extension ShareAcquiredRecords: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(firstOffset: values.int64(), lastOffset: values.int64(), deliveryCount: values.int16())
+    }
+}
+
+extension ShareAcknowledgeRequest: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        var sample = Self(
+            groupId: values.nullableString(), memberId: values.nullableString(), shareSessionEpoch: values.int32(),
+            isRenewAck: values.bool(), topics: values.samples(version))
+        if version < 2 { sample.isRenewAck = false }
+        return sample
+    }
+}
+
+extension SharePartitionAcknowledgements: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(index: values.int32(), batches: values.samples(version))
+    }
+}
+
+extension ShareAcknowledgementBatch: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(firstOffset: values.int64(), lastOffset: values.int64(), types: values.int8Array())
+    }
+}
+
+extension ShareAcknowledgeResponse: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        var sample = Self(
+            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            acquisitionLockTimeoutMs: values.int32(), topics: values.samples(version),
+            nodeEndpoints: values.endpoints())
+        if version < 2 { sample.acquisitionLockTimeoutMs = 0 }
+        return sample
+    }
+}
+
+extension ShareAcknowledgePartition: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            index: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            currentLeader: KafkaLeader(leaderId: values.int32(), leaderEpoch: values.int32()))
+    }
+}
+
+extension DescribeShareGroupOffsetsRequest: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(groups: values.samples(version))
+    }
+}
+
+extension ShareOffsetsQuery: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            groupId: values.string(),
+            topics: values.nullableArray { .init(name: $0.string(), partitions: $0.int32Array()) })
+    }
+}
+
+extension DescribeShareGroupOffsetsResponse: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(throttleTimeMs: values.int32(), groups: values.samples(version))
+    }
+}
+
+extension ShareGroupOffsets: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            groupId: values.string(), topics: values.samples(version), errorCode: values.errorCode(),
+            errorMessage: values.nullableString())
+    }
+}
+
+extension SharePartitionOffset: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        var sample = Self(
+            index: values.int32(), startOffset: values.int64(), leaderEpoch: values.int32(), lag: values.int64(),
+            errorCode: values.errorCode(), errorMessage: values.nullableString())
+        if version < 1 { sample.lag = -1 }
+        return sample
+    }
+}
+
+extension AlterShareGroupOffsetsRequest: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            groupId: values.string(),
+            topics: values.array { .init(name: $0.string(), partitions: $0.samples(version)) })
+    }
+}
+
+extension ShareStartOffset: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(index: values.int32(), startOffset: values.int64())
+    }
+}
+
+extension AlterShareGroupOffsetsResponse: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            topics: values.samples(version))
+    }
+}
+
+extension AlteredSharePartition: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(index: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString())
+    }
+}
+
+extension DeleteShareGroupOffsetsRequest: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(groupId: values.string(), topics: values.samples(version))
+    }
+}
+
+extension ShareTopicName: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(name: values.string())
+    }
+}
+
+extension DeleteShareGroupOffsetsResponse: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            topics: values.samples(version))
+    }
+}
+
+extension DeletedShareTopic: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(
+            name: values.string(), topicId: values.uuid(), errorCode: values.errorCode(),
+            errorMessage: values.nullableString())
+    }
+}
+
+extension ShareTopic: Sampled where Partition: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(topicId: values.uuid(), partitions: values.samples(version))
+    }
+}
+
+extension NamedShareTopic: Sampled where Partition: Sampled {
+    static func sample(_ values: inout TestValues, version: Int16) -> Self {
+        Self(name: values.string(), topicId: values.uuid(), partitions: values.samples(version))
+    }
+}
