@@ -267,6 +267,7 @@ class RoundVerdict:
     torn: missing from an AMQP transaction of which a part was delivered
     disconnected: AMQP connections that broke at a healthy node
     early: read before its commit or its due time; rocketmq: totals of the RocketMQ clients, by kind of message
+    shared: totals of the share consumers and gRPC consumers, by group and kind of event
     log: per partition, the records that the round has stored, each as writer << 40 | number
     """
     acknowledged: int = 0
@@ -290,6 +291,7 @@ class RoundVerdict:
     disconnected: int = 0
     early: int = 0
     rocketmq: Counter = field(default_factory=Counter)
+    shared: Counter = field(default_factory=Counter)
     examples: list = field(default_factory=list)
     log: dict = field(default_factory=dict, repr=False)
 

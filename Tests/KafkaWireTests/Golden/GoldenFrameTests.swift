@@ -7,10 +7,12 @@ import Testing
 struct GoldenFrameTests {
     static let requests = inOrder(
         goldenRequests + goldenGroupRequests + goldenAdminRequests + goldenConsumerGroupRequests
-            + goldenTransactionRequests + goldenPlacementRequests + goldenAccessRequests + goldenKafka4Requests)
+            + goldenTransactionRequests + goldenPlacementRequests + goldenAccessRequests + goldenKafka4Requests
+            + goldenShareRequests)
     static let responses = inOrder(
         goldenResponses + goldenGroupResponses + goldenAdminResponses + goldenConsumerGroupResponses
-            + goldenTransactionResponses + goldenPlacementResponses + goldenAccessResponses + goldenKafka4Responses)
+            + goldenTransactionResponses + goldenPlacementResponses + goldenAccessResponses + goldenKafka4Responses
+            + goldenShareResponses)
 
     private static func inOrder(_ frames: [GoldenFrame]) -> [GoldenFrame] {
         frames.sorted { ($0.key.rawValue, $0.version) < ($1.key.rawValue, $1.version) }

@@ -33,12 +33,13 @@ from bench.policies import Policies
 from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
 from bench.sections import AGAINST, ANY_BROKER, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
+from bench.share_groups import ShareGroups
 from bench.tls import TLS
 from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as, wait_until
 from wire import WireError, create_topic, leader_port
 
 # Options of each program. PROTOCOL-load is compiled from load.c.
-PROGRAMS = {"floor.c": ["-pthread"], "transaction.c": [], "crowd.c": [],
+PROGRAMS = {"floor.c": ["-pthread"], "transaction.c": [], "crowd.c": [], "share.c": [],
             "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
             **{f"{name}-load.c": [f"-D{name.upper()}"] for name in ("kafka", "amqp", "rocketmq", "nats")}}
 TOPIC = "bench"
@@ -72,7 +73,7 @@ def compile_programs(directory):
 
 
 class Bench(Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
-            Policies, Remedies, RocketMQ, TLS):
+            Policies, Remedies, RocketMQ, ShareGroups, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"

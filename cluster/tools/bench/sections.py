@@ -116,6 +116,9 @@ SECTIONS = {
         "the leader's processor time for a consumer of 10,000 partitions, of which 10 get records", lambda _: stored(),
         beside=tuple(Figure(f"a fetch of {label}: µs", "fetch-sessions", key, more_is_better=False) for label, key in (
             ("10 partitions", "few_us"), ("10,000 partitions", "many_us"), ("10,000 without a session", "full_us")))),
+    "share-groups": Section(
+        "100 share consumers on one partition, beside AMQP; memory while 10 million records pass an unacknowledged one",
+        lambda arguments: stored(one_run(arguments, 1.1))),
     "memory": Section(
         "resident memory: idle, and after many records were written", lambda arguments: stored(arguments.gigabytes)),
     "transactions": Section(

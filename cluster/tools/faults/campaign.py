@@ -7,7 +7,7 @@ import time
 from faults import links, storage
 from faults.catalogue import FAULTS
 from faults.proxied import ProxyNetwork
-from faults.report import command, goals, progress_line, queue_totals, rocketmq_totals, table
+from faults.report import command, goals, progress_line, queue_totals, rocketmq_totals, share_totals, table
 from faults.rounds import Round, read_again
 from faults.stage import Stage
 from nodes import default_root, require_binary
@@ -140,6 +140,7 @@ class Campaign:
         print(table(self.outcomes) + "\n")
         print(queue_totals(self.outcomes))
         print(rocketmq_totals(self.outcomes))
+        print(share_totals(self.outcomes))
         for words in goals(self.outcomes):
             print(words)
         failed = [outcome for outcome in self.outcomes if not outcome.good]

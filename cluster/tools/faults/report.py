@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+from faults.share_history import LIMITS
 from history import RoundVerdict
 
 
@@ -82,6 +83,13 @@ def rocketmq_totals(outcomes):
     totals = sum((outcome.verdict.rocketmq for outcome in outcomes), Counter())
     counts = [f"{totals[kind]:,} {kind}" for kind in ("plain", "delayed", "half", "committed after a check", "retried")]
     return f"RocketMQ messages: {', '.join(counts)}, {sum(outcome.verdict.early for outcome in outcomes):,} early"
+
+
+def share_totals(outcomes):
+    """One line with the counts of the share consumers and gRPC consumers. Their errors are in the table."""
+    totals = sum((outcome.verdict.shared for outcome in outcomes), Counter())
+    return "; ".join(f"{group}: {totals[group, 'Delivery']:,} deliveries, {totals[group, 'Settled']:,} settled, "
+                     f"{totals[group, 'DeadLetter']:,} dead letters" for group in LIMITS)
 
 
 def goals(outcomes):

@@ -32,7 +32,7 @@ class RocketMQTraffic:
         self.checker = RocketMQChecker((*SITES, SUITE))
         self.offsets = [0] * partitions
 
-    def _at_leader(self, work):
+    def at_leader(self, work):
         """Runs `work(link)` on a connection that no fault disturbs. Returns False if the leader has just changed."""
         try:
             with Link(self.stage.leader().rocketmq, 20) as link:
@@ -44,7 +44,7 @@ class RocketMQTraffic:
 
     def open(self):
         stage = self.stage
-        wait_until(lambda: self._at_leader(lambda link: [link.brokers(f"%RETRY%readers-{site}") for site in SITES]),
+        wait_until(lambda: self.at_leader(lambda link: [link.brokers(f"%RETRY%readers-{site}") for site in SITES]),
                    30, "the retry topics to be created")
         self.sites += [ClientSite(name, stage.network.prefix(name), stage.directory / f"rocketmq-{name}.log", PROGRAM)
                        for name in SITES]
@@ -70,7 +70,7 @@ class RocketMQTraffic:
         """Stops the producers, and waits until all acknowledged messages have arrived. `judge` reports the others."""
         def is_complete():
             self.take_histories()
-            return self._at_leader(self._read_to_end) and self.checker.is_complete
+            return self.at_leader(self._read_to_end) and self.checker.is_complete
 
         ask_all(self.sites, "pause")
         with suppress(ClusterError):

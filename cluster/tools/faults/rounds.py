@@ -65,6 +65,7 @@ def read_again(stage):
     try:
         stage.begin_round(outcome.seed)
         outcome.verdict = stage.read_again(READ_AGAIN_SECONDS)
+        stage.shares.judge(outcome.verdict, LIVENESS_SECONDS, drains=True)
         outcome.say(f"{outcome.verdict.stored:,} records of the {stage.name} stage read again")
     except (ClusterError, OSError) as error:
         outcome.fail(error)
@@ -211,10 +212,13 @@ class Round:
             histories = self.stage.take_histories()
             queue_events = self.stage.queues.take_histories()
             self.stage.rocketmq.take_histories()
+            self.stage.shares.take_histories()
             if found is not None:
                 self._compare(histories, found)
                 self.stage.queues.judge(self.outcome.verdict, self.healthy_until, *queue_events)
                 self.stage.rocketmq.judge(self.outcome.verdict)
+                # A brief round does not wait for locks and invisible times. The last round of the stage does.
+                self.stage.shares.judge(self.outcome.verdict, LIVENESS_SECONDS, drains=not self.is_brief)
                 self.stage.compare_topics(LIVENESS_SECONDS)
         except (ClusterError, OSError) as error:
             self.outcome.fail(error)

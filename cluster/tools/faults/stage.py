@@ -12,6 +12,7 @@ from faults import rocketmq_traffic
 from faults.placed import PlacedNode
 from faults.queues import QUEUES, QueueTraffic
 from faults.resources import Resources
+from faults.share_traffic import DEAD_LETTER_TOPICS, ShareTraffic
 from faults.sites import ClientSite, ask_all, read_history, wait_served
 from history import QUIET, judge_again, read_all, read_each
 from nodes import Cluster, ClusterError, default_root, free_ports, wait_until
@@ -37,6 +38,7 @@ class Stage:
         self.sites = []
         self.queues = QueueTraffic(self)
         self.rocketmq = rocketmq_traffic.RocketMQTraffic(self, PARTITIONS)
+        self.shares = ShareTraffic(self, PARTITIONS)
         self.round = 0
         self.began_at = [0] * PARTITIONS
         self.archive = [array("q") for _ in range(PARTITIONS)]
@@ -60,6 +62,7 @@ class Stage:
                      bootstrap=self.cluster.bootstrap, topic=TOPIC, partitions=PARTITIONS, bases=[0] * PARTITIONS)
         self.queues.open()
         self.rocketmq.open()
+        self.shares.open()
         self.resources = Resources(self.cluster)
 
     def _change_topics(self, create, delete=()):
@@ -85,7 +88,7 @@ class Stage:
 
     def begin_round(self, seed):
         """Clears the logs and histories of the clients: after a failed round, only its own are kept."""
-        for site in self.sites + self.queues.sites + self.rocketmq.sites:
+        for site in self.sites + self.queues.sites + self.rocketmq.sites + self.shares.sites:
             os.truncate(site.log, 0)
         for path in self.directory.glob("*.history"):
             path.unlink()
@@ -159,7 +162,7 @@ class Stage:
         """Raises ClusterError unless the topics are those that were created and not deleted."""
         try:
             admin = AdminClient({"bootstrap.servers": self.cluster.bootstrap, **QUIET})
-            found = set(admin.list_topics(timeout=seconds).topics)
+            found = set(admin.list_topics(timeout=seconds).topics) - DEAD_LETTER_TOPICS
         except KafkaException as error:
             raise ClusterError(f"the topics cannot be listed: {error}") from error
         if found != (expected := self.topics | {*QUEUES, *rocketmq_traffic.TOPICS}):
@@ -190,7 +193,7 @@ class Stage:
 
     def close(self, keep=None):
         """Ends all processes and deletes the data. First copies logs and histories to the folder `keep`, if given."""
-        for site in self.sites + self.queues.sites + self.rocketmq.sites:
+        for site in self.sites + self.queues.sites + self.rocketmq.sites + self.shares.sites:
             site.close()
         for node in self.cluster.nodes:
             node.signal(signal.SIGCONT)
