@@ -31,7 +31,7 @@ let package = Package(
         .target(name: "AMQPWire", dependencies: ["Bytes", "Records"]),
         .target(name: "RocketMQWire", dependencies: ["Bytes"]),
         .target(name: "GatewayCore", dependencies: ["Bytes", "Ports", "Records", "NamePatterns", "Digests", "Compression", "Broker", "Node", "Queues"]),
-        .target(name: "KafkaGateway", dependencies: ["KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node"]),
+        .target(name: "KafkaGateway", dependencies: ["KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node", "Queues"]),
         .target(name: "AMQPGateway", dependencies: ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"]),
         .target(name: "RocketMQGateway", dependencies: ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node", "Queues"]),
         .systemLibrary(name: "COpenSSL", providers: [.apt(["libssl-dev"])]),

@@ -47,6 +47,9 @@ extension KafkaGateway {
             ("waiting_connections", "connections whose large request waits for memory", listeners.waitingConnections),
             ("fetch_sessions", "open fetch sessions", fetchSessions.count),
             ("fetch_session_partitions", "partitions in all fetch sessions", fetchSessions.partitionCount),
+            ("share_members", "members of share groups", coordinator.shareGroups.memberCount),
+            ("share_sessions", "open share sessions", shareSessions.count),
+            ("share_session_partitions", "partitions in all share sessions", shareSessions.partitionCount),
         ] {
             page.gauge("holdfast_kafka_\(name)", help, value)
         }
@@ -84,6 +87,7 @@ extension KafkaGateway {
             ("incremental_fetches", "fetches that continued a fetch session", metrics.incrementalFetches),
             ("declined_fetch_sessions", "fetches that found no room for a session", metrics.declinedFetchSessions),
             ("evicted_fetch_sessions", "fetch sessions closed to make room", metrics.evictedFetchSessions),
+            ("refused_share_acks", "partitions whose acknowledgements failed", metrics.refusedShareAcknowledgements),
             ("fetch_redirects", "partitions whose consumer was sent to another node", metrics.fetchRedirects),
             ("follower_fetched_bytes", "record bytes sent to consumers as a follower", metrics.followerFetchedBytes),
             ("forwarded_requests", "requests forwarded to the leader", hub.metrics.forwardedRequests),

@@ -15,6 +15,8 @@ package final class KafkaGateway: Gateway {
     private(set) lazy var coordinator = GroupCoordinator(gateway: self)
     private(set) lazy var transactions = TransactionCoordinator(gateway: self)
     private(set) lazy var fetchSessions = FetchSessions(gateway: self)
+    private(set) lazy var shareSessions = ShareSessions(gateway: self)
+    private(set) lazy var shareTurns = ShareTurns(hub)
     private(set) lazy var followerReads = FollowerReads(gateway: self)
     private lazy var offsetsPublisher = OffsetsPublisher(gateway: self)
     /// Lookups of records by timestamp. They run one at a time, because each may decompress much data.
@@ -58,7 +60,12 @@ package final class KafkaGateway: Gateway {
 
     func remove(_ session: KafkaSession) { transfers.removeAll { $0.call.session === session } }
 
-    package func abandon() { transfers = [] }
+    package func abandon() {
+        transfers = []
+        shareTurns.abandon()
+    }
+
+    package func endTurn() { shareTurns.endTurn() }
 
     package func onApplied(_ changes: BrokerChanges) { fetchSessions.onApplied(changes) }
     package func onProxyClosed(_ session: ProxySession) { followerReads.onProxyClosed(session) }
@@ -84,7 +91,8 @@ package final class KafkaGateway: Gateway {
     }
 
     package func hasMembers(inGroup name: String) -> Bool {
-        coordinator.refusal == nil && coordinator.findAny(name)?.hasMembers == true
+        coordinator.refusal == nil
+            && (coordinator.findAny(name)?.hasMembers == true || coordinator.shareGroups.hasMembers(name))
     }
 
     /// Whether the group has members of another protocol.

@@ -25,6 +25,7 @@ package struct KafkaMetrics: Sendable {
     /// Full fetches that got no session, because the node's sessions have too many partitions.
     var declinedFetchSessions: UInt64 = 0
     var evictedFetchSessions: UInt64 = 0
+    var refusedShareAcknowledgements: UInt64 = 0
     /// Partitions for which a consumer was sent to a follower in its rack, or back to the leader.
     var fetchRedirects: UInt64 = 0
     /// Part of `fetchedBytes` that this node has sent as a follower.

@@ -20,6 +20,8 @@ package final class KafkaSession: ClientSession {
     var recordCheck: RecordCheck?
     let watches = WatchSet()
     var fetchSession: FetchSession?
+    /// Share session that this connection has opened last.
+    var shareSession: ShareSession?
     var redirects = RedirectHistory()
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
@@ -42,6 +44,7 @@ package final class KafkaSession: ClientSession {
         writes.close()
         link.hub.longPolls.cancel(watches)
         gateway.fetchSessions.close(fetchSession)
+        gateway.shareSessions.close(shareSession)
         gateway.remove(self)
     }
 
@@ -50,7 +53,7 @@ package final class KafkaSession: ClientSession {
         do {
             if let header = try KafkaRequest.decodeProduce(frame: frame, into: &body) {
                 receive(header, &body, frame: frame)
-            } else {
+            } else if !gateway.shareTurns.hold(frame, of: link) {
                 receive(try KafkaRequest.decode(frame: frame), frame: frame)
             }
         } catch {
@@ -177,17 +180,24 @@ package final class KafkaSession: ClientSession {
         case .listTransactions(let body): listTransactions(header, body)
         case .consumerGroupHeartbeat(let body): consumerGroupHeartbeat(header, body, frame: frame)
         case .consumerGroupDescribe(let body): consumerGroupDescribe(header, body, frame: frame)
-        default: link.close(reason: "\(header.apiKey) is not served")
+        case .shareGroupHeartbeat(let body): shareGroupHeartbeat(header, body, frame: frame)
+        case .shareGroupDescribe(let body): shareGroupDescribe(header, body, frame: frame)
+        case .shareFetch(let body): ShareCall(self, header, frame: frame).run(body)
+        case .shareAcknowledge(let body): ShareCall(self, header, frame: frame).run(body)
+        case .describeShareGroupOffsets(let body): describeShareOffsets(header, body, frame: frame)
+        case .alterShareGroupOffsets(let body): alterShareOffsets(header, body, frame: frame)
+        case .deleteShareGroupOffsets(let body): deleteShareOffsets(header, body, frame: frame)
         }
     }
 
-    /// Requests that other nodes may forward to the leader. ConsumerGroupHeartbeat is forwarded only to leave a group.
+    /// Requests that other nodes may forward to the leader. A heartbeat is forwarded only to leave a group.
     private static let forwardable: Set<ApiKey> = [
         .metadata, .createTopics, .deleteTopics, .initProducerId, .createPartitions, .alterConfigs,
         .incrementalAlterConfigs, .electLeaders, .alterClientQuotas, .describeQuorum, .createAcls, .deleteAcls,
         .alterUserScramCredentials, .describeTopicPartitions, .describeAcls, .describeUserScramCredentials,
         .describeConfigs, .describeClientQuotas, .leaveGroup, .consumerGroupHeartbeat, .describeGroups,
-        .consumerGroupDescribe, .deleteGroups, .offsetDelete,
+        .consumerGroupDescribe, .deleteGroups, .offsetDelete, .shareGroupHeartbeat, .shareGroupDescribe,
+        .describeShareGroupOffsets, .alterShareGroupOffsets, .deleteShareGroupOffsets,
     ]
 
     /// Handles a request that cannot be decoded. An ApiVersions request of an unknown version gets a version 0 response

@@ -25,6 +25,7 @@ extension ApiKey {
         case .createTopics, .deleteTopics, .createPartitions, .alterConfigs, .incrementalAlterConfigs: .topics
         case .offsetCommit, .offsetDelete, .deleteGroups, .leaveGroup, .consumerGroupHeartbeat: .groups
         case .initProducerId, .addPartitionsToTxn, .addOffsetsToTxn: .transactions
+        case .shareGroupHeartbeat, .shareAcknowledge, .alterShareGroupOffsets, .deleteShareGroupOffsets: .groups
         case .txnOffsetCommit: [.groups, .transactions]
         case .endTxn: [.records, .groups, .transactions]
         case .alterClientQuotas: .quotas
@@ -43,6 +44,8 @@ extension ApiKey {
         case .fetch, .metadata, .describeTopicPartitions, .describeConfigs, .createTopics, .deleteTopics,
             .createPartitions, .alterConfigs, .incrementalAlterConfigs:
             .topics
+        case .shareGroupHeartbeat, .shareGroupDescribe, .shareFetch, .deleteShareGroupOffsets: [.groups, .topics]
+        case .describeShareGroupOffsets, .alterShareGroupOffsets: [.records, .groups, .topics]
         case .offsetFetch: [.groups, .transactions]
         case .joinGroup, .consumerGroupHeartbeat, .listGroups, .describeGroups, .consumerGroupDescribe, .offsetDelete,
             .deleteGroups:

@@ -34,6 +34,7 @@ enum Layers {
         ],
         "KafkaGateway": [
             "KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node",
+            "Queues",
         ],
         "AMQPGateway": ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node", "Queues"],
         "RocketMQGateway": [

@@ -13,9 +13,10 @@ extension KafkaGateway {
         if level < .transactionsV2, let describeGroups { response.apiKeys[describeGroups].maxVersion = 5 }
         let features: [(name: String, supported: Int16, finalized: Int16)] = [
             ("group.version", 1, 1), ("transaction.version", 2, level >= .transactionsV2 ? 2 : 1),
+            ("share.version", 1, level >= .subscriptions ? 1 : 0),
         ]
         response.supportedFeatures = features.map { .init(name: $0.name, minVersion: 1, maxVersion: $0.supported) }
-        response.finalizedFeatures = features.map {
+        response.finalizedFeatures = features.filter { $0.finalized > 0 }.map {
             .init(name: $0.name, maxVersionLevel: $0.finalized, minVersionLevel: $0.finalized)
         }
         response.finalizedFeaturesEpoch = Int64(level.rawValue)

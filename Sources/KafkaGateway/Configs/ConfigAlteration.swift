@@ -89,9 +89,12 @@ struct ConfigAlteration {
         let kept = replacesAll ? [] : configs[owner].filter { entry in !changes.contains { $0.name == entry.name } }
         let set = changes.compactMap { change in change.value.map { ConfigEntry(name: change.name, value: $0) } }
         let next = gateway.settings.groups.applying(kept + set)
-        guard next.consumerHeartbeatMilliseconds < next.consumerSessionMilliseconds else {
-            let message = "consumer.heartbeat.interval.ms \(next.consumerHeartbeatMilliseconds) must be less than "
-                + "consumer.session.timeout.ms \(next.consumerSessionMilliseconds)"
+        for (type, heartbeat, session) in [
+            ("consumer", next.consumerHeartbeatMilliseconds, next.consumerSessionMilliseconds),
+            ("share", next.shareHeartbeatMilliseconds, next.shareSessionMilliseconds),
+        ] where heartbeat >= session {
+            let message = "\(type).heartbeat.interval.ms \(heartbeat) must be less than "
+                + "\(type).session.timeout.ms \(session)"
             throw ApiError(.invalidConfig, message)
         }
         return .configuration(.set(owner, changes: changes, replacesAll: replacesAll))

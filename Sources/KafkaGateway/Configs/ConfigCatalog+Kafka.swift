@@ -15,15 +15,19 @@ extension ConfigCatalog {
         return (defaults + unusedOfBrokers).sorted { $0.name < $1.name }
     }()
 
-    /// Settings that can differ between consumer groups (KIP-848). A node's configuration file has their defaults.
-    static let ofGroups: [ConfigDefinition] = [
-        ConfigDefinition(
-            name: "consumer.heartbeat.interval.ms", type: .int, defaultValue: "5000", rule: .integer(10...600_000),
-            documentation: "Interval between the heartbeats of a member."),
-        ConfigDefinition(
-            name: "consumer.session.timeout.ms", type: .int, defaultValue: "45000", rule: .integer(100...1_800_000),
-            documentation: "Time without a heartbeat after which a member is removed."),
-    ]
+    /// Settings that can differ between groups. A node's configuration file has the defaults of `consumer.*`.
+    static let ofGroups = (timers("consumer") + timers("share") + ofSubscriptions).sorted { $0.name < $1.name }
+
+    private static func timers(_ type: String) -> [ConfigDefinition] {
+        [
+            ConfigDefinition(
+                name: type + ".heartbeat.interval.ms", type: .int, defaultValue: "5000", rule: .integer(10...600_000),
+                documentation: "Interval between the heartbeats of a member."),
+            ConfigDefinition(
+                name: type + ".session.timeout.ms", type: .int, defaultValue: "45000", rule: .integer(100...1_800_000),
+                documentation: "Time without a heartbeat after which a member is removed."),
+        ]
+    }
 
     /// Broker setting with the default for a topic setting, such as `log.retention.ms` for `retention.ms`; nil if none.
     static func brokerName(of topicName: String) -> String? { brokerNames.first { $0.topic == topicName }?.broker }

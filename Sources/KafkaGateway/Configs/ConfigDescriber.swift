@@ -55,8 +55,9 @@ struct ConfigDescriber {
         let own = gateway.broker.configs[.group(name)]
         let settings = gateway.settings.groups.applying(own)
         return described(resource, ConfigCatalog.ofGroups.map { definition in
-            let isOwn = own.contains { $0.name == definition.name }
-            return describe(definition, settings.value(of: definition.name), isOwn ? .group : .staticBroker)
+            let (ofGroup, ofNode) = (own.first { $0.name == definition.name }, settings.value(of: definition.name))
+            let source: ConfigSource = ofGroup != nil ? .group : ofNode != nil ? .staticBroker : .builtIn
+            return describe(definition, ofNode ?? ofGroup?.value ?? definition.defaultValue, source)
         })
     }
 

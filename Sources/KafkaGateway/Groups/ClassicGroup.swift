@@ -136,6 +136,9 @@ package struct GroupSettings: Sendable {
     package var consumerSessionMilliseconds = 45_000
     /// Heartbeat interval in the consumer protocol (`group.consumer.heartbeat.interval.ms`).
     package var consumerHeartbeatMilliseconds = 5_000
+    /// Session timeout and heartbeat interval of a share group without settings of its own.
+    package var shareSessionMilliseconds = 45_000
+    package var shareHeartbeatMilliseconds = 5_000
     /// Time that a new group waits for more members (`group.initial.rebalance.delay.ms`).
     package var initialRebalanceDelayMilliseconds = 3_000
     /// Maximum number of members (`group.max.size`), including clients that have a member id but have not joined yet.
@@ -162,13 +165,20 @@ extension GroupSettings {
             switch entry.name {
             case "consumer.heartbeat.interval.ms": settings.consumerHeartbeatMilliseconds = value
             case "consumer.session.timeout.ms": settings.consumerSessionMilliseconds = value
+            case "share.heartbeat.interval.ms": settings.shareHeartbeatMilliseconds = value
+            case "share.session.timeout.ms": settings.shareSessionMilliseconds = value
             default: break
             }
         }
         return settings
     }
 
-    func value(of name: String) -> String {
-        name == "consumer.session.timeout.ms" ? "\(consumerSessionMilliseconds)" : "\(consumerHeartbeatMilliseconds)"
+    /// Value of a setting whose default is in the node's configuration; nil for other settings.
+    func value(of name: String) -> String? {
+        switch name {
+        case "consumer.heartbeat.interval.ms": "\(consumerHeartbeatMilliseconds)"
+        case "consumer.session.timeout.ms": "\(consumerSessionMilliseconds)"
+        default: nil
+        }
     }
 }

@@ -14,6 +14,7 @@ final class GroupCoordinator {
     /// Groups of the consumer protocol. None of them has the same name as a group in `groups`.
     private var consumerGroups: [ConsumerProtocolGroup] = []
     private var consumerGroupOfName: [String: ConsumerProtocolGroup] = [:]
+    var shareGroups = ShareGroups()
     /// Term for which the groups were loaded; nil while this node does not lead.
     private var term: UInt64?
 
@@ -47,6 +48,7 @@ final class GroupCoordinator {
         groupOfName = [:]
         consumerGroups = []
         consumerGroupOfName = [:]
+        shareGroups = ShareGroups()
         term = leadingTerm
         for group in abandoned { group.abandon(.notCoordinator) }
         guard term != nil else { return }
@@ -144,6 +146,9 @@ final class GroupCoordinator {
     /// Group that a new member of the consumer protocol joins. A classic group with members changes its protocol only
     /// after the new member is accepted: see `finishMigration`.
     func findOrCreateConsumerGroup(_ name: String) throws(GroupError) -> ConsumerProtocolGroup {
+        if shareGroups.hasMembers(name) {
+            throw GroupError(code: .groupIdNotFound, message: "group \(name) is a share group")
+        }
         if let group = findConsumerGroup(name) { return group }
         guard let other = find(name) else { return load(ConsumerMembership(epoch: 0), name) }
         if other.hasMembers { return make(try other.upgraded(catalog), name, isStored: false) }
@@ -200,6 +205,7 @@ final class GroupCoordinator {
         syncWithLeadership()
         guard term != nil else { return }
         let time = now
+        shareGroups.expire(now: time)
         for group in groups { group.tick(now: time) }
         for group in groups where group.isIdle { groupOfName[group.name] = nil }
         groups.removeAll { $0.isIdle }

@@ -12,16 +12,29 @@ extension KafkaSession {
         let types = Set(request.typesFilter.map { $0.lowercased() })
         let states = Set(request.statesFilter.map { $0.lowercased() })
         let maySeeAll = rights.allow(.describe, .cluster, AclResource.clusterName)
-        let groups = gateway.coordinator.names.sorted().compactMap { name -> ListGroupsResponse.Group? in
+        let shared = gateway.coordinator.shareGroups.names + gateway.broker.subscriptions.all.map(\.group)
+        let groups = Set(gateway.coordinator.names + shared).sorted().compactMap { name -> ListGroupsResponse.Group? in
             guard maySeeAll || rights.allow(.describe, .group, name) else { return nil }
-            guard let group = gateway.coordinator.findAny(name) else { return nil }
-            guard states.isEmpty || states.contains(group.stateName.lowercased()) else { return nil }
-            guard types.isEmpty || types.contains(group.typeName) else { return nil }
-            return .init(
-                groupId: name, protocolType: group.protocolType, groupState: group.stateName,
-                groupType: group.typeName)
+            return listings(of: name).first {
+                (states.isEmpty || states.contains($0.groupState.lowercased()))
+                    && (types.isEmpty || types.contains($0.groupType))
+            }
         }
         respond(header, ListGroupsResponse(groups: groups))
+    }
+
+    /// Descriptions of a name for ListGroups. It can have both committed offsets and subscriptions.
+    private func listings(of name: String) -> [ListGroupsResponse.Group] {
+        var found: [ListGroupsResponse.Group] = []
+        if !gateway.coordinator.shareGroups.hasMembers(name), let group = gateway.coordinator.findAny(name) {
+            found.append(.init(
+                groupId: name, protocolType: group.protocolType, groupState: group.stateName,
+                groupType: group.typeName))
+        }
+        if let state = gateway.state(ofShareGroup: name) {
+            found.append(.init(groupId: name, protocolType: "share", groupState: state, groupType: "share"))
+        }
+        return found
     }
 
     func describeGroups(_ header: KafkaRequestHeader, _ request: DescribeGroupsRequest, frame: ByteSlice) {
@@ -50,7 +63,7 @@ extension KafkaSession {
         })
     }
 
-    /// DeleteGroups (key 42): deletes groups without members, and all their offsets.
+    /// DeleteGroups (key 42): deletes groups without members, and all their offsets and subscriptions.
     func deleteGroups(_ header: KafkaRequestHeader, _ request: DeleteGroupsRequest, frame: ByteSlice) {
         let names = request.groupsNames.uniqued { $0 }
         runOnLeader(header, frame: frame, timeoutMs: nil) { call in
@@ -66,8 +79,9 @@ extension KafkaSession {
             if number >= limit { return .policyViolation }
             if let refusal = rights.refusal(.delete, .group, name) { return refusal }
             if name.isEmpty { return .invalidGroupId }
-            guard let group = gateway.coordinator.findAny(name) else { return .groupIdNotFound }
-            return group.hasMembers || gateway.hasForeignMembers(inGroup: name) ? .nonEmptyGroup : .none
+            let exists = gateway.coordinator.findAny(name) != nil || gateway.state(ofShareGroup: name) != nil
+            guard exists else { return .groupIdNotFound }
+            return gateway.hub.offsets.hasMembers(name) ? .nonEmptyGroup : .none
         }
         let deleted = zip(names, codes).filter { $0.1 == .none }.map(\.0)
         gateway.hub.offsets.deleteEmptyGroups(deleted, deadline: call.deadline) { errors in

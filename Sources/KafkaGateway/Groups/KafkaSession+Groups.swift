@@ -37,6 +37,9 @@ extension KafkaSession {
         let sessions = settings.minimumSessionMilliseconds...settings.maximumSessionMilliseconds
         if refusal == nil, !sessions.contains(request.sessionTimeoutMs) { refusal = .invalidSessionTimeout }
         if refusal == nil, request.protocols.count > settings.maximumProtocols { refusal = .inconsistentGroupProtocol }
+        if gateway.coordinator.shareGroups.hasMembers(request.groupId) {
+            refusal = refusal ?? .inconsistentGroupProtocol
+        }
         if let refusal { return respond(header, JoinGroupResponse.failed(refusal, memberId: request.memberId)) }
         let coordinator = gateway.coordinator
         let found = request.memberId.isEmpty

@@ -3,22 +3,24 @@ import HoldfastBytes
 import HoldfastNode
 
 /// Items in the order of their times. Unlike a heap, the list can remove any item, so it keeps no stale ones.
-struct TimerList<Item: AnyObject> {
+package struct TimerList<Item: AnyObject> {
     private var entries = ChunkedArray<(time: Instant, number: UInt64, item: Item)>()
+
+    package init() {}
 
     var items: [Item] { entries.map(\.item) }
 
     /// Adds an item. No other item may have the same `number`.
-    mutating func insert(_ item: Item, number: UInt64, at time: Instant) {
+    package mutating func insert(_ item: Item, number: UInt64, at time: Instant) {
         entries.insert((time, number, item), at: entries.lowerBound { ($0.time, $0.number) < (time, number) })
     }
 
     /// Removes an item that is in the list.
-    mutating func remove(number: UInt64, at time: Instant) {
+    package mutating func remove(number: UInt64, at time: Instant) {
         entries.remove(at: entries.lowerBound { ($0.time, $0.number) < (time, number) })
     }
 
-    func first(by now: Instant) -> Item? { entries.first.flatMap { $0.time <= now ? $0.item : nil } }
+    package func first(by now: Instant) -> Item? { entries.first.flatMap { $0.time <= now ? $0.item : nil } }
 }
 
 /// Loads subscriptions, and keeps the lists of those that have work.

@@ -178,7 +178,8 @@ def test_groups_are_listed(confluent, python, topic):
 
 def test_kafka_python_changes_settings_of_groups(python):
     group = kafka_admin.ConfigResource(kafka_admin.ConfigResourceType.GROUP, "tuned", configs={
-        "consumer.session.timeout.ms": "50000", "consumer.heartbeat.interval.ms": "6000"})
+        "consumer.session.timeout.ms": "50000", "consumer.heartbeat.interval.ms": "6000",
+        "share.auto.offset.reset": "by_duration:PT1H"})
     assert python.alter_configs([group], raise_on_unknown=False)["group"]["tuned"] == "OK"
     asked = kafka_admin.ConfigResource(kafka_admin.ConfigResourceType.GROUP, "tuned")
 
@@ -186,8 +187,12 @@ def test_kafka_python_changes_settings_of_groups(python):
         found = python.describe_configs([asked], config_filter="all")["group"]["tuned"]
         return {name: setting["value"] for name, setting in found.items()}
 
-    wait_until(lambda: described() == {"consumer.session.timeout.ms": "50000",
-                                       "consumer.heartbeat.interval.ms": "6000"}, 20, "the settings")
+    expected = {
+        **group.configs, "holdfast.delivery.limit": "17", "holdfast.ordered": "false",
+        "holdfast.retry.delays": "10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h",
+        "share.delivery.count.limit": "5", "share.heartbeat.interval.ms": "5000", "share.session.timeout.ms": "45000",
+        "share.isolation.level": "read_uncommitted", "share.record.lock.duration.ms": "30000"}
+    wait_until(lambda: described() == expected, 20, "the settings")
 
 
 @pytest.mark.parametrize("incremental", [True, False])

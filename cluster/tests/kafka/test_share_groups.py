@@ -9,12 +9,12 @@ import pytest
 from confluent_kafka import AcknowledgeType, KafkaError, KafkaException, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient
 
-from certificates import SASL_SSL, make_certificates, secure_options
+from certificates import SASL, make_certificates, secure_options
 from clients import CODECS
+from clusters import addresses
 from commands import allow, tool
 from nodes import REPOSITORY, wait_until
 from share_wire import ShareMember
-from test_access import login
 from test_compaction import EAGER, QUICK, latest, overwritten, produce_as_one_batch, read
 from test_topic_settings import create
 from wire import batch, batches
@@ -185,7 +185,7 @@ def test_counts_and_acknowledgements_survive_a_change_of_leader(cluster, topic, 
         if is_killed:
             leader.kill()
         else:
-            cluster.change("transfer", str(leader.number % 3 + 1))
+            cluster.change("transfer", "--to", leader.number % 3 + 1)
         assert counted(take(consumer)) == [(b"released", 3)]
     consumer.acknowledge_offset(jobs.name, 0, 1)
     consumer.commit_sync(SECONDS)
@@ -200,7 +200,9 @@ def test_a_consumer_logs_in_and_needs_rights_on_group_and_topic(new_cluster, gro
         "--authorization", "true", "--super-users", "User:ANONYMOUS", *secure_options(scratch)))
     tool(cluster, "user", "set", "alice", stdin="alice-secret\n")
     create(AdminClient({"bootstrap.servers": cluster.bootstrap}), "jobs")
-    jobs, settings = group(cluster, "jobs"), login(cluster, scratch, "alice", door=SASL_SSL)
+    jobs = group(cluster, "jobs")
+    settings = {"bootstrap.servers": addresses(cluster, SASL), "security.protocol": "SASL_PLAINTEXT",
+                "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "alice", "sasl.password": "alice-secret"}
     jobs.write(b"job")
     allow(cluster, "--user", "alice", "--operation", "describe", "--topic", "jobs")
     for resource in ("group", "topic"):

@@ -43,7 +43,7 @@ def refusal(call, *arguments, **options):
 def test_members_share_a_batch_and_decide_only_about_their_own_records(member):
     a, b = member("a"), member("b")
     assert a.share_fetch(count=4).acquired == [(0, 3, 1)]
-    assert b.share_fetch(count=1, strict=False).acquired == [(4, 9, 1)]
+    assert b.share_fetch(strict=False).acquired == [(4, 9, 1)]
     for kind in range(5):
         assert b.acknowledge((0, 0, [kind])) == INVALID_RECORD_STATE
     assert a.acknowledge((0, 3, [ACCEPT, RENEW, RELEASE, GAP])) == 0
@@ -87,7 +87,8 @@ def test_wrong_requests_change_nothing(member):
     for name in ("", "x" * 256):
         assert refusal(member(name).share_fetch) == refusal(member(name).heartbeat) == INVALID_REQUEST
     assert refusal(a.checked, HEARTBEAT, a.group, "a", 0, None, ["t"] * 1001) == INVALID_REQUEST
-    assert refusal(a.configure, isolation_level="none") == refusal(a.configure, session_timeout_ms=100) == INVALID_CONFIG
+    assert refusal(a.configure, isolation_level="none") == INVALID_CONFIG
+    assert refusal(a.configure, session_timeout_ms=100) == INVALID_CONFIG
     assert a.offsets()[0] == (0, 10)
 
 

@@ -1,0 +1,131 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastQueues
+
+extension KafkaSession {
+    /// Checks the ids in a request about a share group, and the client's right on the group.
+    func check(_ operation: AclOperation, shareGroup group: String, member: String? = nil) throws(ApiError) {
+        if let code = rights.refusal(operation, .group, group) { throw ApiError(unauthorized: code) }
+        guard 1...255 ~= group.utf8.count, 1...255 ~= member?.utf8.count ?? 1 else {
+            throw ApiError(.invalidRequest, "the ids of a share group and of its members must have 1 to 255 bytes")
+        }
+    }
+
+    /// Refuses the name of a consumer group that has members. The code is the one that Kafka sends.
+    func checkNoConsumerGroup(_ name: String) throws(ApiError) {
+        guard gateway.coordinator.active(name)?.hasMembers == true else { return }
+        throw ApiError(.groupIdNotFound, "group \(name) is not a share group: it has members of a consumer group")
+    }
+
+    /// Error if the client may not read the topic through a share group; nil if it may.
+    func shareRefusal(ofTopic number: UInt32) -> ApiError? {
+        let name = gateway.broker.name(ofTopic: number) ?? ""
+        if gateway.mayFetch?(number, "") == false || rights.mustRefuse(.read, .topic, name) {
+            return ApiError(unauthorized: .topicAuthorizationFailed)
+        }
+        return gateway.broker.isQueue(topic: number) == true ? ApiError(.topicIsQueue) : nil
+    }
+
+    /// The manager of the subscriptions, for a request to the coordinator.
+    func shareCoordinator() throws(ApiError) -> SubscriptionManager {
+        if let code = gateway.coordinator.refusal { throw ApiError(code, "this node does not coordinate groups now") }
+        do { return try gateway.hub.subscriptions.manager() } catch { throw ApiError(ofCoordinator: error) }
+    }
+
+    /// Runs a request about share groups on the leader. If that is not possible, `body` runs on this node, where
+    /// `shareCoordinator` throws. Below the level of subscriptions, the leader may not know the request.
+    func runOnShareCoordinator(
+        _ header: KafkaRequestHeader, frame: ByteSlice, _ body: @escaping (ResponseQueue.Ticket) -> Void
+    ) {
+        if gateway.broker.level < .subscriptions { return body(reserve(holding: 0)) }
+        let run = { (call: LeaderCall) in body(call.ticket) }
+        runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: run, refusal: run)
+    }
+
+    /// ShareGroupHeartbeat (key 76). A leave is forwarded to the coordinator, because clients do not retry it.
+    func shareGroupHeartbeat(_ header: KafkaRequestHeader, _ request: ShareGroupHeartbeatRequest, frame: ByteSlice) {
+        func run(_ ticket: ResponseQueue.Ticket) {
+            let reply = { self.fill(ticket, header, ShareGroupHeartbeatResponse($0)) }
+            do { try heartbeat(header, request, reply) } catch { reply(.failed(error.code, error.message)) }
+        }
+        if request.memberEpoch >= 0 { return run(reserve(holding: Self.expectedBytes)) }
+        runOnShareCoordinator(header, frame: frame, run)
+    }
+
+    private func heartbeat(
+        _ header: KafkaRequestHeader, _ request: ShareGroupHeartbeatRequest,
+        _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
+    ) throws(ApiError) {
+        try check(.read, shareGroup: request.groupId, member: request.memberId)
+        let (manager, broker, group) = (try shareCoordinator(), gateway.broker, request.groupId)
+        if request.memberEpoch == -1 {
+            gateway.coordinator.shareGroups.remove(request.memberId, from: group)
+            return reply(.init(memberId: request.memberId, memberEpoch: -1))
+        }
+        let member = try member(header, request)
+        let settings = gateway.settings.groups.applying(broker.configs[.group(group)])
+        let deadline = gateway.hub.now + .milliseconds(settings.shareSessionMilliseconds)
+        gateway.coordinator.shareGroups.keep(member, until: deadline)
+        var (assignment, new): ([ShareMember.AssignedTopic], [UInt32]) = ([], [])
+        for name in member.topics {
+            guard let number = broker.topicNumber(named: name), let id = broker.topicID(ofTopic: number),
+                let count = broker.partitionCount(ofTopic: number)
+            else { continue }
+            assignment.append(.init(id: KafkaUUID(id), name: name, partitionCount: count))
+            let isNew = broker.subscriptions.id(group: group, topic: number) == nil
+            if isNew, shareRefusal(ofTopic: number) == nil { new.append(number) }
+        }
+        if assignment != member.assignment { (member.assignment, member.epoch) = (assignment, member.epoch % .max + 1) }
+        let isKnown = member.epoch == request.memberEpoch
+        var response = ConsumerGroupHeartbeatResponse(
+            memberId: member.id, memberEpoch: member.epoch,
+            heartbeatIntervalMs: Int32(clamping: settings.shareHeartbeatMilliseconds),
+            assignment: isKnown ? nil : assignment.map { .init(topicId: $0.id, partitions: $0.partitions) })
+        if new.isEmpty { return reply(response) }
+        // The response waits, so that the group gets all records that are written after it. Fetches report refusals.
+        var missing = new.count
+        for topic in new {
+            manager.subscribe(group: group, topic: topic, .kafka) { result in
+                if case .failure(.notLeading) = result { response = .failed(.notCoordinator) }
+                missing -= 1
+                if missing == 0 { reply(response) }
+            }
+        }
+    }
+
+    /// Finds the sender of a heartbeat, or adds it with the topics that it names.
+    private func member(
+        _ header: KafkaRequestHeader, _ request: ShareGroupHeartbeatRequest
+    ) throws(ApiError) -> ShareMember {
+        let old = gateway.coordinator.shareGroups.member(request.memberId, of: request.groupId)
+        if request.memberEpoch != 0 {
+            guard let old else { throw ApiError(.unknownMemberId, "the group has no such member; join again") }
+            // An older epoch only means that a response was lost.
+            guard request.memberEpoch > 0, request.memberEpoch <= old.epoch else {
+                throw ApiError(.fencedMemberEpoch, "the member has epoch \(old.epoch), not \(request.memberEpoch)")
+            }
+            if request.subscribedTopicNames == nil { return old }
+        }
+        guard let topics = request.subscribedTopicNames, topics.count <= ShareMember.maximumTopics else {
+            throw ApiError(.invalidRequest, "a member needs a list of at most \(ShareMember.maximumTopics) topics")
+        }
+        if topics.contains(where: { rights.mustRefuse(.describe, .topic, $0) }) {
+            throw ApiError(unauthorized: .topicAuthorizationFailed)
+        }
+        try checkNoConsumerGroup(request.groupId)
+        let member = ShareMember(
+            group: request.groupId, id: request.memberId,
+            client: GroupClient(id: header.clientId?.text ?? "", host: link.client.host),
+            rack: request.rackId ?? old?.rack, topics: topics.uniqued { $0 })
+        member.epoch = old?.epoch ?? 0
+        try gateway.coordinator.shareGroups.add(member, limit: gateway.settings.groups.maximumMembers)
+        return member
+    }
+}
+
+extension ApiError {
+    init(ofCoordinator error: OperationError) { self.init(error.coordinatorCode, ApiError(error).message) }
+}

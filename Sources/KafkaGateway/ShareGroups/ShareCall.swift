@@ -1,0 +1,273 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastQueues
+
+/// One ShareFetch or ShareAcknowledge, from its arrival until its response.
+final class ShareCall {
+    private typealias Acknowledgement = (offsets: Range<Int64>, type: AckType)
+    /// Position of a partition in `response`.
+    private typealias Place = (topic: Int, partition: Int)
+
+    private static let notLeader = ApiError(.notLeaderOrFollower, "this node does not lead")
+    private static let notHeld = ApiError(.invalidRecordState, "the member does not hold all these records")
+
+    private let connection: KafkaSession
+    private let gateway: KafkaGateway
+    private let header: KafkaRequestHeader
+    private let ticket: ResponseQueue.Ticket
+    private let frameBytes: Int
+    private var response = ShareFetchResponse()
+    private var topicSlots: [KafkaUUID: Int] = [:]
+    private var partitionSlots: [[Int32: Int]] = []
+    private var partitionCount = 0
+    private var recordBytes = 0
+    /// Number of steps that the response waits for: `run`, the commit of the acknowledgements, and the take.
+    private var openSteps = 1
+
+    init(_ connection: KafkaSession, _ header: KafkaRequestHeader, frame: ByteSlice) {
+        (self.connection, gateway, self.header) = (connection, connection.gateway, header)
+        (ticket, frameBytes) = (connection.reserve(holding: 0), frame.count)
+    }
+
+    /// ShareAcknowledge (key 79), which is a ShareFetch that neither changes the session's partitions nor takes.
+    func run(_ request: ShareAcknowledgeRequest) {
+        run(ShareFetchRequest(
+            groupId: request.groupId, memberId: request.memberId, shareSessionEpoch: request.shareSessionEpoch,
+            isRenewAck: request.isRenewAck, topics: request.topics))
+    }
+
+    /// ShareFetch (key 78).
+    func run(_ request: ShareFetchRequest) {
+        do {
+            let session = try session(of: request)
+            let settings = SubscriptionSettings(group: session.key.group, .kafka, topics: [], gateway.broker)
+            response.acquisitionLockTimeoutMs = Int32(clamping: settings.lockMilliseconds)
+            acknowledge(request, in: session)
+            if request.shareSessionEpoch == -1 {
+                gateway.shareSessions.close(session)
+            } else if request.maxRecords > 0, !request.isRenewAck {
+                take(request, in: session)
+            }
+        } catch {
+            (response.errorCode, response.errorMessage) = (error.code, error.message)
+        }
+        connection.responses.hold(ticket, bytes: frameBytes + 1_024 + 256 * partitionCount)
+        endStep()
+    }
+
+    private func session(of request: ShareFetchRequest) throws(ApiError) -> ShareSession {
+        let key = ShareSession.Key(group: request.groupId ?? "", member: request.memberId ?? "")
+        try connection.check(.read, shareGroup: key.group, member: key.member)
+        let (topics, partitions) = (ShareMember.maximumTopics, ShareSessions.maximumPartitionsOfSession)
+        guard max(request.topics.count, request.forgottenTopics.count) <= topics,
+            request.topics.reduce(0, { $0 + $1.partitions.count }) <= partitions
+        else { throw ApiError(.invalidRequest, "a request may have \(partitions) partitions in \(topics) topics") }
+        let (sessions, epoch) = (gateway.shareSessions, request.shareSessionEpoch)
+        guard header.apiKey == .shareFetch, epoch != -1 else { return try sessions.resume(key, epoch: epoch) }
+        if epoch == 0 {
+            try connection.checkNoConsumerGroup(key.group)
+            guard request.topics.allSatisfy({ $0.partitions.allSatisfy(\.batches.isEmpty) }) else {
+                throw ApiError(.invalidRequest, "the first request of a share session must not acknowledge records")
+            }
+        }
+        let session = epoch == 0 ? sessions.open(key, for: connection) : try sessions.resume(key, epoch: epoch)
+        try sessions.update(session, request)
+        return session
+    }
+
+    /// Finds a topic that this node can serve to the client now.
+    private func find(_ id: KafkaUUID) throws(ApiError) -> (number: UInt32, partitionCount: Int) {
+        guard gateway.replica.leader?.queues != nil else { throw Self.notLeader }
+        guard let number = gateway.broker.topicNumber(id: TopicID(id)) else {
+            throw ApiError(.unknownTopicId, "no topic has this id")
+        }
+        if let refusal = connection.shareRefusal(ofTopic: number) { throw refusal }
+        return (number, gateway.broker.partitionCount(ofTopic: number) ?? 0)
+    }
+
+    // MARK: Acknowledgements
+
+    private func acknowledge(_ request: ShareFetchRequest, in session: ShareSession) {
+        let (queues, group) = (gateway.replica.leader?.queues, session.key.group)
+        var applied: [(place: Place, subscription: UInt64)] = []
+        for topic in request.topics {
+            for partition in topic.partitions {
+                let place = place(topic.topicId, partition.index)
+                if partition.batches.isEmpty { continue }
+                do throws(ApiError) {
+                    let found = try find(topic.topicId)
+                    guard 0..<found.partitionCount ~= Int(partition.index) else { throw .unknownPartition }
+                    let key = PartitionKey(topic: found.number, partition: UInt32(partition.index))
+                    let ranges = try Self.ranges(partition.batches, mayRenew: request.isRenewAck)
+                    guard let id = gateway.broker.subscriptions.id(group: group, topic: key.topic),
+                        queues?.subscriptions.acknowledge(ranges, group: group, at: key, token: session.token) == true
+                    else { throw Self.notHeld }
+                    applied.append((place, id))
+                } catch {
+                    fail(place, error, ofAcknowledgement: true)
+                }
+            }
+        }
+        guard let queues, !applied.isEmpty else { return }
+        openSteps += 1
+        queues.whenStored { [self] isStored in
+            // A reset may have come first in the log. The acknowledgements were ignored then.
+            for (place, id) in applied where !isStored || !gateway.broker.subscriptions.has(id) {
+                fail(place, isStored ? Self.notHeld : Self.notLeader, ofAcknowledgement: true)
+            }
+            endStep()
+        }
+    }
+
+    /// Checks the batches, and joins neighbouring offsets of the same type.
+    private static func ranges(
+        _ batches: [ShareAcknowledgementBatch], mayRenew: Bool
+    ) throws(ApiError) -> [Acknowledgement] {
+        var ranges: [Acknowledgement] = []
+        for batch in batches {
+            var start = batch.firstOffset
+            guard start >= ranges.last?.offsets.upperBound ?? 0, start <= batch.lastOffset, batch.lastOffset < .max,
+                batch.types.count == 1 || Int64(batch.types.count) == batch.lastOffset - start + 1
+            else { throw ApiError(.invalidRequest, "batches must ascend, and have one type, or one for each offset") }
+            for number in batch.types {
+                let type: AckType
+                switch ShareAcknowledgeType(rawValue: number) {
+                case .gap, .accept: type = .accept
+                case .release: type = .release
+                case .reject: type = .reject
+                case .renew where mayRenew: type = .renew
+                default: throw ApiError(.invalidRequest, "this request must not have acknowledge type \(number)")
+                }
+                let end = (batch.types.count == 1 ? batch.lastOffset : start) + 1
+                if let last = ranges.last, last.type == type, last.offsets.upperBound == start {
+                    start = ranges.removeLast().offsets.lowerBound
+                }
+                ranges.append((start..<end, type))
+                start = end
+            }
+        }
+        return ranges
+    }
+
+    // MARK: Records
+
+    private func take(_ request: ShareFetchRequest, in session: ShareSession) {
+        var (sources, ids): ([TakeRequest.Source], [UInt32: KafkaUUID]) = ([], [:])
+        for topic in session.topics {
+            do {
+                let (number, count) = try find(topic.id)
+                let missing = topic.highest < count ? [] : topic.partitions.filter { $0 >= count }
+                fail(missing, of: topic.id, .unknownPartition)
+                if missing.count == topic.partitions.count { continue }
+                sources.append(.init(topic: number, partitions: topic.partitions))
+                ids[number] = topic.id
+            } catch {
+                fail(topic.partitions, of: topic.id, error)
+            }
+        }
+        guard !sources.isEmpty, let manager = gateway.replica.leader?.queues?.subscriptions else { return }
+        var take = TakeRequest(group: session.key.group, sources: sources, token: session.token, invisibleTime: nil)
+        (take.maximumCount, take.maximumBytes) = (Int(request.maxRecords), Int(request.maxBytes))
+        take.waitMilliseconds = request.minBytes > 0 ? Int64(request.maxWaitMs) : 0
+        openSteps += 1
+        manager.take(take, demand: demand) { [self, sources, ids] result in
+            switch result {
+            case .success(let answer):
+                for taken in answer { add(taken, topic: ids[taken.key.topic] ?? .zero) }
+            case .failure(let error):
+                let refusal = error == .notLeading ? Self.notLeader : ApiError(OperationError(error))
+                for source in sources { fail(source.partitions ?? [], of: ids[source.topic] ?? .zero, refusal) }
+            }
+            endStep()
+        }
+    }
+
+    private func demand() -> Demand {
+        guard connection.link.isOpen else { return .gone }
+        let limit = gateway.hub.responseBudget < 0 ? 0 : TakeRequest.maximumAnswerBytes
+        return connection.link.queuedBytes > limit ? .paused : .ready
+    }
+
+    private func add(_ taken: TakenMessages, topic id: KafkaUUID) {
+        let (topic, partition) = place(id, Int32(taken.key.partition))
+        var records = taken.batches.first ?? .empty
+        if taken.batches.count > 1 {
+            var writer = ByteWriter(capacity: taken.batches.reduce(0) { $0 + $1.count })
+            for batch in taken.batches { writer.bytes(batch) }
+            records = writer.finish()
+        }
+        response.topics[topic].partitions[partition].records = records
+        response.topics[topic].partitions[partition].acquiredRecords = taken.deliveries.ranges.map {
+            ShareAcquiredRecords(
+                firstOffset: $0.offsets.lowerBound, lastOffset: $0.offsets.upperBound - 1,
+                deliveryCount: Int16(clamping: $0.count))
+        }
+        recordBytes += records.count
+        gateway.metrics.fetchedBytes += UInt64(records.count)
+        gateway.traffic.countOut(Int64(taken.deliveries.messageCount), bytes: records.count, topic: taken.key.topic)
+    }
+
+    // MARK: Response
+
+    /// Finds a partition in the response, or adds it.
+    private func place(_ id: KafkaUUID, _ index: Int32) -> Place {
+        let topic = topicSlots[id] ?? response.topics.count
+        if topic == response.topics.count {
+            topicSlots[id] = topic
+            partitionSlots.append([:])
+            response.topics.append(ShareTopic(topicId: id, partitions: []))
+        }
+        if let partition = partitionSlots[topic][index] { return (topic, partition) }
+        let partition = response.topics[topic].partitions.count
+        partitionSlots[topic][index] = partition
+        partitionCount += 1
+        response.topics[topic].partitions.append(ShareFetchPartition(index: index))
+        return (topic, partition)
+    }
+
+    private func fail(_ partitions: Set<UInt32>, of id: KafkaUUID, _ error: ApiError) {
+        for number in partitions.sorted() { fail(place(id, Int32(bitPattern: number)), error) }
+    }
+
+    private func fail(_ place: Place, _ error: ApiError, ofAcknowledgement: Bool = false) {
+        var partition = response.topics[place.topic].partitions[place.partition]
+        defer { response.topics[place.topic].partitions[place.partition] = partition }
+        if ofAcknowledgement {
+            (partition.acknowledgeErrorCode, partition.acknowledgeErrorMessage) = (error.code, error.message)
+            gateway.metrics.refusedShareAcknowledgements += 1
+        } else {
+            (partition.errorCode, partition.errorMessage) = (error.code, error.message)
+        }
+        guard error.code == .notLeaderOrFollower, !gateway.replica.isLeader, let leader = gateway.currentLeader else {
+            return
+        }
+        partition.currentLeader = leader
+        if response.nodeEndpoints.contains(where: { $0.nodeId == leader.leaderId }) { return }
+        for node in gateway.brokers(by: connection.link.client.listener) where node.id == leader.leaderId {
+            response.nodeEndpoints.append(.init(nodeId: node.id, host: node.host, port: node.port, rack: node.rack))
+        }
+    }
+
+    private func endStep() {
+        openSteps -= 1
+        guard openSteps == 0, !connection.isClosed else { return }
+        if header.apiKey == .shareFetch {
+            response.throttleTimeMs = connection.link.chargeFetch(recordBytes)
+            return connection.fill(ticket, header, response)
+        }
+        let topics = response.topics.map { topic in
+            ShareTopic(topicId: topic.topicId, partitions: topic.partitions.map {
+                ShareAcknowledgePartition(
+                    index: $0.index, errorCode: $0.acknowledgeErrorCode, errorMessage: $0.acknowledgeErrorMessage,
+                    currentLeader: $0.currentLeader)
+            })
+        }
+        connection.fill(ticket, header, ShareAcknowledgeResponse(
+            errorCode: response.errorCode, errorMessage: response.errorMessage,
+            acquisitionLockTimeoutMs: response.acquisitionLockTimeoutMs, topics: topics,
+            nodeEndpoints: response.nodeEndpoints))
+    }
+}

@@ -1,0 +1,120 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastNode
+import HoldfastQueues
+
+/// Member of a share group. It gets all partitions of its topics.
+final class ShareMember {
+    struct AssignedTopic: Equatable {
+        let id: KafkaUUID
+        let name: String
+        let partitionCount: Int
+
+        var partitions: [Int32] { Array(0..<Int32(partitionCount)) }
+    }
+
+    /// Maximum number of topics of a member, and of a share session. Each request visits all of them.
+    static let maximumTopics = 1_000
+
+    let group: String
+    let id: String
+    let client: GroupClient
+    let rack: String?
+    let topics: [String]
+    /// Size in memory, in bytes.
+    let size: Int
+    /// Number of the assignment. Members are independent of each other, so each counts for itself.
+    var epoch: Int32 = 0
+    /// Subscribed topics that exist; nil before the first heartbeat is handled.
+    var assignment: [AssignedTopic]?
+    fileprivate var timer: (number: UInt64, deadline: Instant)?
+
+    init(group: String, id: String, client: GroupClient, rack: String?, topics: [String]) {
+        (self.group, self.id, self.client, self.rack, self.topics) = (group, id, client, rack, topics)
+        size = (topics + [group, id, client.id, rack ?? ""]).reduce(256) { $0 + $1.utf8.count + 96 }
+    }
+}
+
+/// Members of all share groups (KIP-932). They are only in the leader's memory, and join again at the next leader.
+struct ShareGroups {
+    /// Maximum size of all members, in bytes. The members of one host get half of it.
+    private static let maximumBytes = 64 << 20
+
+    private var groups: [String: [String: ShareMember]] = [:]
+    private var deadlines = TimerList<ShareMember>()
+    private var lastTimer: UInt64 = 0
+    private var bytes = 0
+    private var bytesOfHost: [String: Int] = [:]
+    private(set) var memberCount = 0
+
+    /// Names of the groups that have members, in no particular order.
+    var names: [String] { Array(groups.keys) }
+
+    func memberCount(of group: String) -> Int { groups[group]?.count ?? 0 }
+    func hasMembers(_ group: String) -> Bool { groups[group] != nil }
+    func member(_ id: String, of group: String) -> ShareMember? { groups[group]?[id] }
+    func members(of group: String) -> [ShareMember] { groups[group]?.values.sorted { $0.id < $1.id } ?? [] }
+
+    /// Adds a member, in place of one with the same id.
+    mutating func add(_ new: ShareMember, limit: Int) throws(ApiError) {
+        remove(new.id, from: new.group)
+        guard memberCount(of: new.group) < limit else {
+            throw ApiError(.groupMaxSizeReached, "the group has \(limit) members, which is the limit")
+        }
+        guard max(bytes + new.size, 2 * (bytesOfHost[new.client.host, default: 0] + new.size)) <= Self.maximumBytes
+        else { throw ApiError(.groupMaxSizeReached, "the memory for the members of share groups is used up") }
+        groups[new.group, default: [:]][new.id] = new
+        account(new, 1)
+    }
+
+    mutating func remove(_ id: String, from group: String) {
+        guard let old = groups[group]?.removeValue(forKey: id) else { return }
+        if memberCount(of: group) == 0 { groups[group] = nil }
+        if let timer = old.timer { deadlines.remove(number: timer.number, at: timer.deadline) }
+        account(old, -1)
+    }
+
+    private mutating func account(_ member: ShareMember, _ sign: Int) {
+        let own = bytesOfHost[member.client.host, default: 0] + sign * member.size
+        bytesOfHost[member.client.host] = own == 0 ? nil : own
+        (bytes, memberCount) = (bytes + sign * member.size, memberCount + sign)
+    }
+
+    mutating func keep(_ member: ShareMember, until deadline: Instant) {
+        if let timer = member.timer { deadlines.remove(number: timer.number, at: timer.deadline) }
+        lastTimer += 1
+        member.timer = (lastTimer, deadline)
+        deadlines.insert(member, number: lastTimer, at: deadline)
+    }
+
+    mutating func expire(now: Instant) {
+        for _ in 0..<1_024 {
+            guard let member = deadlines.first(by: now) else { return }
+            remove(member.id, from: member.group)
+        }
+    }
+}
+
+extension KafkaGateway {
+    /// Kafka's name for the state of a share group; nil if there is none. RocketMQ's subscriptions count, too.
+    func state(ofShareGroup name: String) -> String? {
+        guard coordinator.shareGroups.hasMembers(name) || broker.subscriptions.has(group: name) else { return nil }
+        return coordinator.shareGroups.hasMembers(name) || hasForeignMembers(inGroup: name) ? "Stable" : "Empty"
+    }
+
+    package var groupsWithUnloggedMembers: [String] { coordinator.shareGroups.names }
+
+    package func report(ofGroup name: String) -> GroupReport? {
+        let count = coordinator.shareGroups.memberCount(of: name)
+        return count == 0 ? nil : GroupReport(memberCount: count, retries: 0, deadLetters: 0, deadLetterTopic: nil)
+    }
+
+    package func members(ofGroup name: String) -> [MemberReport] {
+        coordinator.shareGroups.members(of: name).map { member in
+            MemberReport(
+                id: member.id, host: member.client.host, mode: "share", subscriptions: member.topics.map { ($0, "*") })
+        }
+    }
+}
