@@ -159,7 +159,7 @@ final class ShareCall {
         for topic in session.topics {
             do {
                 let (number, count) = try find(topic.id)
-                let missing = topic.highest < count ? [] : topic.partitions.filter { $0 >= count }
+                let missing: Set = topic.highest < count ? [] : topic.partitions.filter { $0 >= count }
                 fail(missing, of: topic.id, .unknownPartition)
                 if missing.count == topic.partitions.count { continue }
                 sources.append(.init(topic: number, partitions: topic.partitions))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from faults.share_history import ACCEPT, FAIL, REJECT, RETRY, DeadLetter, Delivery, Settled, ShareChecker
+from faults.shares.share_history import ACCEPT, FAIL, REJECT, RETRY, DeadLetter, Delivery, Settled, ShareChecker
 from history import RoundVerdict
 
 DEAD, SETTLED_AT_5 = DeadLetter("g", "m"), Settled("g", "m", 5)

@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from faults.share_history import LIMITS
+from faults.shares.share_history import LIMITS
 from history import RoundVerdict
 
 

@@ -12,7 +12,7 @@ from faults import rocketmq_traffic
 from faults.placed import PlacedNode
 from faults.queues import QUEUES, QueueTraffic
 from faults.resources import Resources
-from faults.share_traffic import DEAD_LETTER_TOPICS, ShareTraffic
+from faults.shares.share_traffic import DEAD_LETTER_TOPICS, ShareTraffic
 from faults.sites import ClientSite, ask_all, read_history, wait_served
 from history import QUIET, judge_again, read_all, read_each
 from nodes import Cluster, ClusterError, default_root, free_ports, wait_until

@@ -7,7 +7,7 @@ from pathlib import Path
 import remoting
 from faults.rocketmq_client import name_of
 from faults.rocketmq_traffic import TOPIC
-from faults.share_history import EVENTS, GRPC, KAFKA, LIMITS, DeadLetter, ShareChecker
+from faults.shares.share_history import EVENTS, GRPC, KAFKA, LIMITS, DeadLetter, ShareChecker
 from faults.sites import ClientSite, ask_all
 from nodes import ClusterError, wait_until
 from share_wire import ShareMember

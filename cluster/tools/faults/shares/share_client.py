@@ -12,7 +12,7 @@ from faults.answering import answer_requests
 from faults.client import RECONNECT
 from faults.rocketmq_client import name_of
 from faults.rocketmq_link import log
-from faults.share_history import ACCEPT, FAIL, GRPC, KAFKA, REJECT, RETRY, Delivery, Settled
+from faults.shares.share_history import ACCEPT, FAIL, GRPC, KAFKA, REJECT, RETRY, Delivery, Settled
 
 # Pause after each request, in seconds. Larger answers cost less processor time.
 PAUSE = 0.05
