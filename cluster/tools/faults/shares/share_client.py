@@ -1,5 +1,6 @@
 """The consumers of one site that share partitions with those of other sites. It takes requests as client.py."""
 
+import os
 import threading
 import time
 import zlib
@@ -56,7 +57,8 @@ def consume_by_kafka(settings, note):
 
 
 def consume_by_grpc(settings, note):
-    # The import takes a second, and only some sites need it.
+    # The import takes a second, and only some sites need it. It opens a log below $HOME.
+    os.environ["HOME"] = settings["directory"]
     from rocketmq import ClientConfiguration, Credentials, FilterExpression, SimpleConsumer
 
     while True:

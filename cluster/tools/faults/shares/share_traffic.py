@@ -39,7 +39,7 @@ class ShareTraffic:
             endpoints = ";".join(stage.network.site_address(site.name, node.number, node.rocketmq_port)
                                  for node in stage.cluster.nodes)
             site.ask("begin", site=site.name, groups=SITES[site.name], topic=TOPIC, bootstrap=stage.cluster.bootstrap,
-                     endpoints=endpoints)
+                     endpoints=endpoints, directory=str(stage.directory))
 
     def _configure(self):
         leader = self.stage.leader()
