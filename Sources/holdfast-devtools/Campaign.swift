@@ -10,6 +10,7 @@ struct Campaign: Sendable {
     let seeds: ClosedRange<UInt64>
     let withQueues: Bool
     let withRocketMQ: Bool
+    let withSubscriptions: Bool
     let withSpool: Bool
     let jobs: Int
     /// Number of failed seeds after which the campaign stops.
@@ -67,7 +68,8 @@ struct Campaign: Sendable {
             }
             guard let seed else { return }
             CrashReporter.setContext("seed \(seed) of the simulation")
-            let plan = SimulationPlan(seed: seed, withQueues: withQueues, withRocketMQ: withRocketMQ)
+            let plan = SimulationPlan(
+                seed: seed, withQueues: withQueues, withRocketMQ: withRocketMQ, withSubscriptions: withSubscriptions)
             let result = withSpool ? SpoolRun(seed: seed).run() : Simulation(plan: plan).run()
             shared.state.withLock { state in
                 state.report.add(result)
@@ -82,6 +84,7 @@ struct Campaign: Sendable {
         for failure in report.failures.sorted(by: { $0.seed < $1.seed }) {
             try output.write("\n" + CampaignReport.describe(failure))
             let flag = (withSpool ? " --spool" : withQueues ? " --queues" : "") + (withRocketMQ ? " --rocketmq" : "")
+                + (withSubscriptions ? " --subscriptions" : "")
             try output.write("replay: cluster/simulate --seed \(failure.seed)\(flag)\n")
         }
         // Skip the coverage check for spool runs: they lack most other clients, so the faults for those never occur.

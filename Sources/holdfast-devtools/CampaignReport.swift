@@ -6,6 +6,7 @@ struct CampaignReport {
     private(set) var runs = 0
     private var queueRuns = 0
     private var rocketMQRuns = 0
+    private var subscriptionRuns = 0
     /// Number of runs that have only Kafka clients.
     private var kafkaRuns = 0
     private(set) var failures: [SimulationResult] = []
@@ -23,7 +24,8 @@ struct CampaignReport {
         runs += 1
         if result.hasQueues { queueRuns += 1 }
         if result.hasRocketMQ { rocketMQRuns += 1 }
-        if !result.hasQueues, !result.hasRocketMQ { kafkaRuns += 1 }
+        if result.hasSubscriptions { subscriptionRuns += 1 }
+        if !result.hasQueues, !result.hasRocketMQ, !result.hasSubscriptions { kafkaRuns += 1 }
         coverage.add(result.coverage)
         simulated += result.simulated
         acknowledged += result.acknowledged
@@ -40,6 +42,7 @@ struct CampaignReport {
         coverage.missing.filter {
             if $0 == .sharedRepaired { return queueRuns >= minimum }
             if FaultClass.rocketMQEvents.contains($0) { return rocketMQRuns >= minimum / 10 }
+            if FaultClass.subscriptionEvents.contains($0) { return subscriptionRuns >= minimum / 10 }
             return FaultClass.queueEvents.contains($0) ? queueRuns >= minimum / 10 : kafkaRuns >= minimum
         }
     }
@@ -65,6 +68,7 @@ struct CampaignReport {
             ["seeds", NumberText.grouped(runs)],
             ["seeds with queues", NumberText.grouped(queueRuns)],
             ["seeds with RocketMQ clients", NumberText.grouped(rocketMQRuns)],
+            ["seeds with subscriptions", NumberText.grouped(subscriptionRuns)],
             ["events", NumberText.grouped(events)],
             ["event hash", String(eventHash, radix: 16)],
             ["simulated seconds", NumberText.grouped(Int(Duration.microseconds(simulated).wholeSeconds))],

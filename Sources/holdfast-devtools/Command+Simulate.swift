@@ -11,6 +11,7 @@ extension Command {
             Flag("seeds", "A..B", "run all seeds from A to B"),
             Flag(switch: "queues", "give every seed queues and AMQP clients"),
             Flag(switch: "rocketmq", "give every seed RocketMQ clients"),
+            Flag(switch: "subscriptions", "give every seed Kafka share consumers or RocketMQ gRPC consumers"),
             Flag(switch: "spool", "give every seed a spool, in place of most other clients"),
             Flag("jobs", "N", "number of threads for --seeds", default: "2"),
             Flag("stop-after", "N", "stop after N failed seeds", default: "10"),
@@ -25,13 +26,14 @@ extension Command {
               3. All remaining nodes must agree on the same data.
 
             The odd seeds from \(SimulationPlan.firstSeedWithQueues) on have queues and AMQP clients. The multiples of 5
-            from \(SimulationPlan.firstSeedWithRocketMQ) on have RocketMQ clients.
+            from \(SimulationPlan.firstSeedWithRocketMQ) on have RocketMQ clients. The seeds that end in 3 or 8
+            from \(SimulationPlan.firstSeedWithSubscriptions) on have share consumers or gRPC consumers.
 
             The exit code is 1 if a seed fails. The output then has the command that repeats it. The exit code is also 1
             if a kind of fault never took effect in \(Campaign.seedsForCoverage) seeds or more.
             """
     ) { arguments throws(CommandError) in
-        for flag in ["queues", "rocketmq"] where arguments.has(flag) && arguments.has("spool") {
+        for flag in ["queues", "rocketmq", "subscriptions"] where arguments.has(flag) && arguments.has("spool") {
             throw .usage("give --\(flag) or --spool, not both")
         }
         if arguments.has("link-graphs") { return try linkGraphs() }
@@ -43,7 +45,8 @@ extension Command {
         case (nil, let seeds?):
             let campaign = Campaign(
                 seeds: try range(seeds), withQueues: arguments.has("queues"), withRocketMQ: arguments.has("rocketmq"),
-                withSpool: arguments.has("spool"), jobs: try arguments.integer("jobs", in: 1...64),
+                withSubscriptions: arguments.has("subscriptions"), withSpool: arguments.has("spool"),
+                jobs: try arguments.integer("jobs", in: 1...64),
                 maximumFailures: try arguments.integer("stop-after", in: 1...1_000_000))
             return try campaign.run()
         default: throw .usage("give one of --seed, --seeds, --link-graph and --link-graphs")
@@ -87,7 +90,8 @@ extension Command {
     private static func replay(_ seed: UInt64, _ arguments: Arguments) throws(CommandError) -> Int32 {
         let transcript = Transcript()
         let plan = SimulationPlan(
-            seed: seed, withQueues: arguments.has("queues"), withRocketMQ: arguments.has("rocketmq"))
+            seed: seed, withQueues: arguments.has("queues"), withRocketMQ: arguments.has("rocketmq"),
+            withSubscriptions: arguments.has("subscriptions"))
         let result =
             arguments.has("spool")
             ? SpoolRun(seed: seed, trace: transcript.add).run() : Simulation(plan: plan, trace: transcript.add).run()

@@ -42,7 +42,7 @@ final class ClientSocket: ClientConnection {
         var onRead: (() -> Void)?
     }
 
-    enum Listener { case kafka, amqp, rocketMQ }
+    enum Listener { case kafka, amqp, rocketMQ, grpc }
 
     struct PendingCall {
         let correlation: Int32
@@ -112,6 +112,9 @@ final class ClientSocket: ClientConnection {
         case .amqp:
             let listener = AMQPListener.plain.listener(needsLogin: false)
             return machine.amqp.flatMap { machine.gateways?.open(self, by: listener, of: $0) }
+        case .grpc:
+            let listener = RocketMQListener.plain.listener(needsLogin: false)
+            return machine.rocketMQ.flatMap { machine.gateways?.open(self, by: listener, of: $0.grpc) }
         case .rocketMQ:
             let listener = RocketMQListener.plain.listener(needsLogin: false)
             return machine.rocketMQ.flatMap { machine.gateways?.open(self, by: listener, of: $0) }

@@ -41,3 +41,16 @@ extension RecordBatch {
         return all
     }
 }
+
+extension KafkaClient {
+    func compressed(_ batch: ByteSlice, _ codec: CompressionCodec) -> ByteSlice {
+        let fields = RecordBatchFields(batch)
+        do {
+            return RecordBatch.changing(
+                batch, body: try Compression.compress(batch.dropFirst(RecordBatchHeader.size), codec), codec,
+                recordCount: fields.recordCount, maxTimestamp: fields.maxTimestamp)
+        } catch {
+            fatalError("\(name) cannot compress a batch: \(error)")
+        }
+    }
+}

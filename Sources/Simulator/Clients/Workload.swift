@@ -29,6 +29,7 @@ final class Workload {
     private(set) var queues: SimulatedQueues?
     private(set) var rocketMQ: SimulatedRocketMQ?
     private(set) var dedup: DedupWorkload?
+    private(set) var subscriptions: SubscriptionWorkload?
     private unowned var simulation: Simulation?
     let plan: SimulationPlan
     private var random: SimulationRandom
@@ -75,6 +76,8 @@ final class Workload {
         rocketMQ?.begin()
         dedup = plan.dedup.map { DedupWorkload(simulation: simulation, plan: $0) }
         dedup?.begin()
+        subscriptions = plan.subscriptions.map { SubscriptionWorkload(simulation: simulation, plan: $0) }
+        subscriptions?.admin.begin()
     }
 
     private func addGroups(_ plan: GroupPlan, to simulation: Simulation) {

@@ -143,6 +143,17 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case directReply = "direct-reply"
     // A topic or queue with deduplication has not stored a repeat.
     case repeatDropped = "repeat-dropped"
+    // Events of subscriptions: Kafka's share groups, and RocketMQ's gRPC consumers.
+    case shareRedelivered = "share-redelivered"
+    case popRedelivered = "pop-redelivered"
+    case takeRepeated = "take-repeated"
+    case receiptRefused = "receipt-refused"
+    case receiptOutlivedLeader = "receipt-outlived-leader"
+    case subscriberRejected = "subscriber-rejected"
+    case subscriberAtLimit = "subscriber-at-limit"
+    case subscriptionReset = "subscription-reset"
+    case deadLettersDeleted = "dead-letters-deleted"
+    case recordsDeleted = "records-deleted"
     // All further cases are events of RocketMQ clients.
     case sendRetried = "send-retried"
     // A send has got SEND_OK although a new leader was elected while it waited.

@@ -518,7 +518,7 @@ extension Nemesis {
         if fault == .clockJump {
             // Clocks jump on a minority of the voters. In runs with membership changes, that is limited to one machine.
             let most = plan.spares == 0 ? (plan.machines - 1) / 2 : 1
-            let isAhead = plan.rocketMQ?.hasOnlyFastClocks == true
+            let isAhead = plan.rocketMQ?.hasOnlyFastClocks == true || plan.subscriptions?.hasOnlyFastClocks == true
             if clockJumpMachines.count < most {
                 let leader = isAhead ? simulation.machines.first(where: \.isLeader) : nil
                 clockJumpMachines.append(leader ?? random.pick(simulation.machines))

@@ -23,17 +23,9 @@ final class Weather {
         for machine in machines where machines.allSatisfy({ $0.transport?.connections[machine.id] == nil }) {
             history.isolations.record(machine.number, at: simulation.now)
         }
-        for machine in machines { history.clockError = max(history.clockError, error(of: machine.clock)) }
+        for machine in machines { history.clockError = max(history.clockError, simulation.error(of: machine.clock)) }
         update()
         simulation.after(Self.interval) { [unowned self] in begin() }
-    }
-
-    /// Time by which a clock can bring a deadline forward, in microseconds. A clock that has jumped ahead cannot. A
-    /// leader whose clock has jumped back relies on the other nodes' reports, and these may be late.
-    private func error(of clock: MachineClock) -> UInt64 {
-        if clock.wallOffsetMilliseconds < 0 { return simulation.plan.safetyPhase }
-        let drifted = clock.wallMilliseconds - clock.wallOffsetMilliseconds - simulation.time.wallMilliseconds
-        return 20_000 + 2 * drifted.magnitude.converted(from: .milliseconds, to: .microseconds)
     }
 
     /// Holds the frames from one machine to another back for a moment, so that a new leader hears of that node late.
@@ -61,5 +53,15 @@ final class Weather {
             && simulation.pairs.allSatisfy { $0.connection != nil && $0.lastArrival.allSatisfy { $0 <= latest } }
         disturbances = count
         calmStart = isCalm ? calmStart ?? now : nil
+    }
+}
+
+extension Simulation {
+    /// Time by which a clock can bring a deadline forward, in microseconds. A clock that has jumped ahead cannot. A
+    /// leader whose clock has jumped back relies on the other nodes' reports, and these may be late.
+    func error(of clock: MachineClock) -> UInt64 {
+        if clock.wallOffsetMilliseconds < 0 { return plan.safetyPhase }
+        let drifted = clock.wallMilliseconds - clock.wallOffsetMilliseconds - time.wallMilliseconds
+        return 20_000 + 2 * drifted.magnitude.converted(from: .milliseconds, to: .microseconds)
     }
 }

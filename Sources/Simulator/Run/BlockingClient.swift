@@ -16,7 +16,7 @@ extension SimulationPlan {
     /// Creates a plan in which a blocking client replaces most other clients.
     package init(forBlockingClient seed: UInt64) {
         self.init(seed: seed)
-        (queues, rocketMQ, groups, compaction, transactionalProducers) = (nil, nil, nil, nil, 0)
+        (queues, rocketMQ, subscriptions, groups, compaction, transactionalProducers) = (nil, nil, nil, nil, nil, 0)
         faults.removeAll { [.crashAtAnswer, .leaderFrozen, .cutAtRequest].contains($0) }
         (producers, consumers, maximumValueBytes) = (1, 0, 16)
         produceInterval = max(produceInterval, 100_000)

@@ -8,6 +8,7 @@ package struct SimulationResult: Sendable {
     package let seed: UInt64
     package let hasQueues: Bool
     package let hasRocketMQ: Bool
+    package let hasSubscriptions: Bool
     /// First violation; nil if the run has passed.
     package let violation: String?
     package let coverage: Coverage
@@ -51,7 +52,8 @@ extension Simulation {
         for machine in machines { machine.gateways?.abandon() }
         dropTimers()
         return SimulationResult(
-            seed: plan.seed, hasQueues: plan.queues != nil, hasRocketMQ: plan.rocketMQ != nil, violation: violation,
+            seed: plan.seed, hasQueues: plan.queues != nil, hasRocketMQ: plan.rocketMQ != nil,
+            hasSubscriptions: plan.subscriptions != nil, violation: violation,
             coverage: coverage, eventHash: eventHash, events: eventCount, simulated: now,
             acknowledged: history.acknowledgedCount + (workload.queues?.history.confirmedCount ?? 0)
                 + (workload.rocketMQ?.history.acknowledgedCount ?? 0),
@@ -131,6 +133,7 @@ extension Simulation {
             return fail("I17: values are still unacknowledged long after all faults ended")
         }
         workload.rocketMQ?.audit()
+        if violation == nil { workload.subscriptions?.audit() }
         if violation == nil { workload.dedup?.audit() }
         if violation == nil { workload.queues?.audit() }
         guard violation == nil else { return }

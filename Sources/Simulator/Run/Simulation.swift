@@ -171,6 +171,7 @@ package final class Simulation {
     func finishTurn(_ machine: Machine) {
         let work = machine.endTurn()
         workload.rocketMQ?.observe(machine)
+        workload.subscriptions?.observe(machine)
         workload.queues?.sessions.observe(machine)
         let budget = plan.settings.stepsPerTurn
         if let wrong = MessageLedger.checkTurn(steps: work.steps, budget: budget) { fail(wrong) }
@@ -250,9 +251,11 @@ package final class Simulation {
         let usesQueues = plan.queues != nil || blockingClient != nil
         var gateways = plan.rocketMQ?.gateways ?? GatewaySettings()
         if let queues = plan.queues { gateways.sessionTimeouts = queues.sessions.timeouts }
+        let rocketMQ = plan.rocketMQ?.settings
+        plan.subscriptions?.configure(&node.replica.queueEnvironment.subscriptionLimits)
         machine.serve(
             gateways, kafka: plan.kafka, amqp: usesQueues ? AMQPSettings() : nil,
-            rocketMQ: plan.rocketMQ?.settings, ticksPerGatewayTick: 3)
+            rocketMQ: plan.subscriptions?.adapting(rocketMQ) ?? rocketMQ, ticksPerGatewayTick: 3)
         machine.runtime?.onRoleChange = { [unowned self, unowned machine] change in
             self.trace.mix(change.term)
             self.logEvent("node \(machine.id)", "\(change.role)", "term \(change.term)")

@@ -31,6 +31,7 @@ package struct SimulationPlan: Sendable {
     var queues: QueuePlan?
     var rocketMQ: RocketMQPlan?
     var dedup: DedupPlan?
+    var subscriptions: SubscriptionPlan?
     package var partitions: Int
     package var produceInterval: UInt64
     package var maximumValueBytes: Int
@@ -48,12 +49,14 @@ package struct SimulationPlan: Sendable {
     package static let firstSeedWithRocketMQ: UInt64 = 2_000_000
     /// Lowest seed whose commit window can be so small that clients wait for their turn to write.
     package static let firstSeedWithSmallWindow: UInt64 = 4_500_000
+    /// Lowest seed that can have subscriptions: the seeds from here on that end in 3 or 8 do.
+    package static let firstSeedWithSubscriptions: UInt64 = 6_000_000
 
     /// Whether nodes have racks, and consumers use them and fetch sessions. Lower seeds keep their runs.
     var hasSessionsAndRacks: Bool { seed >= Self.firstSeedWithRocketMQ && consumers > 0 }
 
-    /// Creates the plan of a seed. `withQueues` and `withRocketMQ` add these clients even if the seed has none.
-    package init(seed: UInt64, withQueues: Bool = false, withRocketMQ: Bool = false) {
+    /// Creates the plan of a seed. The flags add these clients even if the seed has none.
+    package init(seed: UInt64, withQueues: Bool = false, withRocketMQ: Bool = false, withSubscriptions: Bool = false) {
         self.init(drawing: seed)
         if seed >= Self.firstSeedWithQueues, seed % 3 == 0 { settings.maximumIndexCheckpoints = 4 }
         if withQueues || seed >= Self.firstSeedWithQueues && seed % 2 == 1 {
@@ -65,6 +68,18 @@ package struct SimulationPlan: Sendable {
         if queues != nil || rocketMQ != nil, settings.levels.contains(.sessions) { dedup = DedupPlan(seed: seed) }
         if let limit = dedup?.memoryLimit { settings.dedupBytes = limit }
         if seed >= Self.firstSeedWithSmallWindow, seed % 7 < 3 { settings.minimumWindowBytes = 256 << (seed % 7 * 2) }
+        if withSubscriptions || seed >= Self.firstSeedWithSubscriptions && seed % 5 == 3 { addSubscriptions() }
+    }
+
+    /// Adds share consumers and gRPC consumers, in place of most other clients. Some RocketMQ runs need their own
+    /// faults or an old cluster level, and stay as they are.
+    private mutating func addSubscriptions() {
+        if let rocketMQ, rocketMQ.upgradeTime != nil || rocketMQ.hasOnlyTransfers || rocketMQ.hasOnlyFreezes { return }
+        let plan = SubscriptionPlan(seed: seed)
+        (subscriptions, settings.levels) = (plan, ClusterLevel.supported)
+        guard queues == nil, rocketMQ == nil else { return }
+        settings.stepsPerTurn = plan.stepsPerTurn
+        makeRoom(adding: plan.fault)
     }
 
     /// Adds queues, in place of most other clients.
@@ -227,6 +242,7 @@ extension FaultClass {
     private static let consequences: [FaultClass] = [
         .lostWrite, .tornWrite, .reorderedWrites, .lostName, .memberReturned, .stateFetched,
     ] + groupEvents + rewriteEvents + asyncFlushEvents + leaderAckEvents + queueEvents + rocketMQEvents
+        + subscriptionEvents
 
     /// Events that the simulated consumer groups cause themselves.
     static let groupEvents: [FaultClass] = [
@@ -247,6 +263,9 @@ extension FaultClass {
         .budgetSpent, .cutAtRequest, .sessionResumed, .sessionBlocked, .sessionLost, .publishAbandoned, .publishFailed,
         .directReply, .repeatDropped, .sharedMoved, .sharedInSnapshot, .sharedRepaired, .policySet, .hostDeleted,
     ]
+
+    package static let subscriptionEvents = Array(
+        allCases.drop { $0 != .shareRedelivered }.prefix { $0 != .sendRetried })
 
     package static let rocketMQEvents = Array(allCases.drop { $0 != .sendRetried })
 

@@ -41,6 +41,12 @@ def test_no_seed_with_rocketmq_clients_fails_and_every_event_of_theirs_happens()
 
 
 @pytest.mark.simulator
+def test_no_seed_with_subscriptions_fails_and_every_event_of_theirs_happens():
+    code, words = simulate("--seeds", "1..80", "--subscriptions")
+    assert code == 0, words[-4000:]
+
+
+@pytest.mark.simulator
 def test_the_same_seeds_give_the_same_runs():
     """Compares the hash of all events between two processes, because Swift orders hash tables differently in each."""
     hashes = []

@@ -1,5 +1,4 @@
 import HoldfastBytes
-import HoldfastCompression
 import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
@@ -79,17 +78,6 @@ final class DedupWriter: KafkaClient {
             sequences[place, default: 0] += Int32(attempts.count)
             for attempt in attempts where !isTransactional { workload.acknowledge(attempt) }
             next(after: isTransactional ? open + attempts : [])
-        }
-    }
-
-    private func compressed(_ batch: ByteSlice, _ codec: CompressionCodec) -> ByteSlice {
-        let fields = RecordBatchFields(batch)
-        do {
-            return RecordBatch.changing(
-                batch, body: try Compression.compress(batch.dropFirst(RecordBatchHeader.size), codec), codec,
-                recordCount: fields.recordCount, maxTimestamp: fields.maxTimestamp)
-        } catch {
-            fatalError("\(name) cannot compress a batch: \(error)")
         }
     }
 

@@ -1,0 +1,251 @@
+import HoldfastBroker
+import HoldfastQueues
+
+/// Records what the consumers of one group have seen, and checks the rules C1 to C5 of `Check/Simulator.md`. Answers
+/// may arrive in any order, so all checks run at the end. Times are in microseconds.
+struct SubscriptionHistory {
+    struct Place: Hashable, CustomStringConvertible {
+        let partition: Int32
+        let offset: Int64
+
+        var description: String { "message \(partition)/\(offset)" }
+    }
+
+    /// A record of the topic, as an ordinary consumer has read it.
+    struct Message {
+        let place: Place
+        let value: Int
+        var isAborted = false
+    }
+
+    /// A request for messages, and its answer.
+    struct Take {
+        /// Number of the request. Its repeats have the same.
+        let token: Int
+        let sent: UInt64
+        let holdTime: UInt64
+        var received: UInt64 = 0
+        /// Id of the subscription.
+        var subscription: UInt64 = 0
+        /// Whether the answer may also come from an earlier subscription, because a reset was under way.
+        var isUncertain = false
+        var isRepeat = false
+        /// Number of the share session that holds the locks; nil for a RocketMQ consumer.
+        var session: Int?
+        /// Number of elections before the request, and before the answer.
+        var elections = (sent: 0, received: 0)
+    }
+
+    struct Delivery {
+        let take: Take
+        let place: Place
+        let value: Int
+        let count: Int
+    }
+
+    struct Acknowledgement {
+        let delivery: Delivery
+        let type: AckType
+        /// Time for which a release or a renewal hides the message.
+        var delay: UInt64 = 0
+        let sent: UInt64
+        /// Nil if the outcome is unknown.
+        var answer: (isValid: Bool, time: UInt64)?
+
+        var isFinal: Bool { type == .accept || type == .reject }
+        /// Time of the answer; `max` unless it reported success.
+        var confirmed: UInt64 { answer.flatMap { $0.isValid ? $0.time : nil } ?? .max }
+    }
+
+    struct DeadLetter {
+        let place: Place
+        let value: Int
+        let count: Int
+        let isRejected: Bool
+        let read: UInt64
+    }
+
+    let group: SubscriptionPlan.Group
+    /// The group's subscriptions, each with the time at which it was first applied. Each reset adds one.
+    var subscriptions: [(id: UInt64, start: UInt64)] = []
+    /// Records of the topic. Those of one partition ascend.
+    var messages: [Message] = []
+    var deliveries: [Delivery] = []
+    var acknowledgements: [Acknowledgement] = []
+    var deadLetters: [DeadLetter] = []
+    /// Offset before which the operator has deleted records, by partition.
+    var logStarts: [Int32: Int64] = [:]
+    /// Time by which wrong clocks can bring a due time forward at a new leader.
+    var clockError: UInt64 = 0
+
+    /// Returns the first violation. The group must have settled all messages.
+    func audit() -> String? {
+        let known = Set(messages.map(\.place))
+        if let place = (deliveries.map(\.place) + deadLetters.map(\.place)).first(where: { !known.contains($0) }) {
+            return "C1: \(group.name) gets \(place), which does not exist"
+        }
+        let given = Dictionary(grouping: deliveries, by: \.place)
+        let acks = Dictionary(grouping: acknowledgements, by: \.delivery.place)
+        let letters = Dictionary(grouping: deadLetters, by: \.place)
+        for (id, start) in subscriptions {
+            let end = subscriptions.first { $0.id > id }?.start ?? .max
+            let lives = messages.map { message in
+                MessageLife(
+                    history: self, message: message, end: end,
+                    deliveries: given[message.place, default: []].filter {
+                        $0.take.subscription == id && !$0.take.isUncertain
+                    },
+                    acks: acks[message.place, default: []].filter { $0.delivery.take.subscription == id },
+                    letters: letters[message.place, default: []].filter { $0.read >= start })
+            }
+            for life in lives {
+                let partition = life.message.place.partition
+                guard let (rule, text) = life.check(among: lives.filter { $0.message.place.partition == partition })
+                else { continue }
+                return "C\(rule): \(life.message.place) of \(group.name) \(text)"
+            }
+        }
+        return nil
+    }
+}
+
+/// Events of one message in one subscription.
+private struct MessageLife {
+    typealias Delivery = SubscriptionHistory.Delivery
+    typealias Violation = (rule: Int, text: String)
+
+    let history: SubscriptionHistory
+    let message: SubscriptionHistory.Message
+    /// Time of the next reset; `max` if there is none.
+    let end: UInt64
+    let deliveries: [Delivery]
+    let acks: [SubscriptionHistory.Acknowledgement]
+    /// Dead letters that may come from this subscription.
+    let letters: [SubscriptionHistory.DeadLetter]
+
+    private var group: SubscriptionPlan.Group { history.group }
+    private var isDeleted: Bool { message.place.offset < history.logStarts[message.place.partition] ?? 0 }
+    private var isWanted: Bool {
+        !(message.isAborted && group.isReadCommitted) && (group.filter == .none || message.value % 4 != 0)
+    }
+
+    /// `neighbours` are all messages of the partition.
+    func check(among neighbours: [MessageLife]) -> Violation? {
+        for delivery in deliveries {
+            let wrong = checkCount(of: delivery) ?? checkReceipt(of: delivery, neighbours)
+            if let wrong = wrong ?? checkDueTime(of: delivery) ?? checkOrder(of: delivery, neighbours) { return wrong }
+        }
+        return checkRepeats(neighbours) ?? checkOutcome()
+    }
+
+    /// Number of things that may have settled the message before `time`.
+    private func reasonsToBeSettled(at time: UInt64) -> Int {
+        // After a reset, a node's repeat of a successful call is refused.
+        let tried = acks.count { ack in
+            ack.type == .accept && ack.sent < time && ack.answer.map { $0.isValid || $0.time >= end } ?? true
+        }
+        // A reset can come before the dead letter of a rejection.
+        let rejected = end == .max ? 0 : acks.count { $0.type == .reject && $0.sent < time }
+        return tried + rejected + letters.count + (isDeleted || !isWanted ? 1 : 0)
+    }
+
+    private func checkOutcome() -> Violation? {
+        let values = deliveries.map(\.value) + letters.map(\.value)
+        if !isWanted, !values.isEmpty { return (1, "arrives, although it is aborted or fails the filter") }
+        if values.contains(where: { $0 != message.value }) { return (1, "arrives with another value") }
+        if end == .max, reasonsToBeSettled(at: .max) == 0 { return (1, "is lost") }
+        if letters.count > history.subscriptions.count { return (4, "has \(letters.count) dead letters") }
+        guard let letter = letters.first, history.subscriptions.count == 1 else { return nil }
+        guard letter.isRejected ? acks.contains(where: { $0.type == .reject }) : letter.count == group.limit,
+            deliveries.allSatisfy({ $0.count <= letter.count })
+        else { return (4, "has a dead letter with a wrong reason, or with the wrong count \(letter.count)") }
+        return nil
+    }
+
+    private func checkCount(of new: Delivery) -> Violation? {
+        if acks.contains(where: { $0.isFinal && $0.confirmed < new.take.sent && !$0.delivery.take.isUncertain }) {
+            return (2, "comes again at \(new.take.received), after its acknowledgement")
+        }
+        guard 1...group.limit ~= new.count else { return (4, "has count \(new.count), with limit \(group.limit)") }
+        for old in deliveries {
+            let isTwice = old.count == new.count && old.take.token != new.take.token
+            guard isTwice || old.count > new.count && old.take.received < new.take.sent else { continue }
+            return (4, "has count \(old.count) at \(old.take.received), and \(new.count) at \(new.take.received)")
+        }
+        return nil
+    }
+
+    /// Whether an abandoned request with this token may arrive late, and take the message again.
+    private func mayBeRetaken(_ take: SubscriptionHistory.Take) -> Bool {
+        take.isRepeat || deliveries.contains { $0.take.token == take.token && $0.take.isRepeat }
+    }
+
+    /// Deliveries that are known to follow the answer to `take`.
+    private func deliveries(after take: SubscriptionHistory.Take) -> [Delivery] {
+        let count = deliveries.last { $0.take.token == take.token }?.count ?? .max
+        return deliveries.filter { $0.take.token != take.token && ($0.count > count || $0.take.sent > take.received) }
+    }
+
+    private func checkReceipt(of old: Delivery, _ neighbours: [MessageLife]) -> Violation? {
+        let valid = acks.filter { $0.delivery.take.token == old.take.token && $0.confirmed < .max }
+        guard let ack = valid.last, !isDeleted else { return nil }
+        if ack.sent > end { return (3, "has a receipt that works at \(ack.confirmed), after a reset") }
+        // With any receipt, accepting a settled message succeeds.
+        let isSettled = reasonsToBeSettled(at: ack.confirmed) > (ack.type == .accept ? 1 : 0)
+        if mayBeRetaken(old.take) || group.kind == .rocketMQ && ack.isFinal && isSettled { return nil }
+        for life in group.isOrdered ? neighbours : [self] {
+            guard let new = life.deliveries(after: old.take).first(where: { $0.take.received < ack.sent }) else {
+                continue
+            }
+            return (3, "has a receipt that works at \(ack.confirmed), after a newer delivery of \(new.place)")
+        }
+        return nil
+    }
+
+    /// Shortest true duration of a wait. A clock may be fast by a tenth.
+    private func shortest(_ time: UInt64, from old: Delivery, to new: Delivery) -> UInt64 {
+        let error = 2_000 + time / 10 + (old.take.elections.sent < new.take.elections.received ? history.clockError : 0)
+        return time - min(error, time)
+    }
+
+    private func checkDueTime(of old: Delivery) -> Violation? {
+        for new in deliveries where new.count > old.count && !isDeleted {
+            // A lock ends with its leader and with its session.
+            if let session = old.take.session {
+                let lastUse = history.deliveries.last { $0.take.session == session }?.take.sent ?? 0
+                if old.take.elections.sent < new.take.elections.received || lastUse < new.take.received { continue }
+            }
+            var (due, possible) = (old.take.sent + shortest(old.take.holdTime, from: old, to: new), UInt64.max)
+            for ack in acks where ack.delivery.take.token == old.take.token && !ack.isFinal {
+                let time = ack.sent + shortest(ack.delay, from: old, to: new)
+                if ack.confirmed < .max, !mayBeRetaken(old.take) { due = time } else { possible = min(possible, time) }
+            }
+            guard new.take.received < min(due, possible) else { continue }
+            return (3, "comes again at \(new.take.received), but is hidden until \(min(due, possible))")
+        }
+        return nil
+    }
+
+    /// A repeated request must get the same messages. Its answer may lack the last ones.
+    private func checkRepeats(_ neighbours: [MessageLife]) -> Violation? {
+        for new in deliveries where new.take.isRepeat && history.logStarts.isEmpty {
+            let same = neighbours.flatMap(\.deliveries).filter { $0.take.token == new.take.token }
+            guard let old = same.first(where: { !$0.take.isRepeat }),
+                new.take.received < old.take.sent + shortest(old.take.holdTime, from: old, to: new),
+                !same.contains(where: { $0.place == old.place && $0.take.sent == new.take.sent })
+            else { continue }
+            return (1, "answers a repeated request at \(new.take.received), which hides \(old.place)")
+        }
+        return nil
+    }
+
+    private func checkOrder(of new: Delivery, _ neighbours: [MessageLife]) -> Violation? {
+        guard group.isOrdered else { return nil }
+        for earlier in neighbours where earlier.message.place.offset < message.place.offset {
+            if earlier.deliveries.contains(where: { $0.take.token == new.take.token }) { continue }
+            guard earlier.reasonsToBeSettled(at: new.take.received) > 0, earlier.deliveries(after: new.take).isEmpty
+            else { return (5, "overtakes \(earlier.message.place) at \(new.take.received)") }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,93 @@
+import HoldfastBroker
+import HoldfastNode
+import HoldfastSimulatedIO
+
+/// Kafka share consumers and RocketMQ gRPC consumers of one topic, with their producers and their operator.
+final class SubscriptionWorkload {
+    /// Maximum number of messages in a run, so that the run does not get much longer.
+    private static let maximumMessages = 120
+
+    unowned let simulation: Simulation
+    let plan: SubscriptionPlan
+    private(set) var groups: [SubscribedGroup] = []
+    private(set) lazy var admin = SubscriptionAdmin(self, random.fork())
+    private var random: SimulationRandom
+    private var writers: [SubscriptionWriter] = []
+    private var messageCount = 0
+    /// Log index of the newest replicated state that any node has had.
+    private var observedIndex: UInt64 = 0
+    /// Whether the history is complete. The operator then deletes the topics.
+    private(set) var isAudited = false
+
+    init(simulation: Simulation, plan: SubscriptionPlan) {
+        (self.simulation, self.plan, random) = (simulation, plan, SimulationRandom(seed: plan.seed))
+        groups = plan.groups.map { SubscribedGroup(self, $0, random.fork()) }
+    }
+
+    /// Starts producers and consumers. Called when the topic and the groups' settings exist.
+    func startClients() {
+        guard writers.isEmpty else { return }
+        writers = [false, true].map { SubscriptionWriter(self, random.fork(), isTransactional: $0) }
+        for writer in writers { writer.begin() }
+        for group in groups {
+            for _ in 0..<2 + random.below(2) { group.addConsumer() }
+        }
+    }
+
+    var isClosing: Bool { simulation.workload.isClosing }
+    var maySend: Bool { !isClosing && messageCount < Self.maximumMessages }
+
+    func nextValue() -> Int {
+        messageCount += 1
+        return messageCount
+    }
+
+    /// The machine that leads, runs, and has the newest state.
+    var leader: Machine? {
+        simulation.machines.first { $0.isLeader && !$0.isPaused && $0.node?.replica.appliedIndex == observedIndex }
+    }
+
+    /// Records new subscriptions, if the machine has a newer state than any machine before.
+    func observe(_ machine: Machine) {
+        guard let replica = machine.node?.replica, replica.appliedIndex > observedIndex else { return }
+        observedIndex = replica.appliedIndex
+        let clockError = simulation.machines.map { simulation.error(of: $0.clock) }.max() ?? 0
+        for group in groups {
+            group.history.clockError = max(group.history.clockError, clockError)
+            let stored = replica.broker.subscriptions.all(ofGroup: group.plan.name).first
+            guard let id = stored?.id, id != group.subscription else { continue }
+            simulation.logEvent(group.plan.name, "has subscription", "\(id)")
+            group.history.subscriptions.append((id, simulation.now))
+        }
+    }
+
+    /// Waits until the groups have settled everything, checks their histories, and lets the topics be deleted.
+    func audit() {
+        guard simulation.wait(for: backlog) else { return }
+        isAudited = true
+        for group in groups {
+            group.stop()
+            if let wrong = group.history.audit() { return simulation.fail(wrong) }
+            simulation.coverage[.subscriptionReset] += group.history.subscriptions.count - 1
+        }
+        _ = simulation.wait {
+            let table = leader?.node?.replica.broker.subscriptions
+            return table?.positionCount == 0 && table?.unsettledCount == 0 ? nil : "C1: a deleted topic has groups"
+        }
+    }
+
+    private func backlog() -> String? {
+        guard let broker = leader?.node?.replica.broker, writers.allSatisfy(\.isIdle) else {
+            return "I17: the producers for the subscriptions are not served"
+        }
+        for name in groups.map(\.plan.name) {
+            guard let stored = broker.subscriptions.all(ofGroup: name).first else { return "C1: \(name) cannot begin" }
+            for position in stored.positions {
+                let end = broker.partition(PartitionKey(topic: stored.topic, partition: position.partition))?.endOffset
+                if position.firstUnsettled == end { continue }
+                return "C1: message \(position.partition)/\(position.firstUnsettled) of \(name) stays unsettled"
+            }
+        }
+        return admin.unread(broker).first.map { "I17: \($0.topic) cannot be read to its end" }
+    }
+}
