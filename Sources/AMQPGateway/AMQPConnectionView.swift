@@ -41,7 +41,7 @@ package struct AMQPChannelView {
     package var queues: QueueChannel { channel.queues }
     package var isConfirming: Bool { channel.isConfirming }
     /// Consumers by their tags.
-    package var consumers: [ByteString: Subscription] { channel.consumers }
+    package var consumers: [ByteString: ChannelConsumer] { channel.consumers }
 }
 
 extension AMQPGateway {

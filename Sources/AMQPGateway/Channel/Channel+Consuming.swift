@@ -40,7 +40,7 @@ extension Channel {
     }
 
     private func subscribe(to queue: QueueName, _ tag: ByteString, _ options: ConsumerOptions, noWait: Bool) {
-        let completion = awaitValue { [self] (subscription: Subscription) in
+        let completion = awaitValue { [self] (subscription: ChannelConsumer) in
             consumers[tag] = subscription
             updateConsumerBytes()
             if !noWait { send(.consumeOk(consumer: tag)) }
@@ -70,12 +70,12 @@ extension Channel {
         queues.cancel(subscription, awaitValue { _ in confirm() })
     }
 
-    func onCancelled(_ subscription: Subscription) {
+    func onCancelled(_ subscription: ChannelConsumer) {
         remove(subscription)
         if session.parameters.supportsCancel { notifyCancel(subscription.tag) }
     }
 
-    private func remove(_ subscription: Subscription) {
+    private func remove(_ subscription: ChannelConsumer) {
         if subscription.queueName.name == replyKey { replyKey = nil }
         consumers[subscription.tag] = nil
         updateConsumerBytes()
@@ -119,7 +119,7 @@ extension Channel {
 
     // MARK: Deliveries
 
-    func onDelivery(_ delivery: ChannelDelivery, for subscription: Subscription) {
+    func onDelivery(_ delivery: ChannelDelivery, for subscription: ChannelConsumer) {
         var message = delivery.content.message
         if subscription.readsStream { message.properties = streamProperties(of: delivery.content) }
         send(

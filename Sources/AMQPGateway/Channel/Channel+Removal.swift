@@ -47,7 +47,7 @@ extension Channel {
     /// Closes the channel if the access rules no longer allow one of its consumers. Unacked messages are requeued.
     func checkConsumers() { consumers.values.sorted { $0.queueName < $1.queueName }.forEach(check) }
 
-    func check(_ subscription: Subscription) {
+    func check(_ subscription: ChannelConsumer) {
         let name = subscription.queueName.name
         guard state == .open, name != replyKey else { return }
         do throws(AMQPError) {

@@ -35,7 +35,7 @@ final class Channel {
     /// Open transaction; nil until `tx.select`.
     var transaction: Transaction?
 
-    var consumers: [ByteString: Subscription] = [:]
+    var consumers: [ByteString: ChannelConsumer] = [:]
     /// Tags of the consumers that have lost their queue during this channel's `queue.delete`; nil at other times. As in
     /// RabbitMQ, `basic.cancel` is sent after `delete-ok`: py-amqp treats an earlier cancel as a failed deletion.
     var deferredCancels: [ByteString]?

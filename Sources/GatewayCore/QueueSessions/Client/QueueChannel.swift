@@ -23,15 +23,15 @@ package protocol QueueChannelDelegate: AnyObject {
     func onUnrouted(_ publish: (message: RoutableMessage, options: PublishOptions))
     /// Called when a publish or a commit has failed. Later operations have no effect, so the channel must be closed.
     func onFailed(_ refusal: QueueRefusal, inCommit: Bool)
-    func onDelivery(_ delivery: ChannelDelivery, for subscription: Subscription)
+    func onDelivery(_ delivery: ChannelDelivery, for subscription: ChannelConsumer)
     /// Called when a subscription has ended because its queue is deleted.
-    func onCancelled(_ subscription: Subscription)
+    func onCancelled(_ subscription: ChannelConsumer)
     /// Called when the client has not settled a delivery within its consumer timeout. The channel must be closed.
     func onTimedOut(milliseconds: Int64)
 }
 
 /// A consumer on its client's node.
-package final class Subscription {
+package final class ChannelConsumer {
     package let queueName: QueueName
     fileprivate var description: ConsumerDescription
     fileprivate let queue: QueueID
@@ -70,9 +70,9 @@ package final class QueueChannel {
     private var unacked = UnackedDeliveries<Claim>()
     private var lastTag: UInt64 = 0
     package private(set) var sharedPrefetch: UInt16 = 0
-    private var subscriptions: [UInt64: Subscription] = [:]
+    private var subscriptions: [UInt64: ChannelConsumer] = [:]
     /// Subscription of the last delivery, to save a lookup.
-    private var recent: Subscription?
+    private var recent: ChannelConsumer?
 
     init(id: UInt64, of connection: QueueConnection) { (self.id, self.connection) = (id, connection) }
 
@@ -152,12 +152,12 @@ package final class QueueChannel {
     /// Subscribes a consumer. `completion` is called before the first delivery.
     package func consume(
         _ name: QueueName, tag: ByteString, _ options: ConsumerOptions, prefetch: UInt16,
-        _ completion: @escaping Completion<Subscription>
+        _ completion: @escaping Completion<ChannelConsumer>
     ) {
         let description = ConsumerDescription(id: connection.newID(), tag: tag, options: options, prefetch: prefetch)
         connection.beginConsuming()
         request(.consume(name, description)) { [self] response in
-            let result = response.map { Subscription(description, $0, named: name) }
+            let result = response.map { ChannelConsumer(description, $0, named: name) }
             if case .success(let subscription) = result { subscriptions[description.id] = subscription }
             completion(result)
         }
@@ -165,7 +165,7 @@ package final class QueueChannel {
 
     /// Ends a subscription, after the deliveries that earlier operations have caused. The client keeps its unacked
     /// messages.
-    package func cancel(_ subscription: Subscription, _ completion: @escaping Completion<QueueResponse>) {
+    package func cancel(_ subscription: ChannelConsumer, _ completion: @escaping Completion<QueueResponse>) {
         subscription.isLeaving = true
         request(.cancel(consumer: subscription.description.id)) { [self] in
             (subscriptions[subscription.description.id], recent) = (nil, nil)
