@@ -79,6 +79,8 @@ package struct SimulationPlan: Sendable {
         (subscriptions, settings.levels) = (plan, ClusterLevel.supported)
         guard queues == nil, rocketMQ == nil else { return }
         settings.stepsPerTurn = plan.stepsPerTurn
+        // Only a new leader looks at the wall clocks.
+        if plan.fault == .clockJump { makeRoom(adding: .transferToMember) }
         makeRoom(adding: plan.fault)
     }
 

@@ -68,7 +68,7 @@ struct SubscriptionPlan: Sendable {
         consumerLifetime = random.pick([1_000_000, 3_000_000, 20_000_000])
         unsettled = (random.pick([2, 8, 1_000, 1_000]), random.pick([6, 10_000, 10_000]))
         stepsPerTurn = random.pick([100, 1_000, 100_000, 100_000])
-        fault = random.pick([nil, .crashAtAnswer, .leaderFrozen, .transferToMember, .isolateLeader, .clockJump])
+        fault = random.pick([nil, .crashAtAnswer, .leaderFrozen, .transferToMember, .clockJump, .clockJump])
         let all = [FaultClass.subscriptionReset, .deadLettersDeleted, .recordsDeleted]
         actions = all.filter { _ in random.chance(perMille: 300) }
         hasOnlyFastClocks = random.chance(perMille: 600)

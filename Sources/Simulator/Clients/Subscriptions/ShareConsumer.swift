@@ -99,9 +99,13 @@ final class ShareConsumer: KafkaClient, Subscriber {
     }
 
     private func receive(_ part: ShareFetchPartition, _ take: SubscriptionHistory.Take) throws {
-        let batches = part.records.isEmpty ? [] : try RecordBatch.split(part.records)
-        for batch in batches { try RecordBatch.validateStored(batch) }
-        let records = try batches.flatMap { try RecordBatch.decompressed($0, try RecordBatchHeader($0)) }
+        var (rest, records) = (part.records, [Record]())
+        while !rest.isEmpty {
+            let header = try RecordBatch.framedHeader(rest)
+            try RecordBatch.validateStored(rest)
+            records += try RecordBatch.decompressed(rest.slice(0, header.totalLength), header)
+            rest = rest.dropFirst(header.totalLength)
+        }
         var answer: [Delivery] = []
         for range in part.acquiredRecords {
             for offset in range.firstOffset...range.lastOffset {

@@ -108,9 +108,9 @@ final class SubscribedGroup {
         let number = history.acknowledgements.count
         history.acknowledgements.append(.init(delivery: delivery, type: type, delay: delay, sent: simulation.now))
         simulation.logEvent(name, "sends", "\(type) of \(delivery.place), token \(delivery.take.token), for \(delay)")
-        if type == .reject {
+        if type == .reject || type == .release && delay == 0 && delivery.count == plan.limit {
             simulation.nemesis.onCrashPoint(.storing, in: simulation)
-            workload.admin.onRejection(in: plan)
+            workload.admin.onLastFailure(in: plan)
         }
         return { [unowned self] isValid in
             simulation.logEvent(name, isValid ? "is confirmed" : "is refused", "\(type) of \(delivery.place)")

@@ -85,7 +85,7 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
     }
 
     /// Sometimes deletes the dead-letter topic just before the leader appends to it.
-    func onRejection(in group: SubscriptionPlan.Group) {
+    func onLastFailure(in group: SubscriptionPlan.Group) {
         guard wants(.deadLettersDeleted, perMille: 600) else { return }
         simulation.after(random.between(0...simulation.plan.latency.upperBound)) { [unowned self] in
             guard let replica = workload.leader?.node?.replica,
@@ -124,6 +124,8 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
             where machine.node?.replica.broker.topicNumber(named: topic) == key.topic {
                 do {
                     try fetched.forEachCommittedBatch { header, batch, isVisible in
+                        // A response may begin before the wanted offset.
+                        if header.lastOffset < positions[key] ?? 0 { return }
                         for record in header.isControl ? [] : try RecordBatch.decompressed(batch, header) {
                             add(record, of: topic, partition: fetched.index, isAborted: !isVisible)
                         }
@@ -148,7 +150,7 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
             let place = SubscriptionHistory.Place(
                 partition: Int32(number(DeadLetterHeader.partition)), offset: Int64(number(DeadLetterHeader.offset)))
             let isRejected = text(DeadLetterHeader.reason) == "rejected"
-            simulation.logEvent(name, "reads dead letter", "\(place) of \(group.plan.name)")
+            simulation.logEvent(name, "reads dead letter", "\(place) at offset \(record.offset) of \(topic)")
             simulation.coverage[isRejected ? .subscriberRejected : .subscriberAtLimit] += 1
             group.history.deadLetters.append(.init(
                 place: place, value: value, count: number(DeadLetterHeader.deliveryCount), isRejected: isRejected,
