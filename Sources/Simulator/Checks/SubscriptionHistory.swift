@@ -194,7 +194,7 @@ private struct MessageLife {
         let isSettled = reasonsToBeSettled(at: ack.confirmed) > (ack.type == .accept ? 1 : 0)
         if mayBeRetaken(old.take) || group.kind == .rocketMQ && ack.isFinal && isSettled { return nil }
         for life in group.isOrdered ? neighbours : [self] {
-            guard let new = life.deliveries(after: old.take).first(where: { $0.take.received < ack.sent }) else {
+            guard let new = life.deliveries(after: old.take).first(where: { $0.take.received <= ack.sent }) else {
                 continue
             }
             return (3, "has a receipt that works at \(ack.confirmed), after a newer delivery of \(new.place)")

@@ -82,6 +82,7 @@ package struct SimulationPlan: Sendable {
         // Only a new leader looks at the wall clocks.
         if plan.fault == .clockJump { makeRoom(adding: .transferToMember) }
         makeRoom(adding: plan.fault)
+        if plan.hasOnlyJumpsAndTransfers { (faults, faultInterval) = ([.clockJump, .transferToMember], 200_000) }
     }
 
     /// Adds queues, in place of most other clients.

@@ -50,6 +50,8 @@ struct SubscriptionPlan: Sendable {
     let actions: [FaultClass]
     /// See `RocketMQPlan.hasOnlyFastClocks`.
     let hasOnlyFastClocks: Bool
+    /// Whether the only faults are many transfers of the leadership among nodes of which some have fast clocks.
+    let hasOnlyJumpsAndTransfers: Bool
 
     init(seed: UInt64) {
         var random = SimulationRandom(seed: seed ^ 0x7368_6172_6573)
@@ -72,6 +74,7 @@ struct SubscriptionPlan: Sendable {
         let all = [FaultClass.subscriptionReset, .deadLettersDeleted, .recordsDeleted]
         actions = all.filter { _ in random.chance(perMille: 300) }
         hasOnlyFastClocks = random.chance(perMille: 600)
+        hasOnlyJumpsAndTransfers = fault == .clockJump && hasOnlyFastClocks && random.chance(perMille: 400)
     }
 
     /// Shortens the times of the gRPC gateway.

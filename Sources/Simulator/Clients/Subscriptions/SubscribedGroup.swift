@@ -23,6 +23,8 @@ final class SubscribedGroup {
     /// All consumers so far, including those that have stopped.
     private var consumers: [any Subscriber] = []
     private var lastNumber = 0
+    /// Decisions of stalled consumers with receipts of an ordered group. Each acts only once.
+    private var stalled: [() -> Void] = []
 
     init(_ workload: SubscriptionWorkload, _ plan: SubscriptionPlan.Group, _ random: SimulationRandom) {
         (self.workload, self.plan, self.random, history) = (workload, plan, random, SubscriptionHistory(group: plan))
@@ -81,10 +83,17 @@ final class SubscribedGroup {
 
     /// Lets a consumer work on an answer. Sometimes it stalls until its time has run out.
     func process(_ answer: [Delivery], by consumer: any Subscriber, mayForget: Bool) {
+        // A late acknowledgement is most harmful just when another consumer has got an earlier message.
+        while answer.first?.count ?? 0 > 1, let resume = stalled.popLast() { resume() }
         let stalls = !workload.isClosing && random.chance(perMille: 200)
         for delivery in answer {
             let time = stalls ? delivery.take.holdTime + random.between(0...300_000) : random.between(0...10_000)
-            simulation.after(time) { [unowned self] in decide(delivery, consumer, mayForget: mayForget) }
+            var undecided = Optional(delivery)
+            let resume = { [unowned self] in
+                if let delivery = undecided.take() { decide(delivery, consumer, mayForget: mayForget) }
+            }
+            if stalls, plan.isOrdered, plan.kind == .rocketMQ { stalled.append(resume) }
+            simulation.after(time, resume)
         }
     }
 
