@@ -26,7 +26,8 @@ struct SubscriptionHistoryTests {
                     history.acknowledgements.append(
                         .init(delivery: held, type: type, sent: time, answer: (true, time + 1)))
                 } else if event.hasPrefix("#") {
-                    history.deadLetters.append(.init(place: place, value: 7, count: 1, isRejected: true, read: time))
+                    history.deadLetters.append(
+                        .init(place: place, value: 7, count: counts[number], isRejected: true, read: time))
                 } else {
                     if held == nil { counts[number] += 1 }
                     let take = SubscriptionHistory.Take(
