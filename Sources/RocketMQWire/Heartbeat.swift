@@ -100,7 +100,7 @@ extension Heartbeat {
 /// A consumer's interest in one topic.
 package struct Subscription: RemotingBody {
     package var topic: String
-    /// The filter; a `TagExpression` if `filtersByTag` is true.
+    /// The filter, such as "a || b".
     package var expression: String
     /// "TAG" or "SQL92".
     package var expressionType: String
@@ -122,14 +122,11 @@ package struct Subscription: RemotingBody {
         version = json["subVersion"].flatMap { $0.int ?? $0.text.flatMap { Int64($0) } } ?? 0
     }
 
-    package var filtersByTag: Bool { expressionType == "TAG" }
-
     package var json: JSONValue { .object(members) }
 
     /// The subscription with a list of its tags, by which tools tell whether a group filters a message out.
-    package var jsonWithTags: JSONValue {
-        let tags = filtersByTag ? TagExpression(expression).tags.sorted() : []
-        return .object(members + [("tagsSet", .array(tags.map { .string($0) }))])
+    package func json(withTags tags: [String]) -> JSONValue {
+        .object(members + [("tagsSet", .array(tags.map { .string($0) }))])
     }
 
     private var members: [(String, JSONValue)] {
@@ -151,33 +148,4 @@ package struct CheckClientRequest: RemotingBody {
     }
 
     package var json: JSONValue { .object([("group", .string(group)), ("subscriptionData", subscription.json)]) }
-}
-
-/// A filter such as "a || b", which passes the messages with one of these tags. "*" passes all messages.
-package struct TagExpression: Equatable, Sendable {
-    /// The tags that pass; empty if all messages pass.
-    fileprivate var tags: Set<String> = []
-
-    /// Reads an expression. One without any tag passes all messages, as the clients' own filters do.
-    package init(_ expression: String) {
-        guard expression != "*" else { return }
-        let bytes = Array(expression.utf8)
-        var (start, position) = (0, 0)
-        while start < bytes.count {
-            guard position == bytes.count || bytes[position...].starts(with: "||".utf8) else {
-                position += 1
-                continue
-            }
-            var tag = bytes[start..<position].drop { $0 <= UInt8(ascii: " ") }
-            while let last = tag.last, last <= UInt8(ascii: " ") { tag.removeLast() }
-            if !tag.isEmpty { tags.insert(String(decoding: tag, as: UTF8.self)) }
-            position += 2
-            start = position
-        }
-    }
-
-    package var matchesAll: Bool { tags.isEmpty }
-
-    /// True if a message with this property `TAGS` passes.
-    package func matches(_ tag: ByteSlice?) -> Bool { matchesAll || tag.map { tags.contains($0.text) } == true }
 }

@@ -41,7 +41,6 @@ extension FuzzTarget {
                 var writer = PropertyWriter()
                 let count = send.properties.count { writer.add($0.name.text, $0.value) }
                 require(Array(writer.finish()).count == count, "no property forges another")
-                _ = TagExpression(command.body.text).matches(send.properties["TAGS"])
             }
             if let batch = accepted({ try BatchMessage.list(from: command.body, limit: .max) }) {
                 let bytes = ByteWriter.bytes { for message in batch { message.encode(into: &$0) } }

@@ -127,12 +127,12 @@ struct PullTests {
         #expect(!other.gateway.hasWaitingReaders)
     }
 
-    @Test func sqlFiltersAndQueuesAreRefused() throws {
+    @Test func invalidFiltersAndQueuesAreRefused() throws {
         let cluster = try RocketMQCluster()
         let client = try cluster.connect()
         let check = ByteSlice(utf8: #"{"group":"g","subscriptionData":{"topic":"t","expressionType":"SQL92"}}"#)
         #expect(try client.code(RemotingCommand(.checkClientConfig, body: check)) == .subscriptionParseFailed)
-        #expect(try client.code(.pull(from: 0) { $0.expressionType = "SQL92" }) == .subscriptionParseFailed)
+        #expect(try client.code(.pull(from: 0) { $0.expressionType = "OTHER" }) == .subscriptionParseFailed)
         // Go names the kind of its filter only in the heartbeat.
         try client.call(.join("a") { $0.subscriptions[0].expressionType = "SQL92" })
         #expect(try client.code(.pull(from: 0)) == .subscriptionParseFailed)

@@ -53,15 +53,6 @@ struct MessageTests {
         #expect(writer.finish().map(\.value.text) == [fitting])
     }
 
-    @Test(arguments: [
-        ("*", "a b a|b -"), ("", "a b a|b -"), (" || ", "a b a|b -"), ("a", "a"), (" a ||b|| ", "a b"), ("a|b", "a|b"),
-    ])
-    func tagExpressionsPassTheirTags(_ expression: String, _ expected: String) {
-        let filter = TagExpression(expression)
-        let passed = ["a", "b", "a|b", nil].filter { filter.matches($0.map { ByteSlice(utf8: $0) }) }
-        #expect(passed.map { $0 ?? "-" }.joined(separator: " ") == expected)
-    }
-
     @Test func flagsNameTheCodec() {
         let flags: [Int32] = [0, 0x300, 1, 0x101, 0x201, 0x305, 0x401]
         let expected: [SystemFlags.Codec?] = [.some(.none), .some(.none), .zlib, .lz4, .zstd, .zlib, nil]

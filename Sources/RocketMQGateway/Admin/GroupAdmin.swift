@@ -152,7 +152,7 @@ final class GroupAdmin {
             ("connectionSet", Self.connections(members.map(\.client))),
             ("consumeFromWhere", .string(consumer.start.rawValue)), ("consumeType", .string(consumer.kind.rawValue)),
             ("messageModel", .string(consumer.model.rawValue)),
-            ("subscriptionTable", .object(consumer.subscriptions.map { ($0.topic, $0.jsonWithTags) })),
+            ("subscriptionTable", .object(consumer.subscriptions.map { ($0.topic, $0.json(withTags: $0.tags)) })),
         ])
     }
 

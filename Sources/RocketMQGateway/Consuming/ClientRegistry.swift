@@ -1,14 +1,15 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastRecords
 import HoldfastRocketMQWire
 
 /// Contents of the last heartbeat of a connection.
 struct Registration {
     struct Group {
         let consumer: Heartbeat.Consumer
-        /// Filter of each topic, by the name that clients use. `tags` is nil for a filter of another kind.
-        let filters: [String: (tags: TagExpression?, version: Int64)]
+        /// Filter of each topic, by the name that clients use.
+        let filters: [String: (parsed: Result<MessageFilter, RocketMQError>, version: Int64)]
     }
 
     let client: ClientDescription
@@ -141,9 +142,7 @@ final class ClientRegistry {
             // Only the last subscription of a topic counts. The leader would compare each one with another member's.
             var topics: Set<String> = []
             consumer.subscriptions = consumer.subscriptions.reversed().filter { topics.insert($0.topic).inserted }
-            let filters = consumer.subscriptions.map {
-                ($0.topic, (tags: $0.filtersByTag ? TagExpression($0.expression) : nil, version: $0.version))
-            }
+            let filters = consumer.subscriptions.map { ($0.topic, (parsed: $0.parseFilter(), version: $0.version)) }
             groups[consumer.group] = .init(consumer: consumer, filters: Dictionary(filters) { _, last in last })
         }
         // Clients list groups and subscriptions in any order. A report is due only if their content changes.

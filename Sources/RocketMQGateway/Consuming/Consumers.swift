@@ -55,9 +55,7 @@ final class Consumers {
 
     /// Handles the request with which Java checks a filter at its start (46).
     func checkFilter(_ request: Request) throws(RocketMQError) {
-        guard try CheckClientRequest(body: request.command.body).subscription.filtersByTag else {
-            throw .unsupportedFilter
-        }
+        _ = try CheckClientRequest(body: request.command.body).subscription.parseFilter().get()
         request.respond()
     }
 

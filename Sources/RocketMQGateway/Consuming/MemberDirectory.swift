@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastRecords
 import HoldfastRocketMQWire
 
 /// The leader's list of the RocketMQ clients of all nodes. It is not logged: each new leader collects it again.
@@ -145,10 +146,10 @@ final class MemberDirectory {
             warn(.protocols, "group \(group) has Kafka and RocketMQ members; they overwrite each other's offsets")
         }
         guard let other else { return }
-        let filters = Dictionary(other.consumer.subscriptions.map { ($0.topic, $0.expression) }) { first, _ in first }
+        let filters = Dictionary(other.consumer.subscriptions.map { ($0.topic, $0) }) { first, _ in first }
         for subscription in consumer.subscriptions {
-            guard let filter = filters[subscription.topic], filter != subscription.expression,
-                TagExpression(filter) != TagExpression(subscription.expression)
+            guard let known = filters[subscription.topic], case let filter = known.expression,
+                filter != subscription.expression, known.parseFilter() != subscription.parseFilter()
             else { continue }
             let quote = { (text: String) in String(text.prefix(200)).debugDescription }
             return warn(

@@ -67,11 +67,12 @@ final class Pulls {
     }
 
     /// The filter that the pull itself brings; nil if the subscription of the heartbeat counts.
-    private static func ownFilter(of header: PullRequest) throws(RocketMQError) -> TagExpression? {
-        guard ["TAG", ""].contains(header.expressionType), !header.flags.contains(.hasClassFilter) else {
+    private static func ownFilter(of header: PullRequest) throws(RocketMQError) -> MessageFilter? {
+        guard ["TAG", "SQL92", ""].contains(header.expressionType), !header.flags.contains(.hasClassFilter) else {
             throw .unsupportedFilter
         }
-        return header.flags.contains(.hasSubscription) ? TagExpression(header.subscription ?? "*") : nil
+        guard header.flags.contains(.hasSubscription) else { return nil }
+        return try MessageFilter(type: header.expressionType, header.subscription ?? "*")
     }
 
     func onEnd(_ session: RocketMQSession) {
@@ -95,8 +96,9 @@ private final class Pull: LongPollRequest {
     private let group: String
     private let topic: RocketMQTopic
     private let key: PartitionKey
-    private let ownFilter: TagExpression?
+    private let ownFilter: MessageFilter?
     private let subscriptionVersion: Int64
+    private let namesSQL: Bool
     private var limits: RecordCursor.Limits
     /// Next offset to read. It passes the records that the filter refuses.
     private var offset: Int64
@@ -105,11 +107,12 @@ private final class Pull: LongPollRequest {
 
     init(
         _ pulls: Pulls, _ responder: Responder, _ header: PullRequest, _ topic: RocketMQTopic, _ key: PartitionKey,
-        _ filter: TagExpression?
+        _ filter: MessageFilter?
     ) {
         (self.pulls, self.responder, self.topic, self.key) = (pulls, responder, topic, key)
         (group, offset, rights) = (header.group, header.offset, responder.rights)
         (ownFilter, subscriptionVersion) = (filter, header.subscriptionVersion)
+        namesSQL = header.expressionType == "SQL92"
         weight = 1 + (header.subscription?.utf8.count ?? 0) / 128
         limits = RecordCursor.Limits(
             count: min(max(Int(header.maxMessages), 1), Pulls.maximumMessages),
@@ -121,12 +124,20 @@ private final class Pull: LongPollRequest {
 
     /// The filter that counts now. If the connection's heartbeat is missing or older than the pull, all messages pass:
     /// clients filter by tag again, but cannot get back what the node has skipped.
-    func filter() throws(RocketMQError) -> TagExpression {
+    /// Clients do not run SQL filters, so such a pull fails until the heartbeat has come.
+    func filter() throws(RocketMQError) -> MessageFilter {
+        if let ownFilter, ownFilter.matchesAll { return ownFilter }
+        let known = session.registration?.groups[group]?.filters[topic.name]
+        var sql: MessageFilter?
+        if case .success(let filter) = known?.parsed, filter.language == .sql92 { sql = filter }
+        // Go names the language of its filter only in the heartbeat.
+        if let sql, sql.expression == ownFilter?.expression { return sql }
         if let ownFilter { return ownFilter }
-        guard let known = session.registration?.groups[group]?.filters[topic.name], known.version >= subscriptionVersion
-        else { return TagExpression("*") }
-        guard let tags = known.tags else { throw .unsupportedFilter }
-        return tags
+        if let known, known.version >= subscriptionVersion { return try known.parsed.get() }
+        guard namesSQL || sql != nil else { return .all }
+        throw RocketMQError(
+            known == nil ? .subscriptionNotExist : .subscriptionNotLatest,
+            "no heartbeat has brought the consumer's SQL92 filter yet")
     }
 
     func start(deadline: Instant) {
@@ -253,11 +264,6 @@ private final class Pull: LongPollRequest {
         session.pulling.weight -= weight
         return true
     }
-}
-
-extension RocketMQError {
-    static let unsupportedFilter = RocketMQError(
-        .subscriptionParseFailed, "Holdfast filters only by tag; SQL92 and class filters are not supported")
 }
 
 extension Topics {

@@ -14,7 +14,7 @@ import HoldfastRocketMQWire
 struct RecordCursor: Sendable {
     /// The records that one step may take.
     struct Limits: Sendable {
-        var filter = TagExpression("*")
+        var filter = MessageFilter.all
         var count = 1
         /// Maximum size of the messages together, in bytes. The first message may be larger.
         var bytes = 0
@@ -81,9 +81,7 @@ struct RecordCursor: Sendable {
                 if batch == nil { openBatch(&step, isOnEventLoop: isOnEventLoop) } else { decodeRecord(&step) }
                 continue
             }
-            if limits.filter.matchesAll || record.lacksHeaders
-                || limits.filter.matches(record.headers.last { $0.name == "TAGS" }?.value)
-            {
+            if limits.filter.matchesAll || record.lacksHeaders || limits.filter.matches(record, cost: &step.work) {
                 guard bytes + size <= (step.records.isEmpty ? limits.firstBytes : limits.bytes) else { break }
                 step.records.append(record)
                 bytes += size
