@@ -46,6 +46,11 @@ package enum RequestCode: Int32, CaseIterable, Sendable {
     case sendBatchMessage = 320
     case getTopicConfig = 351
     case litePullMessage = 361
+    case queryAssignment = 400
+    case setMessageRequestMode = 401
+    case popMessage = 200_050
+    case ackMessage = 200_051
+    case changeInvisibleTime = 200_053
 }
 
 package enum ResponseCode: Int32, Sendable {
@@ -68,6 +73,8 @@ package enum ResponseCode: Int32, Sendable {
     case subscriptionNotLatest = 25
     case subscriptionGroupNotExist = 26
     case consumerNotOnline = 206
+    case noMessage = 208
+    case pollingTimeout = 210
     case flowControl = 215
 }
 

@@ -33,6 +33,7 @@ extension FuzzTarget {
             let headers: [any RemotingHeader.Type] = [
                 SendRequest.self, SendResponse.self, SendBackRequest.self, EndTransactionRequest.self, PullRequest.self,
                 QueryOffsetRequest.self, UpdateOffsetRequest.self, SearchOffsetRequest.self, UnregisterRequest.self,
+                PopRequest.self, PopAckRequest.self,
             ]
             for header in headers { try roundTrip(header, command.fields) }
             let bodies: [any RemotingBody.Type] = [Heartbeat.self, LockRequest.self, CheckClientRequest.self]
@@ -120,12 +121,14 @@ extension FuzzTarget {
             "suspendTimeoutMillis": 50, "delayLevel": 0, "timestamp": 1, "tranStateTableOffset": 0, "msgId": "U",
             "commitLogOffset": 32, "commitOrRollback": 8, "key": "k", "maxNum": 2, "beginTimestamp": 1,
             "endTimestamp": Int64.max, "readQueueNums": 3, "writeQueueNums": 3, "bornTimestamp": 1, "flag": 0,
+            "invisibleTime": 10, "initMode": 0, "extraInfo": "1 2 3 0 0 b 0 0 4",
         ]
         let queue = MessageQueue(topic: "t", brokerName: "holdfast-0", partition: 0)
         let lock = LockRequest(group: "g", clientID: "c", queues: [queue])
         let bodies: [RequestCode: ByteSlice] = [
             .lockBatch: lock.body, .unlockBatch: lock.body, .heartbeat: heartbeat.body,
             .updateAndCreateSubscriptionGroup: ByteSlice(utf8: #"{"groupName":"g","retryMaxTimes":16}"#),
+            .queryAssignment: ByteSlice(utf8: #"{"consumerGroup":"g","topic":"t","clientId":"c"}"#),
             .checkClientConfig: ByteSlice(utf8: #"{"group":"g","subscriptionData":{"topic":"t"}}"#),
         ]
         return RequestCode.allCases.map { opening + [RemotingCommand($0, fields: fields, body: bodies[$0] ?? .empty)] }

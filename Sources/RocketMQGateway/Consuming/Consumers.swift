@@ -9,6 +9,7 @@ final class Consumers {
 
     let clients: ClientRegistry
     let pulls: Pulls
+    let pops: Pops
     let offsets: OffsetRequests
     let reader: RecordReader
     let committer: OffsetCommitter
@@ -30,6 +31,7 @@ final class Consumers {
         committer = OffsetCommitter(gateway)
         rewinds = Rewinds(gateway, committer)
         pulls = Pulls(gateway, reader, committer, rewinds)
+        pops = Pops(gateway)
         offsets = OffsetRequests(gateway, reader, committer)
         keeper = OffsetKeeper(hub, settings)
         members = MemberDirectory(hub, settings) { [unowned gateway] conflict, text in
@@ -62,6 +64,7 @@ final class Consumers {
     func onEnd(_ session: RocketMQSession) {
         clients.onEnd(session)
         pulls.onEnd(session)
+        pops.onEnd(session)
         rewinds.forget(session)
     }
 

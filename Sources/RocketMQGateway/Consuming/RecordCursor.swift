@@ -136,7 +136,7 @@ struct RecordCursor: Sendable {
     }
 
     /// Reads a record with its headers, or else without them.
-    private static func read(_ records: inout RecordIterator) throws(RecordError) -> Record? {
+    static func read(_ records: inout RecordIterator) throws(RecordError) -> Record? {
         let before = records
         if case .success(let record) = Result(catching: { try readWhole(&records) }), let record { return record }
         records = before

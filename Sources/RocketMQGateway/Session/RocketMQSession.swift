@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastQueues
 import HoldfastRocketMQWire
 
 /// One connection of a RocketMQ client. The session stays on the node with the socket, also when the leader changes.
@@ -74,6 +75,11 @@ final class RocketMQSession: ClientSession {
         case .sendMessage, .sendMessageV2, .sendBatchMessage: try gateway.sends.send(request)
         case .endTransaction: try gateway.transactions.end(request)
         case .pullMessage, .litePullMessage: try gateway.consumers.pulls.pull(request)
+        case .popMessage: try gateway.consumers.pops.pop(request)
+        case .ackMessage: try gateway.consumers.pops.settle(request, .accept)
+        case .changeInvisibleTime: try gateway.consumers.pops.settle(request, .release)
+        case .queryAssignment: try gateway.consumers.pops.assign(request)
+        case .setMessageRequestMode: try gateway.consumers.pops.setMode(request)
         case .heartbeat: try gateway.consumers.clients.heartbeat(request)
         case .unregisterClient: try gateway.consumers.clients.unregister(request)
         case .getConsumerListByGroup: try gateway.consumers.clients.listMembers(request)

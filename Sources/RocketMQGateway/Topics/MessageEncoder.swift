@@ -26,12 +26,13 @@ struct MessageEncoder {
 
     func append(_ record: Record, to writer: inout ByteWriter) { message(record).encode(into: &writer) }
 
-    func message(_ record: Record) -> StoredMessage {
+    /// `receipt` becomes the property `POP_CK`, instead of one that the record may have.
+    func message(_ record: Record, receipt: String? = nil) -> StoredMessage {
         let hasRoom = record.value?.count ?? 0 <= Self.maximumBodyBytes
         let body = hasRoom ? record.value ?? .empty : .empty
-        var properties = Self.properties(of: record, omitted: hasRoom ? nil : "body")
+        var properties = Self.properties(of: record, receipt, omitted: hasRoom ? nil : "body")
         if !properties.isComplete {
-            properties = Self.properties(of: record, omitted: hasRoom ? "properties" : "body,properties")
+            properties = Self.properties(of: record, receipt, omitted: hasRoom ? "properties" : "body,properties")
         }
         var message = StoredMessage(
             topic: topic.name, partition: Int32(key.partition), offset: record.offset,
@@ -44,7 +45,9 @@ struct MessageEncoder {
         return message
     }
 
-    private static func properties(of record: Record, omitted: String?) -> (list: PropertyList, isComplete: Bool) {
+    private static func properties(
+        of record: Record, _ receipt: String?, omitted: String?
+    ) -> (list: PropertyList, isComplete: Bool) {
         var (writer, isComplete) = (PropertyWriter(), !record.lacksHeaders)
         // A record may have megabytes of headers, and each attempt costs time.
         var budget = 8 * PropertyList.maximumBytes
@@ -56,6 +59,7 @@ struct MessageEncoder {
             if !isAdded { isComplete = false }
         }
         if let omitted { writer.add(omissionProperty, omitted) }
+        if let receipt { writer.add("POP_CK", receipt) }
         // Clients take the last of several properties with one name.
         for name in essentials {
             if let header = record.headers.last(where: { $0.name == name }) { add(name, header.value ?? .empty) }
@@ -63,6 +67,7 @@ struct MessageEncoder {
         if let key = record.key { add("KEYS", key) }
         for header in record.headers where !essentials.contains(header.name) {
             if header.name.utf8.starts(with: MessageEnvelope.reservedPrefix.utf8) { continue }
+            if receipt != nil, header.name == "POP_CK" { continue }
             if record.key == nil || header.name != "KEYS" { add(header.name, header.value ?? .empty) }
         }
         return (writer.finish(), isComplete)

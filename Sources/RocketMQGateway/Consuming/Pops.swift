@@ -1,0 +1,252 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastRocketMQWire
+
+/// Handles remoting's POP requests with `SubscriptionOperations`. Java consumers use them if they do not rebalance.
+final class Pops {
+    /// Range of the wait for messages, in milliseconds. A group's first request needs time to subscribe.
+    private static let waits: ClosedRange<Int64> = 200...60_000
+    private static let maximumWaitingOfSession = 1_024
+    /// Maximum size of the messages in a response, in bytes. The first message may be larger.
+    private static let maximumBytes = 256 << 10
+    /// Size of records above which another thread encodes them, in bytes.
+    private static let smallBytes = 16 << 10
+
+    private unowned let gateway: RocketMQGateway
+    private unowned let hub: GatewayHub
+    /// Groups of the waiting requests, by session and token.
+    private var waiting: [UInt64: [UInt64: String]] = [:]
+
+    init(_ gateway: RocketMQGateway) {
+        (self.gateway, hub) = (gateway, gateway.hub)
+        hub.proxy.serve(SubscribeAtOldestCall.self) { [unowned hub] call, _, respond in
+            let (group, topic) = (call.group, call.topic)
+            let isNew = SubscriptionSettings(group: group, .rocketMQ, topics: [], hub.broker).start == .committed
+                && !hub.broker.offsets(ofGroup: group).contains(topic: topic)
+            do throws(OperationError) {
+                let manager = try hub.subscriptions.manager()
+                manager.subscribe(group: group, topic: topic, .rocketMQ, at: isNew ? .earliest : nil) {
+                    respond($0.map { EmptyResponse() }.mapError { OperationError($0) })
+                }
+            } catch {
+                respond(.failure(error))
+            }
+        }
+    }
+
+    private var deadline: Instant { hub.now + gateway.settings.sendTimeout }
+
+    /// Checks the cluster level and the client's rights, and finds the partition.
+    private func open(
+        _ topic: RocketMQTopic, _ partition: Int32 = 0, for group: String, _ responder: Responder
+    ) throws(RocketMQError) -> PartitionKey {
+        guard hub.replica.level >= .subscriptions else {
+            throw RocketMQError(
+                .requestCodeNotSupported,
+                "POP needs cluster level \(ClusterLevel.subscriptions); run `holdfast cluster upgrade`")
+        }
+        try responder.require(.read, group: try GroupName.parse(group))
+        try responder.require(.read, topic)
+        return try gateway.topics.readableKey(partition, of: topic)
+    }
+
+    private static func invisibleTime(_ milliseconds: Int64?, minimum: Int64) throws(RocketMQError) -> Int64 {
+        if let milliseconds, minimum...SubscriptionSettings.maximumInvisibleTime ~= milliseconds { return milliseconds }
+        throw .malformed("the invisible time must be between \(minimum) ms and 12 hours")
+    }
+
+    // MARK: Assignments
+
+    /// Handles the request for a consumer's partitions (400). Each consumer pops from all of them.
+    func assign(_ request: Request) throws(RocketMQError) {
+        let body = try JSONValue(body: request.command.body)
+        let (topic, group) = (try RocketMQTopic(body.requiredText("topic")), try body.requiredText("consumerGroup"))
+        let (client, key) = (try body.requiredText("clientId"), try open(topic, for: group, request.responder))
+        let responder = try request.responder.holding(512 + client.utf8.count)
+        let respond = { (mode: String, partitions: Range<Int>) in
+            let assignments = partitions.map { partition -> JSONValue in
+                let queue = MessageQueue(topic: topic.name, brokerName: Routes.brokerName, partition: Int32(partition))
+                return .object([("messageQueue", queue.json), ("mode", .string(mode))])
+            }
+            responder.respond(body: JSONValue.object([("messageQueueAssignments", .array(assignments))]).body)
+        }
+        guard topic.holdsRetries else { return respond("POP", -1..<0) }
+        // Java would acknowledge a popped retry under its original topic. So the first member pulls the retries.
+        let count = hub.broker.partitionCount(ofTopic: key.topic) ?? 0
+        hub.proxy.call(ListMembersCall(group: group), deadline: deadline) { result in
+            switch result {
+            case .success(let ids): respond("PULL", 0..<(ids.first == client ? count : 0))
+            case .failure(let error): responder.fail(RocketMQError(error))
+            }
+        }
+    }
+
+    /// Handles `mqadmin setConsumeMode` (401). The mode is always POP.
+    func setMode(_ request: Request) throws(RocketMQError) {
+        guard try JSONValue(body: request.command.body)["mode"]?.text == "POP" else {
+            throw .malformed("consumers with clientRebalance=false always use POP; set it to true for PULL")
+        }
+        request.respond()
+    }
+
+    // MARK: Messages
+
+    func pop(_ request: Request) throws(RocketMQError) {
+        let (header, session) = (try PopRequest(request.command.fields), request.session)
+        let (topic, group) = (try RocketMQTopic(header.topic), header.group)
+        let key = try open(topic, max(header.partition, 0), for: group, request.responder)
+        if header.isOrdered, !SubscriptionSettings(group: group, .rocketMQ, topics: [key.topic], hub.broker).isOrdered {
+            throw .malformed("an orderly POP needs the setting holdfast.ordered=true for group \(group)")
+        }
+        var take = TakeRequest(
+            group: group, sources: [.init(topic: key.topic, partitions: header.partition < 0 ? nil : [key.partition])],
+            token: max(hub.node.entropy.next() >> 1, 1),
+            invisibleTime: try Self.invisibleTime(header.invisibleMilliseconds, minimum: 10))
+        take.maximumCount = min(max(Int(header.maxMessages), 1), SubscriptionOperations.maximumMessages)
+        take.maximumBytes = Self.maximumBytes
+        take.waitMilliseconds = min(max(header.waitMilliseconds, Self.waits.lowerBound), Self.waits.upperBound)
+        take.filter = try MessageFilter(type: header.expressionType, header.expression)
+        guard waiting[session.number]?.count ?? 0 < Self.maximumWaitingOfSession, session.responseRoom > 0 else {
+            throw .unavailable("the connection has too many waiting POP requests or unread responses")
+        }
+        // A parsed filter is much larger than its text.
+        let responder = try request.responder.holding(16 * header.expression.utf8.count)
+        waiting[session.number, default: [:]][take.token] = group
+        let finish = { [unowned self, take] (result: Result<[TakenMessages], OperationError>) in
+            waiting[session.number]?[take.token] = nil
+            switch result {
+            case .success(let taken): deliver(taken, of: topic, for: take, responder)
+            case .failure(let error): responder.fail(RocketMQError(error))
+            }
+        }
+        let begin = { [unowned self, take] in
+            if session.link.isClosed { return responder.finish() }
+            hub.subscriptions.take(take, deadline: deadline + .milliseconds(take.waitMilliseconds), completion: finish)
+        }
+        let isNew = hub.broker.subscriptions.id(group: group, topic: key.topic) == nil
+        guard isNew, header.startsAtOldest else { return begin() }
+        hub.proxy.call(SubscribeAtOldestCall(group: group, topic: key.topic), deadline: deadline) {
+            if let error = $0.error { finish(.failure(error)) } else { begin() }
+        }
+    }
+
+    private func deliver(_ taken: [TakenMessages], of topic: RocketMQTopic, for take: TakeRequest, _ old: Responder) {
+        let (session, number) = (old.session, take.sources[0].topic)
+        let response = PopResponse(time: hub.proxy.leaderMilliseconds, invisibleTime: take.invisibleTime ?? 0)
+        if taken.isEmpty { return old.respond(.pollingTimeout, fields: response.fields) }
+        let bytes = taken.flatMap(\.batches).reduce(0) { $0 + $1.count }
+        let responder: Responder
+        do throws(RocketMQError) {
+            // The rules may have changed while the request has waited.
+            _ = try open(topic, for: take.group, old)
+            guard session.responseRoom > 0 else { throw .unavailable("the client has not read its earlier responses") }
+            responder = try old.holding(bytes)
+        } catch {
+            // The messages return after their invisible time. Released at once, they could use up their deliveries
+            // in the other requests of this connection.
+            return old.fail(error)
+        }
+        let encode: @Sendable () -> Result<ByteSlice, any Error> = { [host = session.storeHost] in
+            Result { try response.body(taken, of: topic, token: take.token, host) }
+        }
+        let respond = { (result: Result<ByteSlice, any Error>) in
+            switch result {
+            case .success(let body):
+                let count = taken.reduce(0) { $0 + $1.deliveries.messageCount }
+                session.gateway.traffic.countOut(Int64(count), bytes: body.count, topic: number)
+                if session.link.hasFetchQuota, session.link.isOpen { _ = session.link.chargeFetch(body.count) }
+                responder.respond(fields: response.fields, body: body)
+            case .failure(let error): responder.fail(.malformed("the leader's records cannot be decoded: \(error)"))
+            }
+        }
+        if bytes <= Self.smallBytes { respond(encode()) } else { hub.replica.compute(encode, respond) }
+    }
+
+    /// Handles an acknowledgement (200051), or with `release` a change of the invisible time (200053).
+    func settle(_ request: Request, _ type: AckType) throws(RocketMQError) {
+        let header = try PopAckRequest(request.command.fields)
+        let key = try open(RocketMQTopic(header.topic), header.partition, for: header.group, request.responder)
+        let time = type == .accept ? 0 : try Self.invisibleTime(header.invisibleMilliseconds, minimum: 0)
+        let invalid = RocketMQError(.noMessage, "the receipt is not that of the message's newest delivery")
+        guard let receipt = PopResponse.receipt(header, at: key) else { throw invalid }
+        let responder = try request.responder.holding(512)
+        let response = PopResponse(time: hub.proxy.leaderMilliseconds, invisibleTime: time)
+        // Java does not repeat an acknowledgement, so the call gets time for an election.
+        hub.subscriptions.settle(
+            [receipt], group: header.group, topic: key.topic, type, milliseconds: time, deadline: hub.defaultDeadline
+        ) { result in
+            switch result {
+            case .success([true]): responder.respond(fields: type == .accept ? [:] : response.fields)
+            case .success: responder.fail(invalid)
+            case .failure(let error): responder.fail(RocketMQError(error))
+            }
+        }
+    }
+
+    func onEnd(_ session: RocketMQSession) {
+        guard let groups = waiting.removeValue(forKey: session.number) else { return }
+        for token in groups.keys.sorted() { hub.subscriptions.cancel(group: groups[token] ?? "", token: token) }
+    }
+}
+
+/// The response to a POP request, and the format of its receipts.
+///
+/// A receipt is the property `POP_CK`: token, time, invisible time, 0, 0, broker name, partition, offset and
+/// subscription, with spaces between them. Java reads all but the first and the last, and returns the whole text.
+private struct PopResponse: Sendable {
+    /// Highest retry count that a consumer sees. From 16 on, Java acknowledges an old message on which it has failed.
+    private static let maximumRetryCount: UInt32 = 15
+
+    let time: Int64
+    let invisibleTime: Int64
+
+    /// Java replaces the receipts by its own unless `startOffsetInfo` has an entry.
+    var fields: HeaderFields {
+        ["popTime": time, "invisibleTime": invisibleTime, "reviveQid": 0, "restNum": 0, "startOffsetInfo": "0 0 0"]
+    }
+
+    func body(
+        _ taken: [TakenMessages], of topic: RocketMQTopic, token: UInt64, _ host: MessageHost
+    ) throws -> ByteSlice {
+        var writer = ByteWriter()
+        for part in taken {
+            let encoder = MessageEncoder(topic, part.key, host)
+            let prefix = "\(token) \(time) \(invisibleTime) 0 0 \(Routes.brokerName) \(part.key.partition)"
+            for batch in part.batches {
+                let header = try RecordBatchHeader(batch)
+                var records = RecordIterator(header: header, body: batch.dropFirst(RecordBatchHeader.size))
+                while let record = try RecordCursor.read(&records) {
+                    var message = encoder.message(record, receipt: "\(prefix) \(record.offset) \(part.subscription)")
+                    let count = max(part.deliveries[record.offset]?.count ?? 1, 1)
+                    message.reconsumeTimes = Int32(min(count - 1, Self.maximumRetryCount))
+                    message.encode(into: &writer)
+                }
+            }
+        }
+        return writer.finish()
+    }
+
+    static func receipt(_ header: PopAckRequest, at key: PartitionKey) -> TakeReceipt? {
+        let parts = header.receipt.count <= 256 ? header.receipt.text.split(separator: " ") : []
+        guard parts.count == 9, let token = UInt64(parts[0]), let id = UInt64(parts[8]) else { return nil }
+        return TakeReceipt(subscription: id, partition: key.partition, offset: header.offset, token: token)
+    }
+}
+
+/// Makes a missing subscription. It begins with the oldest message, unless the group has offsets or a setting for that.
+private struct SubscribeAtOldestCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 60
+
+    let group: String
+    let topic: UInt32
+
+    init(group: String, topic: UInt32) { (self.group, self.topic) = (group, topic) }
+    init(from reader: inout ByteReader) throws(DecodeError) { (group, topic) = (try reader.read(), try reader.read()) }
+    func encode(into writer: inout ByteWriter) { writer.write(group, topic) }
+}
