@@ -132,6 +132,9 @@ package final class HoldfastServer {
         }
         runtime.node.onPeerEvent = { events.log($0) }
         replica.queueEnvironment.onNotice = { events.log($0) }
+        replica.queueEnvironment.onSubscriptionWarning = { [logger] in
+            logger.warning("a group needs attention", ["reason": $0])
+        }
         replica.callbacks.onEvent = { events.log($0) }
         replica.callbacks.onFault = { [unowned self] in stop($0) }
         replica.callbacks.onOwnCommit = { [times = admin.api.context.commitTimes] in times.record($0) }

@@ -16,6 +16,9 @@ package struct ConfigTable: Sendable {
         fileprivate(set) var entries: [ConfigEntry]
     }
 
+    /// Number of groups with settings from which the leader refuses another one.
+    package static let maximumGroups = 10_000
+
     package private(set) var brokers: [ConfigEntry] = []
     package private(set) var groups: [Group] = []
 

@@ -27,7 +27,9 @@ package protocol GatewayReporting: AnyObject {
     func report(ofGroup name: String) -> GroupReport?
     /// Members of such a group, sorted by id. Only the leader has any.
     func members(ofGroup name: String) -> [MemberReport]
-    /// Returns at most `limit` dead letters to such a group's consumers. Call it on the leader.
+    /// Whether the gateway has `redrive`. It then serves the groups of all protocols.
+    var redrivesGroups: Bool { get }
+    /// Returns at most `limit` dead letters to a group's consumers. Call it on the leader.
     func redrive(group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void)
 }
 
@@ -43,6 +45,7 @@ extension GatewayReporting {
     package var groupsWithUnloggedMembers: [String] { [] }
     package func report(ofGroup name: String) -> GroupReport? { nil }
     package func members(ofGroup name: String) -> [MemberReport] { [] }
+    package var redrivesGroups: Bool { false }
 
     package func redrive(
         group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void

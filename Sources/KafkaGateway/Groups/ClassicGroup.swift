@@ -148,7 +148,7 @@ package struct GroupSettings: Sendable {
     /// Maximum size of the metadata stored with an offset (`offset.metadata.max.bytes`).
     package var maximumMetadataBytes = 4_096
     /// Maximum number of groups that have settings of their own.
-    package var maximumConfigured = 10_000
+    package var maximumConfigured = ConfigTable.maximumGroups
 
     package init() {}
 }

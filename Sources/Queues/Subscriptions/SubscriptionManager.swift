@@ -19,6 +19,7 @@ package final class SubscriptionManager {
     let agenda: SubscriptionAgenda
     let ledger: AttemptLedger
     let starter: SubscriptionStarter
+    package private(set) var alarms = SubscriptionAlarms()
     private let cache: BatchCache
     private let dispatcher: TakeDispatcher
     private let deadLetters: SubscriptionDeadLetters
@@ -198,9 +199,11 @@ package final class SubscriptionManager {
             if let stored {
                 agenda.rotation.append(owner)
                 revisit(owner, stored)
+                alarms.update(owner, limit: ledger.partitionLimit, now: context.now)
             } else {
                 ended += [owner.arrivals, owner.waiters, owner.unmatched].joined().map(\.take)
                 agenda.unload(owner)
+                alarms.remove(owner.id)
             }
             visited += 1 + (stored?.positions.count ?? 16)
             if visited >= Self.sweepSize { break }

@@ -32,10 +32,11 @@ extension RocketMQGateway {
             deadLetterTopic: deadLetters?.name)
     }
 
+    package var redrivesGroups: Bool { true }
+
     package func redrive(
         group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
     ) {
-        guard report(ofGroup: group)?.deadLetterTopic != nil else { return completion(.success((0, 0))) }
         consumers.redrives.redrive(group: group, limit: limit) { completion($0.map { (Int64($0.moved), $0.left) }) }
     }
 

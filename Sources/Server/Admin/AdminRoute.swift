@@ -62,6 +62,7 @@ struct AdminRoute: Sendable {
         "/groups": AdminRoute(.get, .preferLeader, isScan: true) { $0.groups.list },
         "/group": AdminRoute(.get, .preferLeader, isScan: true) { $0.groups.describe },
         "/group/reset-offsets": AdminRoute(.post, .leaderThenApply) { $0.groups.resetOffsets },
+        "/group/configure": AdminRoute(.post, .leaderThenApply) { $0.groups.configure },
         "/group/delete": AdminRoute(.post, .leaderThenApply) { $0.groups.delete },
         "/group/redrive": AdminRoute(.post, .leaderThenApply) { $0.groups.redrive },
 

@@ -57,7 +57,9 @@ struct ClusterHealth {
                 "yellow", "expiry-held", nil, "The queues and messages of the restored backup do not expire.",
                 "When the consumers have read what they need, run 'holdfast queue resume-expiry'.")
         }
-        let lists = [best["waiting"]?["alarms"], best["dedupAlarms"], best["queueAlarms"]?["first"]]
+        let lists = [
+            best["waiting"]?["alarms"], best["dedupAlarms"], best["groupAlarms"], best["queueAlarms"]?["first"],
+        ]
         for alarm in lists.flatMap({ $0?.elements ?? [] }) {
             raise("yellow", alarm["code"]?.text ?? "", nil, alarm["text"]?.text ?? "", alarm["advice"]?.text ?? "")
         }

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastQueues
 import HoldfastRecords
 import HoldfastSystemIO
 
@@ -10,15 +11,21 @@ struct GroupLag {
     var records: Int64 = 0
     /// Age of the oldest unread batch; nil if the age in one of the partitions is not known yet.
     var milliseconds: Int64? = 0
+    /// Messages of the partitions that have a subscription; nil if none has.
+    var shared: SubscriptionCounts?
 
     static func + (left: GroupLag, right: GroupLag) -> GroupLag {
         let oldest = left.milliseconds.flatMap { age in right.milliseconds.map { max($0, age) } }
-        return GroupLag(end: left.end + right.end, records: left.records + right.records, milliseconds: oldest)
+        return GroupLag(
+            end: left.end + right.end, records: left.records + right.records, milliseconds: oldest,
+            shared: left.shared?.adding(right.shared) ?? right.shared)
     }
 
     var document: Document {
-        ["committed": end - records, "end": end, "lag": records, "lagMilliseconds": milliseconds]
+        ["committed": end - records, "end": end, "lag": records, "lagMilliseconds": milliseconds] + sharedDocument
     }
+
+    var sharedDocument: Document { shared.map { ["shared": $0] } ?? [:] }
 }
 
 /// Computes the lag of consumer groups from the state that this node has applied. It never waits for the disk.
@@ -41,14 +48,15 @@ final class GroupLagReader: AdminHandler {
 
     /// Calls `completion` with the names of all groups. A worker thread sorts them.
     func sortGroupNames(_ completion: @escaping ([String]) -> Void) {
-        replica.compute({ [names = groupNames] in Set(names).sorted() }, completion)
+        let (names, subscriptions) = (groupNames, broker.subscriptions.all)
+        replica.compute({ Set(names + subscriptions.map(\.group)).sorted() }, completion)
     }
 
     /// Number of offsets between a committed offset and the partition's end; nil if there is no such partition.
     ///
     /// A transaction marker at the committed offset does not count. Consumers commit the offset after their last
     /// record, so a caught-up group would otherwise show lag whenever transactional producers pause.
-    func records(behind offset: CommittedOffset) -> Int64? {
+    private func records(behind offset: CommittedOffset) -> Int64? {
         guard let partition = broker.partition(offset.key) else { return nil }
         let next = max(offset.offset, partition.logStartOffset)
         guard next < partition.endOffset else { return 0 }
@@ -71,15 +79,32 @@ final class GroupLagReader: AdminHandler {
         return markers[position] ?? false
     }
 
-    func lag(of offsets: [CommittedOffset]) -> GroupLag {
-        offsets.compactMap(lag(of:)).reduce(GroupLag(), +)
+    func lag(of positions: [GroupPosition], withAge: Bool = true) -> GroupLag {
+        positions.compactMap { lag(of: $0, withAge: withAge) }.reduce(GroupLag(), +)
     }
 
-    /// Lag in one partition; nil if there is no such partition.
-    func lag(of offset: CommittedOffset) -> GroupLag? {
-        guard let count = records(behind: offset), let end = broker.partition(offset.key)?.endOffset else { return nil }
-        let age = count > 0 ? age(ofBatchAt: end - count, offset.key) : 0
-        return GroupLag(end: end, records: count, milliseconds: age)
+    /// Lag in one partition; nil if there is no such partition. In a subscription, all unsettled messages count, but
+    /// the age is that of the oldest one that was never delivered.
+    func lag(of position: GroupPosition, withAge: Bool = true) -> GroupLag? {
+        switch position {
+        case .committed(let offset):
+            guard let count = records(behind: offset), let end = broker.partition(offset.key)?.endOffset else {
+                return nil
+            }
+            let age = count > 0 && withAge ? age(ofBatchAt: end - count, offset.key) : 0
+            return GroupLag(end: end, records: count, milliseconds: age)
+        case .subscribed(let key, let id):
+            guard let stored = broker.subscriptions[id], case let own = stored[key.partition],
+                var lag = lag(of: .committed(CommittedOffset(key: key, offset: own.next)), withAge: withAge)
+            else { return nil }
+            // Only the leader knows which of the delivered messages wait for a retry.
+            var counts = SubscriptionCounts()
+            (counts.waiting, counts.inFlight) = (Int(lag.records), own.attempts.messageCount)
+            counts = subscriptionManager?.counts(of: stored, partition: key.partition) ?? counts
+            lag.records = Int64(counts.waiting + counts.inFlight + counts.retrying + counts.deadPending)
+            lag.shared = counts
+            return lag
+        }
     }
 
     /// Age of the batch at `offset`, in milliseconds. If the offset index is not in memory, returns nil and starts

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 
 /// Metrics of consumer groups. A worker thread formats them, because there may be very many.
 struct GroupMetrics: Sendable {
@@ -38,6 +39,16 @@ struct GroupMetrics: Sendable {
             page.gauge("holdfast_group_topic_lag", "sum of a group's lag in a topic", lag.records, labels: labels)
         }
         for (labels, lag) in sums {
+            guard let counts = lag.shared else { continue }
+            for (state, count) in [
+                ("waiting", counts.waiting), ("in_flight", counts.inFlight), ("retrying", counts.retrying),
+                ("dead_pending", counts.deadPending),
+            ] {
+                let labels = "\(labels),state=\"\(state)\""
+                page.gauge("holdfast_group_messages", "unsettled messages of a share group", count, labels: labels)
+            }
+        }
+        for (labels, lag) in sums {
             guard let age = lag.milliseconds else { continue }
             let seconds = age.converted(from: .milliseconds, to: .seconds)
             page.gauge("holdfast_group_topic_lag_seconds", "age of the oldest unread batch", seconds, labels: labels)
@@ -55,15 +66,11 @@ extension GroupLagReader {
             let names = all.lazy.filter { $0.utf8.count <= 255 }.prefix(context.configuration.groupsInMetrics)
             var metrics = GroupMetrics()
             metrics.groups = Array(names).compactMap(group(named:)).map {
-                ($0.name, $0.memberCount, $0.unlogged?.report, [])
+                ($0.name, $0.memberCount, $0.report, [])
             }
-            let offsets = metrics.groups.map { broker.offsets(ofGroup: $0.name) }
-            let allOffsets = offsets.indices.lazy.flatMap { group in offsets[group].lazy.map { (group, $0) } }
-            scans.run(allOffsets) { [self] group, offset in
-                guard let lag = lag(of: offset), let topic = broker.name(ofTopic: offset.key.topic) else {
-                    return
-                }
-                metrics.groups[group].lags.append((topic, offset.key.partition, lag))
+            scanPositions(ofGroups: metrics.groups.map(\.name)) { [self] group, position in
+                guard let lag = lag(of: position), let topic = broker.name(ofTopic: position.key.topic) else { return }
+                metrics.groups[group].lags.append((topic, position.key.partition, lag))
             } then: {
                 completion(metrics)
             }

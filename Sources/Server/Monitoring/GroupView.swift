@@ -1,32 +1,98 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 
-/// A consumer group as operators see it: its state in the log, and what a gateway knows besides.
+/// A consumer group as operators see it: its state in the log, and what the gateways know besides.
 struct GroupView {
     let name: String
     /// The group in the log; nil if it has neither offsets nor logged members.
     let stored: ConsumerGroup?
-    /// The gateway that keeps the group's members in memory, and its report.
-    let unlogged: (gateway: any Gateway, report: GroupReport)?
+    /// The gateways that keep members of the group in memory.
+    let gateways: [any Gateway]
+    /// Sum of their reports; nil if the group's protocol has neither retries nor dead letters.
+    let report: GroupReport?
+    let hasSubscriptions: Bool
 
-    var memberCount: Int { (stored?.memberCount ?? 0) + (unlogged?.report.memberCount ?? 0) }
+    var memberCount: Int { (stored?.memberCount ?? 0) + (report?.memberCount ?? 0) }
 
     /// Numbers of retries and dead letters; empty if the group's protocol has none.
     var failures: Document {
-        guard let report = unlogged?.report else { return [:] }
+        guard let report else { return [:] }
         return [
             "retries": report.retries, "deadLetters": report.deadLetters, "deadLetterTopic": report.deadLetterTopic,
         ]
     }
 }
 
+/// Position of a group in one partition.
+enum GroupPosition {
+    case committed(CommittedOffset)
+    case subscribed(PartitionKey, id: UInt64)
+
+    var key: PartitionKey {
+        switch self {
+        case .committed(let offset): offset.key
+        case .subscribed(let key, _): key
+        }
+    }
+}
+
 extension AdminHandler {
+    /// Number of subscriptions up to which `groupCount` is exact.
+    private static var countedSubscriptions: Int { 2_000 }
+
     func group(named name: String) -> GroupView? {
-        let unlogged = firstReport { gateway in gateway.report(ofGroup: name).map { (gateway: gateway, report: $0) } }
-        let stored = broker.group(named: name)
-        return stored == nil && unlogged == nil ? nil : GroupView(name: name, stored: stored, unlogged: unlogged)
+        let reports = hub.gateways.compactMap { gateway in gateway.report(ofGroup: name).map { (gateway, $0) } }
+        let (stored, isShared) = (broker.group(named: name), broker.subscriptions.has(group: name))
+        var sum: GroupReport?
+        if isShared || !reports.isEmpty {
+            let topic = broker.topic(named: Subscription.deadLetterTopic(ofGroup: name))
+            sum = GroupReport(
+                memberCount: reports.reduce(0) { $0 + $1.1.memberCount },
+                retries: reports.reduce(0) { $0 + $1.1.retries },
+                deadLetters: topic.map { broker.size(ofTopic: $0.number).records } ?? 0, deadLetterTopic: topic?.name)
+        }
+        if stored == nil, sum == nil { return nil }
+        return GroupView(
+            name: name, stored: stored, gateways: reports.map(\.0), report: sum, hasSubscriptions: isShared)
     }
 
-    /// Names of all groups, in any order. A name may occur more than once.
+    /// Names of the groups that have members or offsets, in any order. A name may occur more than once.
     var groupNames: [String] { broker.groupNames + hub.gateways.flatMap { $0.groupsWithUnloggedMembers } }
+
+    /// Number of groups in the log. Among very many, one with both offsets and subscriptions may count twice.
+    var groupCount: Int {
+        let names = Set(broker.subscriptions.all.prefix(Self.countedSubscriptions).map(\.group))
+        return broker.groupCount + broker.subscriptions.groupCount - names.count { broker.group(named: $0) != nil }
+    }
+
+    /// Positions of a group; those of a topic are adjacent. A subscription hides the committed offsets of its topic,
+    /// because these stay behind for ever when a group has stopped pulling.
+    func positions(ofGroup name: String) -> [GroupPosition] {
+        let subscriptions = broker.subscriptions.all(ofGroup: name)
+        let topics = Set(subscriptions.map(\.topic))
+        var all = broker.offsets(ofGroup: name).filter { !topics.contains($0.key.topic) }.map(GroupPosition.committed)
+        for one in subscriptions {
+            for number in 0..<UInt32(broker.partitionCount(ofTopic: one.topic) ?? 0) {
+                all.append(.subscribed(PartitionKey(topic: one.topic, partition: number), id: one.id))
+            }
+        }
+        return all
+    }
+
+    /// Visits the positions of the groups over several turns. `visit` also gets the group's index in `names`.
+    func scanPositions(
+        ofGroups names: [String], _ visit: @escaping (Int, GroupPosition) -> Void, then done: @escaping () -> Void
+    ) {
+        var (index, rest) = (-1, ArraySlice<GroupPosition>())
+        scans.run(while: { [self] in
+            if let position = rest.popFirst() {
+                visit(index, position)
+            } else {
+                index += 1
+                if index < names.count { rest = positions(ofGroup: names[index])[...] }
+            }
+            return index < names.count
+        }, then: done)
+    }
 }

@@ -79,6 +79,7 @@ final class MetricsReporter: AdminHandler {
         addQueueMetrics(queues, to: &page)
         addWaitingMetrics(to: &page)
         addDedupMetrics(to: &page)
+        addSubscriptionMetrics(to: &page)
         context.spool?.addMetrics(to: &page)
         page.histogram(
             "holdfast_loop_turn_seconds", "duration of one turn of the event loop", context.loop.turnTimes.snapshot(),

@@ -97,7 +97,7 @@ final class StatusReporter: AdminHandler {
             "snapshot": status.snapshotIndex, "lastTerm": replica.log.lastTerm, "voters": status.voters,
             "learners": status.learners, "configuration": status.configurationIndex, "member": status.isMember,
             "inTouch": replica.membership.activeVoterCount, "followers": followersDocument, "topics": topics,
-            "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": broker.groupCount,
+            "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": groupCount,
             "queues": queuesDocument(queues), "waiting": waitingDocument, "spool": context.spool?.document,
         ]
         return identity + nodeDocument + rest
@@ -114,22 +114,21 @@ final class StatusReporter: AdminHandler {
 
     /// Calls `completion` with one row for each of the first `maximumRows` groups in name order.
     private func listGroups(_ completion: @escaping ([Document]) -> Void) {
-        guard broker.groupCount > 0 || hub.gateways.contains(where: { !$0.groupsWithUnloggedMembers.isEmpty }) else {
+        guard groupCount > 0 || hub.gateways.contains(where: { !$0.groupsWithUnloggedMembers.isEmpty }) else {
             return completion([])
         }
         lags.sortGroupNames { [self] names in
             let groups = names.prefix(Self.maximumRows).compactMap(group(named:))
-            let offsets = groups.map { broker.offsets(ofGroup: $0.name) }
-            let allOffsets = offsets.indices.lazy.flatMap { group in offsets[group].lazy.map { (group, $0) } }
-            var sums = [Int64](repeating: 0, count: groups.count)
-            scans.run(allOffsets) { [self] group, offset in
-                sums[group] += lags.records(behind: offset) ?? 0
+            var sums = [(partitions: Int, lag: Int64)](repeating: (0, 0), count: groups.count)
+            scanPositions(ofGroups: groups.map(\.name)) { [self] group, position in
+                sums[group].partitions += 1
+                sums[group].lag += lags.lag(of: position, withAge: false)?.records ?? 0
             } then: {
                 completion(groups.enumerated().map { index, group in
                     let generation = group.stored.map { $0.membership?.epoch ?? $0.generation.number } ?? 0
                     let row: Document = [
                         "name": group.name.abbreviated, "generation": generation, "members": group.memberCount,
-                        "partitions": offsets[index].count, "lag": sums[index],
+                        "partitions": sums[index].partitions, "lag": sums[index].lag,
                     ]
                     return row + group.failures
                 })

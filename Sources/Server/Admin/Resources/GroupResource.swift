@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastQueues
 import HoldfastSystemIO
 
 /// Partitions of a group and the members that read them. A worker thread builds the layout, because a group may have
@@ -79,14 +80,14 @@ final class GroupResource: AdminHandler {
         }
         try parameters.finish()
         let offsets = { [self] (name: String) in
-            broker.offsets(ofGroup: name).filter { only == nil || $0.key.topic == only }
+            positions(ofGroup: name).filter { only == nil || $0.key.topic == only }
         }
         lags.sortGroupNames { [self] names in
             makePage(names.count, paging) { [self] position in
                 guard search.matches(names[position]) else { return nil }
                 let own = offsets(names[position])
                 if only != nil, own.isEmpty { return nil }
-                return isByName ? 0 : own.reduce(0) { $0 + (lags.records(behind: $1) ?? 0) }
+                return isByName ? 0 : lags.lag(of: own, withAge: false).records
             } row: { [self] position in
                 guard let group = group(named: names[position]) else { return nil }
                 let own = offsets(group.name)
@@ -105,11 +106,11 @@ final class GroupResource: AdminHandler {
         guard let group = group(named: name) else {
             throw AdminError(404, "not-found", "there is no group '\(name)'")
         }
-        let (offsets, locks) = (broker.offsets(ofGroup: name), broker.locks(ofGroup: name))
+        let (offsets, locks) = (positions(ofGroup: name), broker.locks(ofGroup: name))
         let locked = locks.map { Array($0.locks) } ?? []
         let members = (group.stored.map(members(of:)) ?? []) + unloggedMembers(of: group, locked)
         let assignor = group.stored.flatMap { $0.membership?.assignor ?? $0.generation.protocolName }
-        let head = listing(of: group) + ["assignor": assignor ?? ""]
+        let head = listing(of: group) + ["assignor": assignor ?? ""] + subscriptionSettings(ofGroup: name)
         let keys = offsets.map { $0.key } + members.flatMap { $0.partitions } + locked.map(\.key)
         var names: [UInt32: String] = [:]
         var sum = GroupLag()
@@ -119,7 +120,7 @@ final class GroupResource: AdminHandler {
         } then: { [self] in
             replica.compute({ [names] in GroupLayout(keys, members, names: names) }) { [self] layout in
                 let progress = layout.keys[paging.rows(of: layout.keys.count)].map { key in
-                    layout.document(for: key) + self.progress(key, offsets.offset(of: key))
+                    layout.document(for: key) + self.progress(of: name, at: key)
                         + ["member": layout.owners[key], "lockedBy": locks?.holder(of: key)?.abbreviated]
                 }
                 let rest: Document = ["members": layout.members, "total": layout.keys.count, "progress": progress]
@@ -128,19 +129,25 @@ final class GroupResource: AdminHandler {
         }
     }
 
-    private func progress(_ key: PartitionKey, _ committed: CommittedOffset?) -> Document {
-        let lag = committed.map { lags.lag(of: [$0]) }
-        return [
-            "committed": committed?.offset, "end": broker.partition(key)?.endOffset ?? 0, "lag": lag?.records,
-            "lagMilliseconds": lag?.milliseconds, "committedAt": committed?.committedAt,
+    private func progress(of group: String, at key: PartitionKey) -> Document {
+        let subscription = broker.subscriptions.find(group: group, topic: key.topic)
+        let committed = subscription == nil ? broker.offsets(ofGroup: group).offset(of: key) : nil
+        let position = subscription.map { .subscribed(key, id: $0.id) } ?? committed.map(GroupPosition.committed)
+        let lag = position.map { lags.lag(of: [$0]) }
+        let row: Document = [
+            "committed": subscription?[key.partition].firstUnsettled ?? committed?.offset,
+            "end": broker.partition(key)?.endOffset ?? 0, "lag": lag?.records, "lagMilliseconds": lag?.milliseconds,
+            "committedAt": committed?.committedAt,
         ]
+        return row + (lag?.sharedDocument ?? [:])
     }
 
     private func listing(of group: GroupView) -> Document {
         var kind = group.stored.map { $0.membership == nil ? $0.generation.protocolType : "consumer" } ?? ""
         var state = group.stored.flatMap { stored in firstReport { $0.state(of: stored) } }
-        if let (gateway, report) = group.unlogged, group.stored?.memberCount ?? 0 == 0 {
-            (kind, state) = (gateway.descriptor.name, report.memberCount > 0 ? "Stable" : "Empty")
+        if let report = group.report, group.stored?.memberCount ?? 0 == 0 {
+            kind = group.hasSubscriptions ? "share" : group.gateways.first?.descriptor.name ?? ""
+            state = report.memberCount > 0 ? "Stable" : "Empty"
         }
         return ["name": group.name.abbreviated, "state": state, "protocol": kind.abbreviated] + group.failures
     }
@@ -148,7 +155,7 @@ final class GroupResource: AdminHandler {
     /// Members that only a gateway knows. They divide the partitions among themselves, so only their locks are known.
     private func unloggedMembers(of group: GroupView, _ locks: [PartitionLock]) -> [GroupLayout.Member] {
         let held = Dictionary(grouping: locks, by: \.client)
-        return (group.unlogged?.gateway.members(ofGroup: group.name) ?? []).map { member in
+        return group.gateways.flatMap { $0.members(ofGroup: group.name) }.map { member in
             let subscriptions = member.subscriptions.map {
                 ["topic": $0.topic.abbreviated, "filter": $0.filter.abbreviated] as Document
             }
@@ -176,18 +183,42 @@ final class GroupResource: AdminHandler {
 
     // MARK: Changes
 
+    /// Changes the settings for a group's subscriptions. The group need not exist yet.
+    func configure(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let name = try parameters.required("name")
+        let changes = try parameters.stringMap("settings").map { ConfigChange(name: $0.name, value: $0.value) }
+        try beginChange(of: name, parameters)
+        let (known, limit) = (ConfigCatalog.ofSubscriptions, ConfigTable.maximumGroups)
+        for change in changes {
+            guard let setting = known.definition(of: change.name) else {
+                throw .badRequest("'\(change.name)' is not one of \(known.map(\.name).joined(separator: ", "))")
+            }
+            let error = known.refusal(of: change.name, value: change.value ?? setting.defaultValue)
+            if let error { throw AdminError(.refused(error)) }
+        }
+        guard broker.configs.groups.count < limit || !broker.configs[.group(name)].isEmpty else {
+            throw AdminError(.refused(.tooMany("groups with settings", limit: limit)))
+        }
+        let completion = acknowledge(respond)
+        hub.propose([.configuration(.set(.group(name), changes: changes, replacesAll: false))]) {
+            completion(OperationError($0[0]))
+        }
+    }
+
     func redrive(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (name, limit) = (try parameters.required("name"), try parameters.integer("limit", in: 1...1000) ?? 1000)
         try beginChange(of: name, parameters)
         guard let group = group(named: name) else { throw AdminError(404, "not-found", "there is no group '\(name)'") }
-        guard let gateway = group.unlogged?.gateway else {
-            throw .badRequest("group '\(name)' is not a RocketMQ group, so it has no dead letters")
+        guard let report = group.report, let gateway = hub.gateways.first(where: { $0.redrivesGroups }) else {
+            throw .badRequest("group '\(name)' is not a RocketMQ group or a share group, so it has no dead letters")
         }
+        if report.deadLetterTopic == nil { return respond((["moved": 0, "left": 0] as Document).response) }
         gateway.redrive(group: name, limit: limit) { result in
             switch result {
             case .success(let counts): respond((["moved": counts.moved, "left": counts.left] as Document).response)
             case .failure(.refused(.entryFull)):
-                let message = "another redrive of the group is under way, or the leader is overloaded"
+                let message = "another redrive of the group is under way, the group has too many unacknowledged "
+                    + "messages, or the leader is overloaded"
                 respond(AdminError(409, "conflict", message).response)
             case .failure(.refused(.unreadableRecords)):
                 let message = "the oldest dead letter has invalid or too many headers; save it and delete its record"
@@ -223,10 +254,28 @@ final class GroupResource: AdminHandler {
                 ["topic": name, "partition": $0.key.partition, "nextOffset": $0.offset] as Document
             }
             if isDryRun { return respond((["offsets": rows] as Document).response) }
-            hub.offsets.reset(offsets, group: group, completion: acknowledge(respond, with: ["offsets": rows]))
+            reset(offsets, of: group, in: topic.number, acknowledge(respond, with: ["offsets": rows]))
         }
         guard let time else { return commit(offsets) }
         moveOffsets(offsets, to: Int64(time), respond, then: commit)
+    }
+
+    /// Resets the group's subscription of the topic, or else its committed offsets.
+    private func reset(
+        _ offsets: [CommittedOffset], of group: String, in topic: UInt32,
+        _ completion: @escaping (OperationError?) -> Void
+    ) {
+        // A group that has only subscriptions gets one more. Share consumers would ignore committed offsets.
+        let other = broker.group(named: group) == nil ? broker.subscriptions.all(ofGroup: group).first : nil
+        guard let kind = (broker.subscriptions.find(group: group, topic: topic) ?? other)?.kind else {
+            return hub.offsets.reset(offsets, group: group, completion: completion)
+        }
+        guard let manager = subscriptionManager else { return completion(.notLeader) }
+        if hub.offsets.hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
+        let starts = Dictionary(uniqueKeysWithValues: offsets.map { ($0.key.partition, $0.offset) })
+        manager.reset(group: group, topic: topic, kind, to: .offsets(starts)) { result in
+            if case .failure(let error) = result { completion(OperationError(error)) } else { completion(nil) }
+        }
     }
 
     /// Moves each offset to the first record that is not older than `time`, if there is one.

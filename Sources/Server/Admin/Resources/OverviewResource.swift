@@ -97,7 +97,7 @@ final class OverviewResource: AdminHandler {
         let lacksVoters = replica.isLeader && inTouch < replica.raft.membership.voters.count
         let counts: Document = [
             "topics": broker.topicCount - broker.queueCount, "partitions": broker.partitionCount - broker.queueCount,
-            "queues": broker.queueCount + broker.exclusiveQueues.count, "groups": broker.groupCount,
+            "queues": broker.queueCount + broker.exclusiveQueues.count, "groups": groupCount,
         ]
         return [
             "source": source, "status": status.nodeDocument, "since": roleSince, "followers": status.followersDocument,
@@ -105,7 +105,7 @@ final class OverviewResource: AdminHandler {
             "queueAlarms": replica.leader?.queues?.alarmsDocument, "waiting": waitingDocument,
             "dedupAlarms": dedupAlarms, "incidents": replica.leader?.queues?.incidents(limit: 5) ?? [],
             "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(context.configuration.adminListen)",
-            "expiryHeld": broker.hold != nil,
+            "expiryHeld": broker.hold != nil, "groupAlarms": subscriptionAlarms,
             "blockedTopics": lacksVoters
                 ? broker.topicCount { replica.membership.copiesBeyondMajority($0) > inTouch } : 0,
         ]
