@@ -8,19 +8,21 @@
 
 FROM swift:6.3-bookworm AS build
 WORKDIR /source
-# Libraries for TLS and passwords, topic patterns and compressed records. The packages include static libraries.
+# Libraries for TLS and passwords, topic patterns, compressed records and HTTP/2. The packages include static ones.
 RUN apt-get update -q \
     && apt-get install -y -q --no-install-recommends \
-        libssl-dev libpcre2-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev \
+        libssl-dev libpcre2-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev libnghttp2-dev \
     && rm -rf /var/lib/apt/lists/*
 COPY Package.swift ./
 COPY Sources Sources
 # Package.swift names the test targets, so the build needs their folders. Nothing of them gets into the image.
 COPY Tests Tests
-# -function-sections and --icf=safe let the linker store equal functions only once.
+# -function-sections and --icf=all let the linker store equal functions only once. So no code may compare the addresses
+# of functions, or key paths. lld finds more equal ones than gold; nostart-stop-gc makes it keep Swift's metadata.
 # A static program registers its unwind tables, and needs no index of them.
 RUN swift build -c release --static-swift-stdlib -Xswiftc -static-executable --product holdfast \
-        -Xswiftc -Xfrontend -Xswiftc -function-sections -Xlinker --icf=safe -Xlinker --no-eh-frame-hdr \
+        -Xswiftc -Xfrontend -Xswiftc -function-sections -Xlinker --icf=all -Xlinker --no-eh-frame-hdr \
+        -Xswiftc -use-ld=lld -Xlinker -znostart-stop-gc -Xlinker -O2 \
     && install -D -m 0755 .build/release/holdfast /out/holdfast \
     && strip /out/holdfast \
     && install -d /out/data
