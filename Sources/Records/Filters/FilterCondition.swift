@@ -29,7 +29,7 @@ indirect enum FilterCondition: Equatable, Sendable {
         case .equal(let other, .boolean(let flag)), .equal(.boolean(let flag), let other):
             return other.boolean(values).map { $0 == flag }
         case .equal(let other, .number(let number)), .equal(.number(let number), let other):
-            return other.number(values, &cost).map { !$0.isLess(than: number) && !number.isLess(than: $0) }
+            return other.number(values, &cost).map { $0 == number }
         case .equal(let left, let right):
             guard let left = left.text(values), let right = right.text(values) else { return nil }
             cost += min(left.count, right.count)
@@ -76,7 +76,7 @@ extension FilterCondition.Operand {
 
     fileprivate func number(_ values: [ByteSlice?], _ cost: inout Int) -> FilterNumber? {
         if case .number(let number) = self { return number }
-        cost += FilterNumber.maximumBytes
+        cost += 2 * FilterNumber.maximumBytes
         return text(values).flatMap { FilterNumber($0) }
     }
 
@@ -87,25 +87,46 @@ extension FilterCondition.Operand {
     }
 }
 
-/// A decimal number. Two integers are compared exactly, because ids have more digits than a `Double`.
+/// An exact decimal number, such as -1.5e3. Its value is `sign` × 0.`digits` × 10 ^ `exponent`.
 struct FilterNumber: Equatable, Sendable {
     static let maximumBytes = 64
 
-    private let integer: Int64?
-    private let real: Double
+    /// -1, 0 or 1.
+    private let sign: Int
+    private let exponent: Int
+    /// ASCII digits, without zeros at either end.
+    private var digits: [UInt8] = []
 
     init?(_ bytes: ByteSlice) {
-        guard bytes.count <= Self.maximumBytes else { return nil }
-        let text = bytes.text
-        integer = Int64(text)
-        guard integer != nil || text.utf8.allSatisfy("0123456789.+-eE".utf8.contains),
-            let real = integer.map({ Double($0) }) ?? Double(text)
-        else { return nil }
-        self.real = real
+        guard 1...Self.maximumBytes ~= bytes.count else { return nil }
+        let isNegative = bytes[0] == UInt8(ascii: "-")
+        var (scale, hasPoint, hasDigit) = (0, false, false)
+        for position in (isNegative || bytes[0] == UInt8(ascii: "+") ? 1 : 0)..<bytes.count {
+            let letter = Unicode.Scalar(bytes[position])
+            if "0"..."9" ~= letter {
+                hasDigit = true
+                if letter != "0" || !digits.isEmpty { digits.append(bytes[position]) }
+                if hasPoint { scale -= 1 }
+            } else if letter == ".", !hasPoint {
+                hasPoint = true
+            } else {
+                guard letter == "e" || letter == "E", let power = Int32(bytes.dropFirst(position + 1).text) else {
+                    return nil
+                }
+                scale += Int(power)
+                break
+            }
+        }
+        guard hasDigit else { return nil }
+        (sign, exponent) = digits.isEmpty ? (0, 0) : (isNegative ? -1 : 1, scale + digits.count)
+        while digits.last == UInt8(ascii: "0") { digits.removeLast() }
     }
 
     func isLess(than other: FilterNumber) -> Bool {
-        if let integer, let other = other.integer { integer < other } else { real < other.real }
+        if sign != other.sign { return sign < other.sign }
+        let (low, high) = sign < 0 ? (other, self) : (self, other)
+        if low.exponent != high.exponent { return low.exponent < high.exponent }
+        return low.digits.lexicographicallyPrecedes(high.digits)
     }
 }
 

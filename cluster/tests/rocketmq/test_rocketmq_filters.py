@@ -28,7 +28,8 @@ def random_condition(choose, depth):
         form = choose(["{} AND {}", "{} or {}", "NOT ({} OR {})", "NOT {} and ({})"])
         sides = zip(random_condition(choose, depth - 1), random_condition(choose, choose(range(depth))))
         return [form.format(*side) for side in sides]
-    negation, number, text = choose(["", "NOT"]), choose([-1, 0, 2, 2.5]), choose(["", "a", "aab", "abac", "it''s"])
+    number = choose("-10 -1.5 -1.0 -0 .05 4e-2 +2 25E-1 002.50".split())
+    negation, text = choose(["", "NOT"]), choose(["", "a", "aab", "abac", "it''s"])
     word, pattern = choose([("CONTAINS", "*{}*"), ("STARTSWITH", "{}*"), ("ENDSWITH", "*{}")])
     comparison = choose(["=", "<>", "<", "<=", ">", ">="])
     common = choose([f"n {comparison} {number}", f"{number}{comparison}n", f"n {negation} BETWEEN {number} AND 2.5",
@@ -38,7 +39,8 @@ def random_condition(choose, depth):
 
 
 def test_random_filters_pass_what_sqlite_selects(client, topic):
-    name, rows = topic(), list(itertools.product([None, -1, 2, 2.5, 10], [None, "a", "aaab", "ababac", "it's"]))
+    name = topic()
+    rows = list(itertools.product([None, -1, 0, 0.05, 2, 2.5, 10], [None, "a", "aaab", "ababac", "it's"]))
     properties = [{key: value for key, value in zip(("n", "TAGS"), row) if value is not None} for row in rows]
     client.send_all((send_fields(name, 0, one), b"x") for one in properties)
     twin, choose = sqlite3.connect(":memory:"), random.Random(1).choice
