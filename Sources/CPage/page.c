@@ -63,6 +63,9 @@ static const unsigned char openapi_definitions_json[] = {
 static const unsigned char openapi_policies_json[] = {
 #embed "files/openapi/policies.json"
 };
+static const unsigned char openapi_subscriptions_json[] = {
+#embed "files/openapi/subscriptions.json"
+};
 static const unsigned char overview_js[] = {
 #embed "files/overview.js"
 };
@@ -123,6 +126,7 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("openapi/definitions.json", openapi_definitions_json),
     FILE_OF("openapi/channels.json", openapi_channels_json),
     FILE_OF("openapi/policies.json", openapi_policies_json),
+    FILE_OF("openapi/subscriptions.json", openapi_subscriptions_json),
     FILE_OF("overview.js", overview_js),
     FILE_OF("parts.css", parts_css),
     FILE_OF("parts.js", parts_js),

@@ -137,6 +137,29 @@ groups:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
           description: "'holdfast group status' shows its members. Start more of them, or delete an unused group."
 
+      - alert: HoldfastGroupGetsOnlyRetries
+        expr: max by (job) (holdfast_subscriptions_at_limit) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A share group has too many unacknowledged messages, and gets no new ones"
+          description: "The page names it. Repair its consumers, or lower its delivery limit."
+
+      - alert: HoldfastGroupCannotStoreDeadLetters
+        expr: max by (job) (holdfast_subscriptions_blocked) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The dead letters of a share group cannot be stored"
+          description: "The page names the group, and 'holdfast group status' shows the reason."
+
+      - alert: HoldfastGroupMissesMessages
+        expr: sum by (job) (increase(holdfast_subscriptions_deleted_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages were deleted before a share group had acknowledged them"
+          description: "The leader's log names the group. Add consumers, raise the retention, or delete the group."
+
       - alert: HoldfastQueueWithoutConsumer
         expr: |
           max by (job, vhost, queue) (holdfast_queue_ready{queue!~"holdfast.spool.+"}) > 0

@@ -6,6 +6,9 @@ package struct Subscription: Equatable, Sendable {
     /// Protocol of the first consumer. It decides the defaults of the group's settings.
     package enum Kind: UInt8, Sendable, BinaryCodable {
         case kafka, rocketMQ
+
+        /// Prefix of the names of the settings that are meant for this protocol.
+        package var settingPrefix: String { self == .kafka ? "share." : "holdfast." }
     }
 
     /// Progress in one partition. An offset below `next` is settled unless it has an attempt.

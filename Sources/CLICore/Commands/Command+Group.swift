@@ -23,7 +23,7 @@ extension Command {
     ) { arguments throws(CommandError) in
         let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
-        let group = try withProgress { () throws(HoldfastError) in try admin.describeGroup(name) }
+        let group = try withProgress { () throws(HoldfastError) in try admin.describeAnyGroup(name) }
         try Output.printAll(arguments.has("json") ? group.json.encoded + "\n" : page(group))
         return 0
     }
@@ -38,11 +38,30 @@ extension Command {
         return try admin.print(group, or: GroupText.page(ofGroup: group))
     }
 
+    static let groupConfigure = Command(
+        "group configure", "change settings of a share group, also of RocketMQ's", operands: "[SETTING=VALUE]...",
+        flags: [groupFlag, Flag("delete", "SETTING", "reset this setting to its default", need: .repeated)]
+            + Flag.adminCluster,
+        details: """
+            The group need not exist yet. 'holdfast group status' shows the settings of one that does.
+
+            Example: holdfast group configure resizers share.auto.offset.reset=earliest
+            """
+    ) { arguments throws(CommandError) in
+        let (name, changes) = (try groupName(arguments), try settingChanges(arguments))
+        var admin = try QueueAdmin(arguments)
+        let settings = JSONValue.object(changes.map { ($0.name, .text($0.value)) })
+        _ = try admin.post("/group/configure", [("name", .string(name)), ("settings", settings)])
+        try Output.printAll("configured group '\(shown(group: name))'\n")
+        return 0
+    }
+
     static let groupRedrive = Command(
-        "group redrive", "give a RocketMQ group its dead letters again",
+        "group redrive", "give a RocketMQ group or a share group its dead letters again",
         flags: [groupFlag, Flag("limit", "N", "move at most this many messages [all that are there now]"), .json]
             + Flag.adminCluster,
-        details: "Only this group gets the messages, the oldest first. Each has all its retries again."
+        details: "Only this group gets the messages, the oldest first. Each has all its retries again.\n"
+            + "A share group's dead letter stays if its topic no longer keeps the original."
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "group")
         let limit = arguments.has("limit") ? Int64(try arguments.integer("limit", in: 1...Int.max)) : .max
@@ -74,10 +93,11 @@ extension Command {
         flags: [
             groupFlag, Flag("topic", "NAME", "topic whose offsets are reset", need: .required),
             Flag("partition", "N", "reset only this partition [all partitions]"),
-            Flag("to", "earliest|latest|OFFSET", "next record that the group will read", need: .required),
+            Flag("to", "earliest|latest|OFFSET|@MS", "next record that the group will read", need: .required),
             .json,
         ] + Flag.kafkaCluster,
-        details: "Stop all consumers of the group first. When they start again, they read from the new offsets."
+        details: "Stop all consumers of the group first. When they start again, they read from the new offsets.\n"
+            + "--to @MS means the first record that is not older than this time, in milliseconds since 1970."
     ) { arguments throws(CommandError) in
         let name = try groupName(arguments)
         let topic = try arguments.topic()
@@ -90,9 +110,10 @@ extension Command {
         }
         var offsets: [TopicPartition: Int64] = [:]
         for (number, range) in ranges.enumerated() where only == nil || only == number {
-            offsets[TopicPartition(topic: topic, partition: Int32(number))] = try target.offset(in: range, of: number)
+            let key = TopicPartition(topic: topic, partition: Int32(number))
+            offsets[key] = try target.offset(in: range, of: key, admin)
         }
-        try withProgress { () throws(HoldfastError) in try admin.commitOffsets(offsets, of: name) }
+        try withProgress { () throws(HoldfastError) in try admin.resetOffsets(offsets, in: topic, of: name) }
         try list(
             offsets.sorted { $0.key < $1.key }, arguments, titles: ["TOPIC", "PARTITION", "NEXT OFFSET"],
             row: { [$0.key.topic, "\($0.key.partition)", "\($0.value)"] },
@@ -118,9 +139,13 @@ extension Command {
         if group.progress.contains(where: { $0.partition.topic == ".RETRY." + group.name }) {
             text += "\nThis group has had RocketMQ members; 'holdfast group status' shows them.\n"
         }
+        if group.protocolType == "share" {
+            text += "\nThis is a share group. 'holdfast group status' shows its retries, dead letters and settings.\n"
+        }
         let idle = group.members.filter(\.partitions.isEmpty)
         if !idle.isEmpty {
-            text += "\n" + TextTable(rows: [["WITHOUT PARTITIONS", "HOST"]] + idle.map { [$0.id, $0.host] }).text
+            let title = group.protocolType == "share" ? "MEMBER" : "WITHOUT PARTITIONS"
+            text += "\n" + TextTable(rows: [[title, "HOST"]] + idle.map { [$0.id, $0.host] }).text
         }
         return text
     }
@@ -163,26 +188,30 @@ private enum OffsetTarget {
     case earliest
     case latest
     case offset(Int64)
+    /// A time, in milliseconds since 1970.
+    case time(Int64)
 
     init(_ text: String) throws(CommandError) {
         switch text {
         case "earliest": self = .earliest
         case "latest": self = .latest
         default:
-            guard let offset = Int64(text), offset >= 0 else {
-                throw .usage("--to '\(text)' is neither earliest, latest nor an offset")
+            guard let number = Int64(text.dropFirst(text.hasPrefix("@") ? 1 : 0)), number >= 0 else {
+                throw .usage("--to '\(text)' is neither earliest, latest, an offset nor @MILLISECONDS")
             }
-            self = .offset(offset)
+            self = text.hasPrefix("@") ? .time(number) : .offset(number)
         }
     }
 
-    func offset(in range: OffsetRange, of partition: Int) throws(CommandError) -> Int64 {
+    func offset(in range: OffsetRange, of key: TopicPartition, _ admin: HoldfastAdmin) throws(CommandError) -> Int64 {
         switch self {
         case .earliest: return range.start
         case .latest: return range.end
+        case .time(let time):
+            return try Command.withProgress { () throws(HoldfastError) in try admin.offset(of: key, at: time) }
         case .offset(let offset):
             guard offset >= range.start, offset <= range.end else {
-                throw .failed("partition \(partition) has offsets \(range.start) to \(range.end), not \(offset)")
+                throw .failed("partition \(key.partition) has offsets \(range.start) to \(range.end), not \(offset)")
             }
             return offset
         }

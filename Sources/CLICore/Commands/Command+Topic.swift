@@ -50,6 +50,15 @@ extension Command {
             """
     ) { arguments throws(CommandError) in
         let name = try arguments.topic()
+        let changes = try settingChanges(arguments)
+        let admin = try KafkaCluster(arguments).admin()
+        try withProgress { () throws(HoldfastError) in try admin.setTopicConfigs(name, changes) }
+        try Output.printAll("configured topic '\(name)'\n")
+        return 0
+    }
+
+    /// Reads the operands SETTING=VALUE and the flags `--delete`. A deleted setting has the value nil.
+    static func settingChanges(_ arguments: Arguments) throws(CommandError) -> [(name: String, value: String?)] {
         var changes: [(name: String, value: String?)] = []
         for text in arguments.operands {
             guard let config = setting(text) else { throw .usage("'\(text)' is not SETTING=VALUE") }
@@ -57,10 +66,7 @@ extension Command {
         }
         changes += arguments.all("delete").map { ($0, nil) }
         if changes.isEmpty { throw .usage("nothing to change: give SETTING=VALUE or --delete SETTING") }
-        let admin = try KafkaCluster(arguments).admin()
-        try withProgress { () throws(HoldfastError) in try admin.setTopicConfigs(name, changes) }
-        try Output.printAll("configured topic '\(name)'\n")
-        return 0
+        return changes
     }
 
     static let topicList = Command(

@@ -13,10 +13,14 @@ enum GroupText {
         var text = "group '\(cell("name"))': \(cell("state")), protocol \(cell("protocol")), \(members.count) members\n"
         if group["fromLeader"]?.flag == false { text += "No leader has responded, so this may be out of date.\n" }
         if group["retries"] != nil {
-            text += "retries due: \(cell("retries")); dead letters: \(cell("deadLetters"))"
+            if group["shared"] == nil || group["retries"]?.int != 0 { text += "retries due: \(cell("retries")); " }
+            text += "dead letters: \(cell("deadLetters"))"
                 + (group["deadLetterTopic"]?.text.map { " (topic \($0))" } ?? "") + "\n"
         }
-        if !progress.isEmpty {
+        if let counts = group["shared"] {
+            text += lines(ofShared: counts, progress)
+                + "\n" + table(group["allSettings"]?.elements ?? [], [("SETTING", "name"), ("VALUE", "value")])
+        } else if !progress.isEmpty {
             text += "\n" + table(progress, [
                 ("TOPIC", "topic"), ("PARTITION", "partition"), ("COMMITTED", "committed"), ("END", "end"),
                 ("LAG", "lag"), group["retries"] == nil ? ("MEMBER", "member") : ("LOCKED BY", "lockedBy"),
@@ -31,6 +35,27 @@ enum GroupText {
                 + [subscriptions?.joined(separator: ", ") ?? "-"]
         }
         return text + "\n" + TextTable(rows: [["MEMBER", "HOST", "MODE", "SUBSCRIPTIONS"]] + rows).text
+    }
+
+    /// Messages and alarms of a group with subscriptions.
+    private static func lines(ofShared counts: JSONValue, _ progress: [JSONValue]) -> String {
+        let cell = { (name: String) in QueueText.cell(counts[name]) }
+        var text = "waiting: \(cell("waiting")); in flight: \(cell("inFlight")); retrying: \(cell("retrying"))\n"
+        if counts["atLimit"]?.flag == true {
+            text += "ALARM: a partition has too many unacknowledged messages, and delivers only retries\n"
+        }
+        if counts["deadLetterProblem"]?.text != nil {
+            text += "ALARM: \(cell("deadPending")) dead letters cannot be stored: \(cell("deadLetterProblem"))\n"
+        }
+        if counts["deleted"]?.int != 0 {
+            text += "deleted before their acknowledgement, since the last change of leader: \(cell("deleted"))\n"
+        }
+        let rows = progress.map { row in
+            ["topic", "partition", "committed", "end", "lag"].map { QueueText.cell(row[$0]) }
+                + ["waiting", "inFlight", "retrying"].map { QueueText.cell(row["shared"]?[$0]) }
+        }
+        let titles = ["TOPIC", "PARTITION", "DONE BEFORE", "END", "LAG", "WAITING", "IN FLIGHT", "RETRYING"]
+        return text + "\n" + TextTable(rows: [titles] + rows).text
     }
 
     /// Numbers of the delayed and half messages, and their alarms; empty if no message waits.

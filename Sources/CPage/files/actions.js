@@ -55,14 +55,16 @@ export const createTopic = () => ask({
   },
 });
 
-export const changeSetting = (topic, setting) => ask({
-  title: `Change ${setting.name} of ${topic.name}?`, text: setting.help, confirm: "Change setting",
+/** `kind` is "topic" or "group". */
+export const changeSetting = (owner, setting, kind = "topic") => ask({
+  title: `Change ${setting.name} of ${owner.name}?`, text: setting.help, confirm: "Change setting",
   fields: () => field("Value", "value", {
-    value: topic.settings[setting.name], placeholder: setting.default,
-    hint: `Leave it empty for the default, ${setting.default}. The change applies at once, also to stored messages.`,
+    value: owner.settings[setting.name], placeholder: setting.default,
+    hint: `Leave it empty for the default, ${setting.default}.`
+      + (kind === "topic" ? " The change applies at once, also to stored messages." : ""),
   }),
   async run({ value }) {
-    await post("topic/configure", { name: topic.name, settings: { [setting.name]: value.trim() || null } });
+    await post(`${kind}/configure`, { name: owner.name, settings: { [setting.name]: value.trim() || null } });
     return `${setting.name} is now ${value.trim() || setting.default}.`;
   },
 });
@@ -192,7 +194,8 @@ function confirmReset(group, request, offsets) {
     return distance > 0 ? `skips ${count(distance)}` : `reads ${count(-distance)} again`;
   };
   return {
-    title: `Move ${group.name} to these offsets?`, text: `They are offsets of ${request.topic}.`,
+    title: `Move ${group.name} to these offsets?`, text: `They are offsets of ${request.topic}.`
+      + (group.shared ? " All later messages come again, also those that are acknowledged." : ""),
     confirm: "Reset offsets", isDangerous: true,
     fields: () => h("div.card", table([
       { title: "Partition", cell: (row) => row.partition },
@@ -204,9 +207,10 @@ function confirmReset(group, request, offsets) {
   };
 }
 
-export const redriveGroup = ({ name, deadLetters }) => ask({
+export const redriveGroup = ({ name, deadLetters, shared }) => ask({
   title: `Give ${name} its dead letters again?`, confirm: "Move them back",
-  text: "Only this group gets them, the oldest first. Each has all its retries again.",
+  text: "Only this group gets them, the oldest first. Each has all its retries again."
+    + (shared ? " A dead letter stays if its topic no longer keeps the original." : ""),
   fields: () => redriveLimit(deadLetters),
   async run({ limit }) {
     const { moved, left } = await post("group/redrive", { name, limit: Number(limit) });

@@ -1,6 +1,6 @@
 // The list of consumer groups, and one group.
 
-import { deleteGroup, redriveGroup, resetOffsets } from "./actions.js";
+import { changeSetting, deleteGroup, redriveGroup, resetOffsets } from "./actions.js";
 import { poll } from "./api.js";
 import { bar, chart, history } from "./chart.js";
 import { h } from "./dom.js";
@@ -22,13 +22,15 @@ function ratesOf(answer, group, topic = null) {
 
 /** Whether the group catches up, and when: [text, tone, whether its lag grows]. */
 function outlookOf(answer, group, topic) {
-  const { lag, lagMilliseconds } = group;
+  const { lag, lagMilliseconds, shared } = group;
   const { read, written } = ratesOf(answer, group, topic);
   // A list has the number of members, and the description of one group has the members.
   const members = group.members.length ?? group.members;
   if (!answer.fromLeader) return ["Not known", "neutral"];
   if (lag === 0) return ["Caught up", "ok"];
-  if (members === 0 && !read.mean) return ["No consumers", "neutral"];
+  if (shared?.atLimit) return ["Gets only retries", "warning"];
+  if (shared?.retrying === lag) return ["Retrying", "blue"];
+  if (members === 0 && !shared?.inFlight && !read.mean) return ["No consumers", "neutral"];
   if ((lagMilliseconds ?? Infinity) < USUAL_DELAY_MILLISECONDS) return ["Keeping up", "ok"];
   const gain = read.mean - written.mean;
   if (gain > 0) return [`Catches up in ${roughly((1000 * lag) / gain)}`, "blue"];
@@ -39,7 +41,7 @@ function outlookOf(answer, group, topic) {
 
 const groupLink = ({ name }) => link("group", { name });
 
-const waiting = ({ lag, lagMilliseconds }) => plural(lag, "message waits", "messages wait")
+const waiting = ({ lag, lagMilliseconds, shared }) => plural(shared?.waiting ?? lag, "message waits", "messages wait")
   + `${lagMilliseconds === null ? "" : `, the oldest for ${age(lagMilliseconds)}`}.`;
 
 /** Groups of `answer` whose lag grows although they have consumers, as { label, address, text }. */
@@ -51,7 +53,7 @@ export const groupConcerns = (answer) => answer.groups.flatMap((group) => {
 
 const BEHIND = {
   title: "Time behind", hint: "Age of the oldest message that is not committed", look: "number",
-  cell: (row) => amount(row.lag ? row.lagMilliseconds : null, age),
+  cell: (row) => amount((row.shared?.waiting ?? row.lag) ? row.lagMilliseconds : null, age),
 };
 
 function lagColumn(rows, toneOf) {
@@ -101,7 +103,8 @@ export function groupView() {
   const { name, start } = route();
   const answer = poll("group", { name, start, limit: PAGE_ROWS });
   const { data } = answer;
-  const badges = data && badge(data.state, { Stable: "ok", Empty: "neutral" }[data.state] ?? "warning");
+  const badges = data && [badge(data.state, { Stable: "ok", Empty: "neutral" }[data.state] ?? "warning"),
+    data.shared && badge("share group", "blue")];
   return [
     heading({ title: printable(name), above: parent("groups", "Consumer groups"), badges }, data && [
       data.deadLetters > 0 && button("Move dead letters back", () => redriveGroup(data), { symbol: "again" }),
@@ -109,13 +112,47 @@ export function groupView() {
       menu(["Delete group", () => deleteGroup(data), "critical"]),
     ]),
     loaded(answer, (group) => [
+      group.shared && sharedFigures(group),
       summary(group),
-      "retries" in group && figures(["Retries due", amount(group.retries)], ["Dead letters", deadLetters(group)]),
+      "retries" in group && !group.shared
+        && figures(["Retries due", amount(group.retries)], ["Dead letters", deadLetters(group)]),
       tabs(
         { id: "partitions", label: "Partitions", tally: group.total, content: () => partitions(group) },
-        { id: "consumers", label: "Consumers", tally: group.members.length, content: () => members(group) }),
+        { id: "consumers", label: "Consumers", tally: group.members.length, content: () => members(group) },
+        ...(group.allSettings ? [{ id: "settings", label: "Settings", content: () => settings(group) }] : [])),
     ]),
   ];
+}
+
+const SHARED_STATES = [
+  ["waiting", "Waiting", "Messages that were never delivered"],
+  ["inFlight", "In flight", "Messages that consumers hold"],
+  ["retrying", "Retrying", "Messages that wait for another delivery"],
+];
+
+function sharedFigures(group) {
+  const { atLimit, deadLetterProblem, deadPending, deleted } = group.shared;
+  return [
+    atLimit && notice("warning", "A partition has too many unacknowledged messages.",
+      "It delivers no new ones. Repair the consumers, or lower the delivery limit."),
+    deadLetterProblem && notice("warning", `${plural(deadPending, "dead letter")} cannot be stored:`,
+      `${deadLetterProblem}.`),
+    deleted > 0 && notice("warning", `The group has missed ${plural(deleted, "message")} under this leader.`,
+      "Retention or an operator has deleted messages before their acknowledgement."),
+    figures(...SHARED_STATES.map(([field, title]) => [title, amount(group.shared[field])]),
+      ["Dead letters", deadLetters(group)]),
+  ];
+}
+
+function settings(group) {
+  const change = (row) =>
+    button("Change", () => changeSetting(group, row, "group"), { look: "small", "aria-label": `Change ${row.name}` });
+  const origin = (row) => (row.name in group.settings ? badge("changed", "blue") : badge("default"));
+  return h("section.card", table([
+    { title: "Setting", look: "name", cell: (row) => [h("strong", row.name), h("p.muted", row.help)] },
+    { title: "Value", look: "name setting", cell: (row) => [row.value, origin(row)] },
+    { title: "Action", isUntitled: true, look: "number", cell: change },
+  ], group.allSettings, { key: (row) => row.name, look: "settings" }));
 }
 
 function summary(group) {
@@ -127,9 +164,9 @@ function summary(group) {
   const basis = tone !== "ok" && read.mean > 0
     && ` Over the last half minute, it committed ${rate(read.mean)} while ${rate(written.mean)} arrived.`;
   const lines = [{ label: "Written", series: written, tone: "blue" },
-    { label: "Committed", series: read, tone: "teal" }];
+    { label: group.shared ? "Done" : "Committed", series: read, tone: "teal" }];
   return [
-    notice(tone, outlook.replace(/[^…]$/, "$&."), group.lag > 0 && [waiting(group), basis]),
+    notice(tone, outlook.replace(/[^…]$/, "$&."), (group.shared?.waiting ?? group.lag) > 0 && [waiting(group), basis]),
     h("div.columns",
       chart({ title: "Messages a second", lines, format: rate, showsGaps: true }),
       chart({ title: "Lag", lines: [{ label: "Messages", series: lag, tone: "violet" }], format: brief })),
@@ -140,16 +177,19 @@ function partitions(group) {
   const clients = new Map(group.members.map((member) => [member.id, member.client]));
   const next = ({ topic, partition, committed }) => (committed === null ? amount(null)
     : h("a", { href: link("topic", { name: topic, partition, by: "offset", find: committed }) }, count(committed)));
+  const holder = "retries" in group
+    ? { title: "Locked by", look: "name apart", wide: true, cell: (row) => row.lockedBy ?? muted("none") }
+    : { title: "Consumer", look: "name apart", wide: true, cell: (row) => clients.get(row.member) ?? muted("none") };
+  const states = SHARED_STATES.map(([field, title, hint]) =>
+    ({ title, hint, look: "number", wide: true, cell: (row) => amount(row.shared?.[field] ?? null) }));
   return h("section.card", group.total ? table([
     { title: "Topic", look: "name", cell: (row) => topicLink(row.topic) },
     { title: "Partition", look: "number", cell: (row) => row.partition },
-    { title: "Committed", look: "number", wide: true, cell: next },
+    { title: group.shared ? "Done before" : "Committed", look: "number", wide: true, cell: next },
     { title: "End", look: "number", wide: true, cell: (row) => count(row.end) },
     lagColumn(group.progress),
-    BEHIND,
-    "retries" in group
-      ? { title: "Locked by", look: "name apart", wide: true, cell: (row) => row.lockedBy ?? muted("none") }
-      : { title: "Consumer", look: "name apart", wide: true, cell: (row) => clients.get(row.member) ?? muted("none") },
+    group.shared ? { ...BEHIND, hint: "Age of the oldest message that was never delivered" } : BEHIND,
+    ...(group.shared ? states : [holder]),
   ], group.progress, { key: (row) => `${row.topic} ${row.partition}` }) : empty("The group has no offsets"),
   pager(group.total) && h("footer", pager(group.total)));
 }
@@ -170,7 +210,7 @@ function members(group) {
     { title: "Client", look: "name", cell: (member) => h("strong", member.client) },
     { title: "Host", cell: (member) => member.host },
     isSubscribed && { title: "Subscriptions", look: "name", cell: subscriptions },
-    { title: isSubscribed ? "Locks" : "Partitions", look: "name", cell: assignment },
+    !group.shared && { title: isSubscribed ? "Locks" : "Partitions", look: "name", cell: assignment },
     isSubscribed ? { title: "Mode", wide: true, cell: (member) => muted(member.mode) }
       : { title: "Member id", look: "name", wide: true, cell: (one) => h("code.muted", one.instance ?? one.id) },
   ], group.members, { key: (member) => member.id }) : empty("No consumer is connected"));

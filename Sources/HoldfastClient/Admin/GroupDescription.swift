@@ -28,9 +28,11 @@ public struct GroupDescription: Equatable, Sendable {
         public let committed: Int64?
         /// End offset of the partition (its high watermark).
         public let end: Int64
+        /// Number of a share group's records that are not acknowledged; nil for other groups.
+        var unsettled: Int64?
 
         /// Consumer lag: `end` minus `committed`. Nil if the group has committed no offset.
-        public var lag: Int64? { committed.map { max(end - $0, 0) } }
+        public var lag: Int64? { unsettled ?? committed.map { max(end - $0, 0) } }
     }
 
     public let name: String

@@ -135,7 +135,7 @@ extension HoldfastAdmin {
         return .failed(.refused(code: code.rawValue, name: code.name, detail: "there is no group '\(name)'"))
     }
 
-    private static func hasMembers(_ name: String) -> RequestError {
+    static func hasMembers(_ name: String) -> RequestError {
         let code = KafkaErrorCode.nonEmptyGroup
         return .failed(.refused(
             code: code.rawValue, name: code.name, detail: "group '\(name)' has members; stop them first"))

@@ -55,7 +55,7 @@ extension AdminHandler {
         let (all, own) = (broker.subscriptions.all(ofGroup: name), broker.configs[.group(name)])
         guard let kind = all.first?.kind else { return [:] }
         let settings = SubscriptionSettings(group: name, kind, topics: all.prefix(100).map(\.topic), broker)
-        let (prefix, limit) = (kind == .kafka ? "share." : "holdfast.", "\(settings.deliveryLimit)")
+        let (prefix, limit) = (kind.settingPrefix, "\(settings.deliveryLimit)")
         let derived = [
             "holdfast.ordered": "\(settings.isOrdered)", "holdfast.delivery.limit": limit,
             "share.delivery.count.limit": limit,

@@ -66,10 +66,15 @@ extension AdminHandler {
         return broker.groupCount + broker.subscriptions.groupCount - names.count { broker.group(named: $0) != nil }
     }
 
-    /// Positions of a group; those of a topic are adjacent. A subscription hides the committed offsets of its topic,
-    /// because these stay behind for ever when a group has stopped pulling.
+    /// Whether a group's subscriptions are shown instead of its committed offsets in the same topics. These offsets
+    /// stay behind for ever when a group has changed to shared consumption.
+    func showsSubscriptions(ofGroup name: String) -> Bool {
+        broker.subscriptions.has(group: name) && broker.group(named: name)?.memberCount ?? 0 == 0
+    }
+
+    /// Positions of a group. Those of a topic are adjacent.
     func positions(ofGroup name: String) -> [GroupPosition] {
-        let subscriptions = broker.subscriptions.all(ofGroup: name)
+        let subscriptions = showsSubscriptions(ofGroup: name) ? broker.subscriptions.all(ofGroup: name) : []
         let topics = Set(subscriptions.map(\.topic))
         var all = broker.offsets(ofGroup: name).filter { !topics.contains($0.key.topic) }.map(GroupPosition.committed)
         for one in subscriptions {

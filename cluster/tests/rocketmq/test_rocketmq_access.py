@@ -87,6 +87,9 @@ def test_tls_rights_and_quotas_hold_at_a_follower(new_cluster, scratch):
                    alice.send_back(message, "bob"), bob.send("orders", b"x"), bob.pull("orders", group="carol"),
                    bob.send("orders", b"x", 0, {"DELAY": 1}), bob.commit("carol", "orders", 0, 1),
                    bob.send_back(message, "carol")]
+        [popped] = bob.pop("orders", "bob").messages()
+        refused += [alice.pop("orders", "bob"), bob.pop("orders", "carol"), bob.pop("other", "bob"),
+                    alice.ack(popped, "bob"), alice.ack(popped, "bob", 0)]
         assert [one.code for one in refused] == [NO_PERMISSION] * len(refused)
 
         holdfast(secured, "quota", "set", "--user", "alice", "producer_byte_rate=20000", "--bootstrap", node.bootstrap)

@@ -130,7 +130,8 @@ final class GroupResource: AdminHandler {
     }
 
     private func progress(of group: String, at key: PartitionKey) -> Document {
-        let subscription = broker.subscriptions.find(group: group, topic: key.topic)
+        let subscription = showsSubscriptions(ofGroup: group)
+            ? broker.subscriptions.find(group: group, topic: key.topic) : nil
         let committed = subscription == nil ? broker.offsets(ofGroup: group).offset(of: key) : nil
         let position = subscription.map { .subscribed(key, id: $0.id) } ?? committed.map(GroupPosition.committed)
         let lag = position.map { lags.lag(of: [$0]) }
@@ -260,7 +261,7 @@ final class GroupResource: AdminHandler {
         moveOffsets(offsets, to: Int64(time), respond, then: commit)
     }
 
-    /// Resets the group's subscription of the topic, or else its committed offsets.
+    /// Resets the group's subscription of the topic, its committed offsets, or both if it has both.
     private func reset(
         _ offsets: [CommittedOffset], of group: String, in topic: UInt32,
         _ completion: @escaping (OperationError?) -> Void
@@ -273,8 +274,10 @@ final class GroupResource: AdminHandler {
         guard let manager = subscriptionManager else { return completion(.notLeader) }
         if hub.offsets.hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
         let starts = Dictionary(uniqueKeysWithValues: offsets.map { ($0.key.partition, $0.offset) })
-        manager.reset(group: group, topic: topic, kind, to: .offsets(starts)) { result in
-            if case .failure(let error) = result { completion(OperationError(error)) } else { completion(nil) }
+        manager.reset(group: group, topic: topic, kind, to: .offsets(starts)) { [self] result in
+            if case .failure(let error) = result { return completion(OperationError(error)) }
+            guard broker.offsets(ofGroup: group).contains(topic: topic) else { return completion(nil) }
+            hub.offsets.reset(offsets, group: group, completion: completion)
         }
     }
 
