@@ -7,7 +7,7 @@ from pathlib import Path
 import remoting
 from faults.rocketmq_client import name_of
 from faults.rocketmq_traffic import TOPIC
-from faults.share_history import EVENTS, GRPC, KAFKA, LIMITS, DeadLetter, ShareChecker
+from faults.shares.share_history import EVENTS, GRPC, KAFKA, LIMITS, DeadLetter, ShareChecker
 from faults.sites import ClientSite, ask_all
 from nodes import ClusterError, wait_until
 from share_wire import ShareMember
@@ -39,7 +39,7 @@ class ShareTraffic:
             endpoints = ";".join(stage.network.site_address(site.name, node.number, node.rocketmq_port)
                                  for node in stage.cluster.nodes)
             site.ask("begin", site=site.name, groups=SITES[site.name], topic=TOPIC, bootstrap=stage.cluster.bootstrap,
-                     endpoints=endpoints)
+                     endpoints=endpoints, directory=str(stage.directory))
 
     def _configure(self):
         leader = self.stage.leader()

@@ -1,5 +1,6 @@
 """The consumers of one site that share partitions with those of other sites. It takes requests as client.py."""
 
+import os
 import threading
 import time
 import zlib
@@ -12,7 +13,7 @@ from faults.answering import answer_requests
 from faults.client import RECONNECT
 from faults.rocketmq_client import name_of
 from faults.rocketmq_link import log
-from faults.share_history import ACCEPT, FAIL, GRPC, KAFKA, REJECT, RETRY, Delivery, Settled
+from faults.shares.share_history import ACCEPT, FAIL, GRPC, KAFKA, REJECT, RETRY, Delivery, Settled
 
 # Pause after each request, in seconds. Larger answers cost less processor time.
 PAUSE = 0.05
@@ -56,7 +57,8 @@ def consume_by_kafka(settings, note):
 
 
 def consume_by_grpc(settings, note):
-    # The import takes a second, and only some sites need it.
+    # The import takes a second, and only some sites need it. It opens a log below $HOME.
+    os.environ["HOME"] = settings["directory"]
     from rocketmq import ClientConfiguration, Credentials, FilterExpression, SimpleConsumer
 
     while True:
