@@ -177,8 +177,9 @@ final class Pops {
         let responder = try request.responder.holding(512)
         let response = PopResponse(time: hub.proxy.leaderMilliseconds, invisibleTime: time)
         // Java does not repeat an acknowledgement, so the call gets time for an election.
+        let end = hub.now + .seconds(10)
         hub.subscriptions.settle(
-            [receipt], group: header.group, topic: key.topic, type, milliseconds: time, deadline: hub.defaultDeadline
+            [receipt], group: header.group, topic: key.topic, type, milliseconds: time, deadline: end
         ) { result in
             switch result {
             case .success([true]): responder.respond(fields: type == .accept ? [:] : response.fields)

@@ -106,7 +106,8 @@ final class Redrives {
         }
         // Deduplication would take such a copy for a repeat, and drop it.
         guard kept.isEmpty || hub.broker.dedup[redrive.source.topic] == nil else {
-            return redrive.completion(.failure(.reservedTopic("turn off the deduplication of the dead-letter topic")))
+            let reason = "this redrive needs a dead-letter topic without deduplication"
+            return redrive.completion(.failure(.reservedTopic(reason: reason)))
         }
         var (next, open, failure) = (redrive, originals.count + 1, OperationError?.none)
         next.moved += letters.count - kept.count

@@ -26,8 +26,10 @@ struct MessageEncoder {
 
     func append(_ record: Record, to writer: inout ByteWriter) { message(record).encode(into: &writer) }
 
+    func message(_ record: Record) -> StoredMessage { message(record, receipt: nil) }
+
     /// `receipt` becomes the property `POP_CK`, instead of one that the record may have.
-    func message(_ record: Record, receipt: String? = nil) -> StoredMessage {
+    func message(_ record: Record, receipt: String?) -> StoredMessage {
         let hasRoom = record.value?.count ?? 0 <= Self.maximumBodyBytes
         let body = hasRoom ? record.value ?? .empty : .empty
         var properties = Self.properties(of: record, receipt, omitted: hasRoom ? nil : "body")
