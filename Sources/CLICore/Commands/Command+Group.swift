@@ -140,7 +140,7 @@ extension Command {
             text += "\nThis group has had RocketMQ members; 'holdfast group status' shows them.\n"
         }
         if group.protocolType == "share" {
-            text += "\nThis is a share group. 'holdfast group status' shows its retries, dead letters and settings.\n"
+            text += "\nThis is a share group. 'holdfast group status' shows more, also its RocketMQ members.\n"
         }
         let idle = group.members.filter(\.partitions.isEmpty)
         if !idle.isEmpty {

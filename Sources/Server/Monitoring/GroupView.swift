@@ -15,11 +15,12 @@ struct GroupView {
 
     var memberCount: Int { (stored?.memberCount ?? 0) + (report?.memberCount ?? 0) }
 
-    /// Numbers of retries and dead letters; empty if the group's protocol has none.
-    var failures: Document {
+    /// Numbers of retries and dead letters; empty if the group's protocol has none. `retrying` adds to the retries.
+    func failures(retrying: Int = 0) -> Document {
         guard let report else { return [:] }
         return [
-            "retries": report.retries, "deadLetters": report.deadLetters, "deadLetterTopic": report.deadLetterTopic,
+            "retries": report.retries + Int64(retrying), "deadLetters": report.deadLetters,
+            "deadLetterTopic": report.deadLetterTopic,
         ]
     }
 }

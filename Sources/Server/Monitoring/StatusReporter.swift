@@ -119,18 +119,18 @@ final class StatusReporter: AdminHandler {
         }
         lags.sortGroupNames { [self] names in
             let groups = names.prefix(Self.maximumRows).compactMap(group(named:))
-            var sums = [(partitions: Int, lag: Int64)](repeating: (0, 0), count: groups.count)
+            var sums = [(partitions: Int, lag: GroupLag)](repeating: (0, GroupLag()), count: groups.count)
             scanPositions(ofGroups: groups.map(\.name)) { [self] group, position in
                 sums[group].partitions += 1
-                sums[group].lag += lags.lag(of: position, withAge: false)?.records ?? 0
+                if let lag = lags.lag(of: position, withAge: false) { sums[group].lag = sums[group].lag + lag }
             } then: {
                 completion(groups.enumerated().map { index, group in
                     let generation = group.stored.map { $0.membership?.epoch ?? $0.generation.number } ?? 0
                     let row: Document = [
                         "name": group.name.abbreviated, "generation": generation, "members": group.memberCount,
-                        "partitions": sums[index].partitions, "lag": sums[index].lag,
+                        "partitions": sums[index].partitions, "lag": sums[index].lag.records,
                     ]
-                    return row + group.failures
+                    return row + group.failures(retrying: sums[index].lag.shared?.retrying ?? 0)
                 })
             }
         }

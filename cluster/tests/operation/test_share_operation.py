@@ -93,6 +93,7 @@ def test_all_tools_show_the_states_of_messages(cluster, api, client, topic):
     assert "waiting: 4; in flight: 3; retrying: 2" in group(api, "status", name)
     assert json.loads(group(api, "describe", name, "--json"))["progress"][0]["lag"] == 9
     assert re.search(rf"{name} +Empty +share", group(api, "list"))
+    assert re.search(rf"{name} +0 +1 +9 +2 +1\n", holdfast(cluster, "status", "--admin", cluster.admin))
     assert {f'holdfast_group_messages{{group="{name}",topic="{name}",state="in_flight"}} 3',
             f'holdfast_group_dead_letters{{group="{name}"}} 1'} <= set(metrics(cluster))
     with chromium() as browser:

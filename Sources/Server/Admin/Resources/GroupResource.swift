@@ -150,7 +150,7 @@ final class GroupResource: AdminHandler {
             kind = group.hasSubscriptions ? "share" : group.gateways.first?.descriptor.name ?? ""
             state = report.memberCount > 0 ? "Stable" : "Empty"
         }
-        return ["name": group.name.abbreviated, "state": state, "protocol": kind.abbreviated] + group.failures
+        return ["name": group.name.abbreviated, "state": state, "protocol": kind.abbreviated] + group.failures()
     }
 
     /// Members that only a gateway knows. They divide the partitions among themselves, so only their locks are known.
