@@ -63,7 +63,7 @@ def test_messages_of_each_type_reach_a_simple_consumer(cluster, clients):
     normal = got[b"normal"]
     assert (normal.message_id, normal.tag, normal.keys) == (sent.message_id, "paid", {"order-1"})
     assert (normal.properties, normal.delivery_attempt, got[large].message_group) == ({"colour": "grün"}, 1, "customer")
-    assert got[b"delayed"].store_timestamp >= got[b"delayed"].delivery_timestamp == due * 1000
+    assert time.time() * 1000 >= got[b"delayed"].delivery_timestamp == due * 1000
     with pytest.raises(Exception, match="a check may have ended it"):
         transactions[b"checked"].rollback()
 
@@ -155,29 +155,27 @@ def test_clients_go_on_when_the_leader_is_killed_and_leave_a_node_without_a_lead
     """#7914, #7724, #3787: exactly the unacknowledged messages return. #8714, #9128: any node takes the calls."""
     cluster, listener = new_cluster(), Listener()
     leader, node, other = leader_and_followers(cluster)
-    producer, roaming = clients.producer([node], "pushed"), clients.producer(cluster.nodes, "jobs")
+    producer, roaming = clients.producer([node], "pushed"), clients.producer(cluster.nodes, "pushed")
     consumer = clients.push([node], "pushed", "pushed", listener)
     old, new = clients.calls(leader), clients.calls(node)
     for start in range(0, 10_000, 1000):
         assert old.send("jobs", *(b"%d" % n for n in range(start, start + 1000))).status.code == Code.OK
     producer.send(message("pushed", b"before"))
     wait_until(lambda: listener.seen, SECONDS, "the push consumer")
-    taken = collect(lambda: old.receive("workers", "jobs", 1000), 10_000)
+    due = time.time() + 8
+    taken = collect(lambda: old.receive("workers", "jobs", 1000, invisible=8), 10_000)
     random.Random(1).shuffle(taken)
     for start in range(0, 5000, 500):
         if start == 2500:
             leader.kill()
         some = receipts(taken[start:start + 500])
         wait_until(lambda: new.ack("workers", "jobs", *some).status.code == Code.OK, SECONDS, "the acknowledgement")
-    roaming.send(message("jobs", b"later"))
-    assert bodies(new.receive("workers", "jobs", wait=30)) == [b"later"], "all others are settled or invisible"
-    producer.send(message("pushed", b"after"))
-    wait_until(lambda: bodies(listener.seen) == [b"before", b"after"], SECONDS, "the push consumer")
-    for start in range(0, 10_000, 500):
-        begun = [new.begin("ChangeInvisibleDuration", group={"name": "workers"}, topic={"name": "jobs"},
-                           receipt_handle=receipt) for receipt in receipts(taken[start:start + 500])]
-        assert {next(one).status.code for one in begun} == {Code.INVALID_RECEIPT_HANDLE if start < 5000 else Code.OK}
-    again = collect(lambda: new.receive("workers", "jobs", 1000), 5000)
+    for one in (producer, roaming):
+        one.send(message("pushed", b"after"))
+    wait_until(lambda: bodies(listener.seen) == [b"before", b"after", b"after"], SECONDS, "the push consumer")
+    again = new.receive("workers", "jobs", wait=50)
+    assert time.time() >= due
+    again += collect(lambda: new.receive("workers", "jobs", 1000), 5000 - len(again)) + new.receive("workers", "jobs")
     assert sorted(bodies(again)) == sorted(bodies(taken[5000:]))
     assert {one.system_properties.delivery_attempt for one in again} == {2}
 

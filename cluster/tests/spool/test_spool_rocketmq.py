@@ -1,10 +1,12 @@
 """holdfast spool with RocketMQ producers."""
 
 import signal
+from contextlib import closing
 
 import pytest
 
 import remoting
+from grpc_clients import Code, GRPCClients, message as grpc_message
 from remoting import Connection
 from rocketmq_clients import PACKAGES
 from spools import Spool
@@ -63,3 +65,12 @@ def test_only_plain_sends_are_taken(through):
         for refused in (client.heartbeat(None, "readers", "t"), client.pull("t"), client.route("%RETRY%readers")):
             assert refused.code == remoting.NO_PERMISSION and "spool" in refused.remark
         assert client.send("t", b"x").number("queueOffset") == 0
+
+
+def test_a_spool_serves_grpc_producers(through):
+    node, spool = through
+    with closing(GRPCClients()) as clients:
+        clients.producer([spool], "t").send(grpc_message("t", b"spooled", message_group="a"))
+        assert next(clients.calls(spool).begin_receive("g", "t")).status.code == Code.FORBIDDEN
+        spool.wait_empty()
+        assert [one.body for one in clients.calls(node).receive("g", "t", wait=30)] == [b"spooled"]
