@@ -46,7 +46,8 @@ final class GRPCCall {
         var end: CallStatus? = .ok
         if method == .telemetry {
             // Clients ignore the status in this stream, and would wait for their settings.
-            end = status == .ok ? nil : status.code == .unauthorized ? .unauthenticated : .invalidArgument
+            let ends: [GRPCCode: CallStatus] = [.unauthorized: .unauthenticated, .unavailable: .unavailable]
+            end = status == .ok ? nil : ends[status.code] ?? .invalidArgument
         }
         session.write(to: stream, status, more: more, end: end, fields: fields)
     }
