@@ -157,6 +157,7 @@ def test_clients_go_on_when_the_leader_is_killed_and_leave_a_node_without_a_lead
     leader, node, other = leader_and_followers(cluster)
     producer, roaming = clients.producer([node], "pushed"), clients.producer(cluster.nodes, "pushed")
     consumer = clients.push([node], "pushed", "pushed", listener)
+    create_topic(kafka_ports(cluster), "jobs", 4)
     old, new = clients.calls(leader), clients.calls(node)
     for start in range(0, 10_000, 1000):
         assert old.send("jobs", *(b"%d" % n for n in range(start, start + 1000))).status.code == Code.OK
