@@ -61,7 +61,7 @@ let package = Package(
         .testTarget(name: "LogStoreTests", dependencies: ["LogStore", "SimulatedIO", "SystemIO", "Ports", "Bytes"]),
         .testTarget(name: "NodeTests", dependencies: ["Node", "Queues", "Simulator", "SimulatedIO", "Raft", "Broker", "LogStore", "Ports", "Bytes", "Records", "TestSupport"]),
         .testTarget(name: "KafkaWireTests", dependencies: ["KafkaWire", "Records", "Bytes", "TestSupport"]),
-        .testTarget(name: "GatewayCoreTests", dependencies: ["GatewayCore", "Queues", "KafkaGateway", "KafkaWire", "Node", "Simulator", "SimulatedIO", "Broker", "Records", "Bytes", "Ports", "TestSupport"]),
+        .testTarget(name: "GatewayCoreTests", dependencies: ["GatewayCore", "Queues", "KafkaGateway", "KafkaWire", "Node", "Raft", "Simulator", "SimulatedIO", "Broker", "Records", "Bytes", "Ports", "TestSupport"]),
         .testTarget(name: "KafkaGatewayTests", dependencies: ["KafkaGateway", "GatewayCore", "KafkaWire", "Node", "Simulator", "SimulatedIO", "Broker", "Records", "Digests", "Bytes", "Ports", "TestSupport"]),
         .testTarget(name: "AMQPWireTests", dependencies: ["AMQPWire", "Records", "Bytes", "TestSupport"]),
         .testTarget(name: "AMQPGatewayTests", dependencies: ["AMQPGateway", "AMQPWire", "GatewayCore", "Node", "Simulator", "Broker", "Records", "Digests", "Bytes", "TestSupport"]),

@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastRaft
 import HoldfastRecords
 import HoldfastSimulatedIO
 import Testing
@@ -167,6 +168,25 @@ struct WaitingTests {
         nodes.cluster.run(milliseconds: 4_000)
         #expect(try nodes.stored() == [])
         try nodes.restart(absent)
+        nodes.cluster.run(milliseconds: 4_000)
+        #expect(try nodes.stored() == ["near"])
+    }
+
+    /// Seed 4526760: one of two voters has a slow clock. "near" must not wait behind "far" in the queue of a whole day.
+    @Test func aSlowClockOfOneOfTwoVotersMakesNoMessageLateOnceItIsRight() throws {
+        let nodes = try ProxyCluster()
+        let (leader, slow) = (try nodes.leader(), try nodes.follower())
+        let third = try #require(nodes.cluster.members.first { $0 !== leader && $0 !== slow })
+        let replica = nodes.hub(leader).replica
+        replica.change(.remove(third.id.rawValue), record: nil) { _ in }
+        slow.clock.wallOffsetMilliseconds -= 300_000_000
+        nodes.cluster.run(milliseconds: 11_000)
+        try #require(replica.membership.configuration.membership.voters.count == 2)
+        try nodes.delay(["far"], .at(leader.clock.wallMilliseconds + 200_000_000))
+        try nodes.delay(["near"], .at(leader.clock.wallMilliseconds + 2_000))
+        nodes.cluster.run(milliseconds: 4_000)
+        #expect(try nodes.stored() == [])
+        slow.clock.wallOffsetMilliseconds += 300_000_000
         nodes.cluster.run(milliseconds: 4_000)
         #expect(try nodes.stored() == ["near"])
     }

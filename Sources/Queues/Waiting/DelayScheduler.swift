@@ -109,10 +109,10 @@ final class DelayScheduler {
         guard left <= 0 || age >= queue.wait else { return false }
         return read(offset, of: queue) { message in
             guard left > 0 else { return release(message, of: queue.messages) }
-            // While some clocks are unknown, `time` may be that of a slow clock. A long queue would then make the
+            // While clocks are unknown or half of them are slow, `time` may be behind. A long queue would then make the
             // message late. If it may be due already, it waits for as long as it may be overdue: each wait doubles.
-            if case .time(let due) = event, let latest = context.replica.clusterClock.latestMilliseconds {
-                left = min(left, abs(due - latest))
+            if case .time(let due) = event, let times = context.replica.clusterClock.plausibleMilliseconds {
+                left = min(left, abs(due - times.upperBound))
             }
             return mover.dropIfOrphaned(offset, of: queue.messages, target: message.envelope.target)
                 || mover.requeue(message, of: queue.messages, to: InternalQueueName.delay(within: left), event)

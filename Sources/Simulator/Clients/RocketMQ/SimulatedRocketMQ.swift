@@ -1,6 +1,8 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
 import HoldfastRocketMQGateway
 import HoldfastRocketMQWire
 import HoldfastSimulatedIO
@@ -208,9 +210,12 @@ final class SimulatedRocketMQ {
 
     func close() { isClosing = true }
 
-    /// Sets slow clocks right if a node is lost. Otherwise the clocks of a majority could not reach a due time.
+    /// Sets slow clocks right if a node is lost, or if removals have left half of the voters slow. Otherwise the clocks
+    /// of a majority could not reach a due time.
     private func correctClocks() {
-        guard simulation.machines.contains(where: \.health.isKeptDown) else { return }
+        let voters = simulation.clusterOperator.membership.voters
+        let slow = simulation.machines.count { voters.contains($0.id.rawValue) && $0.clock.wallOffsetMilliseconds < 0 }
+        guard 2 * slow >= voters.count || simulation.machines.contains(where: \.health.isKeptDown) else { return }
         for clock in simulation.machines.map(\.clock) where clock.wallOffsetMilliseconds < 0 {
             clock.wallOffsetMilliseconds = 0
         }
