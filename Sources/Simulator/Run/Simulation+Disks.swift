@@ -5,7 +5,7 @@ import HoldfastSimulatedIO
 
 extension Simulation {
     /// Checks that no damage is left on any disk (I18), and that no node keeps a deleted file open (I19).
-    func checkDisks() {
+    func checkDisks(of members: [Machine]) {
         // Nodes scrub one log segment at a time, so allow more time if there are many segments.
         let segments = members.map { $0.disk.paths.count { $0.hasSuffix(".log") } }.max() ?? 0
         let scrubs = UInt64(2 * segments * plan.settings.scrubMilliseconds)

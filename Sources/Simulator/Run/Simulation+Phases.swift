@@ -143,7 +143,7 @@ extension Simulation {
             return fail("I18: \(difference ?? "a node does not start, or a removed node does not stop")")
         }
         compareMembers()
-        if violation == nil { checkDisks() }
+        if violation == nil { checkDisks(of: members) }
     }
 
     /// Waits until all nodes have the same state; returns false on timeout. The wait is extended while the slowest node

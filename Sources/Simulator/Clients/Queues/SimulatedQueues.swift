@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastQueues
+import HoldfastRecords
 import HoldfastSimulatedIO
 
 /// The queues of a run, with their clients.
@@ -151,6 +152,8 @@ final class SimulatedQueues {
 
     /// Empties the queues, checks the log's size while one message is still held, and then checks the whole history.
     func audit() {
+        damageSharedBatch()
+        guard simulation.violation == nil else { return }
         let holders = receivers.filter { $0.style == .holder }
         if !holders.isEmpty { fillLog() }
         let held = holders.count
@@ -161,6 +164,32 @@ final class SimulatedQueues {
         hostile?.stop()
         for receiver in receivers where receiver.style == .collector { receiver.stop() }
         _ = simulation.wait(for: sessions.audit)
+    }
+
+    /// Damages the leader's copy of a shared batch that `archive` still needs. Then either its consumer meets the
+    /// damage, or the repair must come first. Once the queue is drained, deleting the log would hide a failed repair.
+    private func damageSharedBatch() {
+        guard plan.fanOut.contains(.archive), !plan.sessions.hasOnlyMildFaults,
+            let machine = simulation.machines.first(where: \.isLeader), let replica = machine.node?.replica,
+            let key = replica.broker.topicNumber(named: plan[.archive].name).map({ PartitionKey(queue: $0) }),
+            let partition = replica.broker.partition(key)
+        else { return }
+        let intactLogs = simulation.members.filter { $0 !== machine && !$0.health.isDamaged && !$0.health.hasBadEntry }
+            .compactMap { $0.node?.replica.log }
+        for offset in partition.logStartOffset..<partition.endOffset {
+            guard let range = replica.reader.locateInMemory(key, at: offset), range.isShared,
+                range.index < replica.log.flushedIndex, let place = replica.log.location(of: range.index),
+                intactLogs.contains(where: { $0.location(of: range.index)?.chain == place.chain }),
+                let path = machine.disk.path(of: place.file)
+            else { continue }
+            let end = Int(place.payloadOffset) + range.position + range.length
+            guard end <= machine.disk.contents(path)?.count ?? 0 else { continue }
+            machine.health.hasBadEntry = true
+            machine.disk.flip(path, byte: end - 1 - random.below(range.length - RecordBatchHeader.size), mask: 1)
+            simulation.logEvent("phase", "shared batch", "node \(machine.id), entry \(range.index) is damaged")
+            if random.chance(perMille: 500) { simulation.checkDisks(of: [machine]) }
+            return
+        }
     }
 
     /// Publishes six log segments' worth of messages after the message that the `holder` keeps unacked.
