@@ -8,6 +8,8 @@ struct ConsumerRing {
         let options: ConsumerOptions
         /// The consumer's own view of a stream; see `StreamDispatcher`.
         var cursor: LeaderQueue?
+        /// Unfinished search for the first message, if this is the consumer of a cursor.
+        var search: LastMessageSearch?
 
         init(consumer: any QueueConsumer, options: ConsumerOptions) {
             self.consumer = consumer

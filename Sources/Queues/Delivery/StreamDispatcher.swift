@@ -9,6 +9,19 @@ package enum StreamStart: Equatable, Sendable {
     case offset(Int64, time: Int64 = 0)
     case age(milliseconds: Int64)
     case last
+
+    /// Value of `time` that asks for the newest message up to the offset. A new leader then finds the same `last`.
+    fileprivate static let orEarlier = Int64.min
+}
+
+/// Search for the newest message of a stream, whose last offsets may be transaction markers and aborted records. It
+/// reads ever earlier ranges, each twice as long as the one before.
+struct LastMessageSearch {
+    fileprivate var range: Range<Int64>
+    fileprivate var next: Int64
+    fileprivate var found: Int64?
+
+    fileprivate init(_ range: Range<Int64>) { (self.range, next) = (range, range.lowerBound) }
 }
 
 /// Serves streams. All messages of a stream stay ready until retention removes them.
@@ -46,7 +59,7 @@ final class StreamDispatcher {
         var (offset, time) = (stream.messages.end, Int64.zero)
         switch options.streamStart {
         case nil: break
-        case .last: offset -= 1
+        case .last: (offset, time) = (offset - 1, StreamStart.orEarlier)
         case .offset(let first, let earliest): (offset, time) = (first, earliest)
         case .age(let age): (offset, time) = (0, context.wallMilliseconds &- age)
         }
@@ -59,15 +72,52 @@ final class StreamDispatcher {
             case .none: (offset, time) = (stream.messages.end, 0)
             }
         }
-        var (messages, declaration, options) = (ReadyMessages(), stream.declaration, options)
-        messages.extend(to: offset)
-        _ = messages.takeAll()
+        var (declaration, options) = (stream.declaration, options)
         (declaration.arguments, options.streamStart) = (["x-queue-type": .text("stream")], .offset(offset, time: time))
-        let cursor = LeaderQueue(id: stream.id, declaration, owner: nil, messages, now: context.now)
+        let cursor = LeaderQueue(
+            id: stream.id, declaration, owner: nil, Self.noMessages(before: offset), now: context.now)
         cursor.consumers.add(consumer, options)
+        if time == StreamStart.orEarlier, offset < stream.messages.end {
+            cursor.consumers.first?.search = LastMessageSearch(offset..<offset + 1)
+        }
         stream.consumers.member(for: consumer)?.cursor = cursor
         context.charge(2 * Steps.queue)
         scheduler.markDue(stream)
+    }
+
+    private static func noMessages(before offset: Int64) -> ReadyMessages {
+        var messages = ReadyMessages()
+        messages.extend(to: offset)
+        _ = messages.takeAll()
+        return messages
+    }
+
+    /// Continues the member's `LastMessageSearch`, and moves the cursor to its result. Returns whether it has ended.
+    private func searchLast(for member: ConsumerRing.Member, _ cursor: LeaderQueue, of stream: LeaderQueue) -> Bool {
+        let first = stream.messages.ready.first ?? stream.messages.end
+        while var search = member.search {
+            let (start, end) = (search.range.lowerBound, search.range.upperBound)
+            if search.next < end {
+                switch reader.lookUp(search.next, in: cursor) {
+                case .pending:
+                    scheduler.scheduleRetry(stream)
+                    return false
+                case .gap(let offsets): search.next = offsets.upperBound
+                case .message: (search.found, search.next) = (search.next, search.next + 1)
+                }
+                member.search = search
+            } else if let found = search.found {
+                (cursor.messages, member.search) = (Self.noMessages(before: found), nil)
+                cursor.messages.extend(to: stream.messages.end)
+            } else {
+                member.search = start > first ? LastMessageSearch(max(start - 2 * (end - start), first)..<start) : nil
+            }
+            if context.isBudgetSpent {
+                scheduler.markDue(cursor)
+                return false
+            }
+        }
+        return true
     }
 
     /// Serves a stream or a cursor. With `mayDeliver`, a majority has just confirmed that this node leads.
@@ -114,7 +164,7 @@ final class StreamDispatcher {
 
     private func deliver(from cursor: LeaderQueue, of stream: LeaderQueue, mayDeliver: Bool) {
         guard let member = cursor.consumers.first, let consumer = member.consumer,
-            case .offset(_, let time) = member.options.streamStart
+            case .offset(_, let time) = member.options.streamStart, searchLast(for: member, cursor, of: stream)
         else { return }
         for _ in 0..<Self.messagesPerVisit {
             guard let next = cursor.messages.ready.first, consumer.hasCapacity else { return }

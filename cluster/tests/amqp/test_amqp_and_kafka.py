@@ -195,3 +195,19 @@ def test_both_protocols_read_a_stream_by_the_same_offsets(amqp, cluster, new_que
         consumer.channel.basic_ack(multiple=True)
         consumer.channel.close()
     assert [(record.offset(), record.value()) for record in read(cluster, stream, 2)] == list(enumerate(values))
+
+
+def test_the_last_message_of_a_stream_may_lie_before_markers_and_aborted_records(amqp, cluster, new_queue):
+    stream = new_queue(queue_type="stream")
+    writer, consumers = producer(cluster, **{"transactional.id": stream}), []
+    writer.init_transactions(SECONDS)
+    for values, end in (([b"x"], writer.abort_transaction), ([b"a", b"b"], writer.commit_transaction),
+                        ([b"x"] * 20, writer.abort_transaction)):
+        writer.begin_transaction()
+        for value in values:
+            write(writer, stream, value)
+        end(SECONDS)
+        consumers.append(Consumer(amqp, stream, arguments={"x-stream-offset": "last"}))
+    amqp.publish(stream, b"c")
+    for consumer, expected in zip(consumers, (b"abc", b"bc", b"bc")):
+        assert b"".join(bodies(consumer.wait(len(expected)))) == expected
