@@ -13,11 +13,11 @@ extension QueueManager {
     /// Finds the queues for a message that a client publishes. `publisher` is nil if the client has all rights and no
     /// quota.
     package func route(
-        _ message: RoutableMessage, host: ByteString, by publisher: (any Publisher)? = nil
+        _ message: RoutableMessage, host: ByteString, by publisher: (any Publisher)? = nil, isMandatory: Bool = false
     ) throws(QueueError) -> Publication {
         guard isOpen else { throw .notLeading }
         context.charge(Steps.message)
-        return try router.route(message, host: host, by: publisher)
+        return try router.route(message, host: host, by: publisher, isMandatory: isMandatory)
     }
 
     /// Addresses a message to one queue, without routing. The message's time to live and priority are ignored. `key`

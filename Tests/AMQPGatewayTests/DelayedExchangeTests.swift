@@ -23,9 +23,10 @@ struct DelayedExchangeTests {
     }
 
     private static func publish(
-        _ body: String, after delay: FieldValue = .int32(1000), to key: ByteString = "q", by exchange: ByteString = "e"
+        _ body: String, after delay: FieldValue = .int32(1000), to key: ByteString = "q",
+        by exchange: ByteString = "e", isMandatory: Bool = true
     ) -> ByteSlice {
-        .publish(body, to: key, by: exchange, isMandatory: true) {
+        .publish(body, to: key, by: exchange, isMandatory: isMandatory) {
             ($0.headers, $0.messageID) = (["x-delay": delay], ByteString(String(body.prefix(9))))
         }
     }
@@ -71,13 +72,26 @@ struct DelayedExchangeTests {
         try client.declare("one", [], ["x-max-length": .int8(1), "x-overflow": .text("reject-publish")])
         try client.declare("once", [], ["x-dedup-window-ms": .int32(60_000)])
         try client.call(Self.declare("q", "one", "once"))
-        try client.call(Self.publish("a"), Self.publish("a"), Self.publish("b", to: ""))
+        try client.call(Self.publish("a"), Self.publish("a"), Self.publish("b", to: "", isMandatory: false))
         cluster.nodes.run(milliseconds: 2500)
         #expect(try client.drain() == ["a", "a"] && client.drain("one") == ["a"] && client.drain("once") == ["a"])
         #expect(replica.queueEnvironment.postponingExchange?.reason == .targetFull)
         cluster.nodes.run(milliseconds: 2000)
         #expect(try client.drain() == [] && client.drain("one") == ["a"])
         #expect(replica.leader?.queues?.drops == [.unroutable: 1] && cluster.gateway.hub.waitingCounts.delayed == 0)
+    }
+
+    @Test func aMandatoryMessageWaitsForARouteUnderEachLeader() throws {
+        let cluster = try AMQPCluster(count: 3)
+        let client = try cluster.connect(to: cluster.follower, declaring: "q")
+        try client.call(Self.declare("q"), Self.publish("waits", to: "later"), Self.publish("passes"))
+        cluster.nodes.run(milliseconds: 1500)
+        #expect(try client.drain() == ["passes"])
+        try cluster.killLeader()
+        cluster.nodes.run(milliseconds: 4000)
+        try client.call(.methods(.queueBind(queue: "q", exchange: "e", key: "later")))
+        cluster.nodes.run(milliseconds: 10_000)
+        #expect(try client.drain() == ["waits"])
     }
 
     @Test func lowDisksKeepMessagesUntilTheirExchangeIsDeleted() throws {
@@ -101,7 +115,7 @@ struct DelayedExchangeTests {
         try bank.call(Self.declare("a", "b", "c", "d", with: ["alternate-exchange": .text("")]))
         try bank.call(Self.publish("ok", to: "pay"))
         let large = Self.publish(String(repeating: "x", count: 4000))
-        try cluster.connect(user: "slow").call(Self.publish("forged", to: "pay"), large, large)
+        try cluster.connect(user: "slow").call(Self.publish("forged", to: "pay", isMandatory: false), large, large)
         cluster.nodes.run(milliseconds: 6000)
         #expect(try bank.drain("pay") == ["ok"] && cluster.gateway.hub.waitingCounts.delayed > 0)
         cluster.nodes.run(milliseconds: 35_000)

@@ -14,8 +14,8 @@ final class MessageRouter {
     init(_ context: QueueContext, _ registry: QueueRegistry) { (self.context, self.registry) = (context, registry) }
 
     /// Routes a message that a client publishes.
-    func route(_ given: RoutableMessage, host: ByteString, by publisher: (any Publisher)?) throws(QueueError)
-        -> Publication
+    func route(_ given: RoutableMessage, host: ByteString, by publisher: (any Publisher)?, isMandatory: Bool)
+        throws(QueueError) -> Publication
     {
         let name = QueueName(host: host, name: given.message.exchange)
         let exchange = name.name.isEmpty ? nil : try registry.existing(exchange: name)
@@ -29,7 +29,8 @@ final class MessageRouter {
         publication.history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host, for: found.queues)
         if !found.delaying.isEmpty {
             let history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host)
-            publication.delayed = DelayedCopies(found.delaying, delay: found.delay, history, context)
+            publication.delayed = DelayedCopies(
+                found.delaying, delay: found.delay, isMandatory: isMandatory && found.queues.isEmpty, history, context)
             if publication.delayed == nil { throw .excessiveDelay }
         }
         publication.mayShare = context.broker.level >= .sharedBatches

@@ -15,7 +15,10 @@ final class DelayedCopies: Sendable {
     let envelopes: [RecordHeader]
 
     /// Makes one copy for each exchange; nil if they exceed a limit. `delay` is in milliseconds.
-    init?(_ exchanges: [QueueName], delay: Int64, _ history: MessageHistory, _ context: QueueContext) {
+    init?(
+        _ exchanges: [QueueName], delay: Int64, isMandatory: Bool = false, _ history: MessageHistory,
+        _ context: QueueContext
+    ) {
         guard exchanges.count <= Self.maximumExchanges, delay <= Self.maximumDelay.wholeMilliseconds,
             let queue = context.broker.internalQueue(named: InternalQueueName.delay(within: delay))
         else { return nil }
@@ -23,6 +26,7 @@ final class DelayedCopies: Sendable {
         history.copies = UInt32(clamping: Int(history.copies) * exchanges.count)
         (self.queue, self.history) = (queue, RecordHeader(name: QueueMessage.historyHeader, value: history.encode()))
         var envelope = WaitingEnvelope(target: queue, .age(milliseconds: delay, refusals: 0))
+        envelope.isMandatory = isMandatory
         envelopes = exchanges.map {
             envelope.exchange = $0
             envelope.hostCreatedAt = context.broker.virtualHosts[$0.host]?.createdAt ?? 0
@@ -73,7 +77,7 @@ final class DelayedExchanges {
         let backoff = min(1_000 << Int64(refusals), WaitingMover.maximumBackoff)
         guard let next = mover.key(of: InternalQueueName.delay(within: backoff)) else { return false }
         do {
-            if let reason = try store(record, by: exchange, full: &envelope.fullQueues) {
+            if let reason = try store(record, by: exchange, &envelope) {
                 envelope.event = .age(milliseconds: backoff, refusals: refusals + 1)
                 record.headers.append(envelope.header)
                 mover.append(record, to: next, timestamp: mover.arrivalTime)
@@ -91,10 +95,12 @@ final class DelayedExchanges {
     }
 
     /// Adds a message to its queues, and leaves room for `record` in the entry. Returns the reason if some queues must
-    /// get the message later. `full` is `WaitingEnvelope.fullQueues`.
-    private func store(_ record: Record, by name: QueueName, full: inout [QueueID]) throws(DecodeError)
+    /// get the message later. Updates `envelope.fullQueues`.
+    private func store(_ record: Record, by name: QueueName, _ envelope: inout WaitingEnvelope) throws(DecodeError)
         -> UnroutedReason?
     {
+        let full = envelope.fullQueues
+        let isGone = { [self] in registry.queue($0) == nil || router.isBeingDeleted($0) }
         var message = QueueMessage.empty
         _ = try message.replace(envelope: record.headers.first?.value ?? .empty, body: record.value ?? .empty)
         let stored = record.headers.last?.value ?? .empty
@@ -112,11 +118,13 @@ final class DelayedExchanges {
                 of: exchange, keys: [message.routingKey] + extraKeys + history.hiddenKeys, properties: properties,
                 host: name.host, isAllowed: { _ in !history.keysAreDenied })
             guard let found else { return .tooCostly }
-            // A dead letter waits for a route. Its queue has given it up only because this exchange took it.
-            if found.queues.isEmpty, history.origin != nil { return found.isDenied ? .denied : .noRoute }
+            // A dead letter or a mandatory message waits for a route, because it can no longer go back.
+            if history.origin != nil || envelope.isMandatory, found.queues.allSatisfy(isGone) {
+                return found.isDenied ? .denied : .noRoute
+            }
             publication.queues = found.queues
         }
-        publication.queues.removeAll { registry.queue($0) == nil || router.isBeingDeleted($0) }
+        publication.queues.removeAll(where: isGone)
         guard !publication.queues.isEmpty else {
             monitor.countDrop(.unroutable, at: name)
             return nil
@@ -131,7 +139,7 @@ final class DelayedExchanges {
             if isExcessive || copies * count > limits.maximumQueuesPerMessage { return .tooCostly }
             if charge(0, to: history.payer) > 0 { return .overQuota }
         }
-        return store(publication, history, besides: record.sizeInBatch + 8 * count, full: &full)
+        return store(publication, history, besides: record.sizeInBatch + 8 * count, full: &envelope.fullQueues)
     }
 
     private func store(_ given: Publication, _ history: MessageHistory, besides bytes: Int, full: inout [QueueID])

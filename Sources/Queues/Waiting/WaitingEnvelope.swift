@@ -64,6 +64,8 @@ package struct WaitingEnvelope: Equatable, Sendable {
     var hostCreatedAt: UInt64 = 0
     /// Queues that were full when `exchange` routed the record. The others have their copies.
     var fullQueues: [QueueID] = []
+    /// Whether the record must wait if `exchange` has no route. It is an optional last byte, which older builds ignore.
+    var isMandatory = false
 
     package init(target: PartitionKey, _ event: Event) { (self.target, self.event) = (target, event) }
 
@@ -105,6 +107,7 @@ extension WaitingEnvelope: BinaryCodable {
         case .age(let milliseconds, let refusals):
             writer.write(target, UInt8(exchange == nil ? 1 : 4), milliseconds, refusals)
             if let exchange { writer.write(exchange, fullQueues, hostCreatedAt) }
+            if isMandatory { writer.write(true) }
         case .time(let time): writer.write(target, 2 as UInt8, time)
         case .end(let origin):
             writer.write(target, 3 as UInt8, origin.producerGroup, origin.transactionID, origin.node, origin.firstCheck)
@@ -127,6 +130,7 @@ extension WaitingEnvelope: BinaryCodable {
             self.init(target: target, .age(milliseconds: try time(), refusals: try reader.read()))
             (exchange, fullQueues) = (try QueueName(from: &reader), try reader.read())
             hostCreatedAt = try reader.read()
+            if !reader.isAtEnd { isMandatory = try reader.read() }
         case let kind: throw .badValue("kind of waiting message", Int64(kind))
         }
     }

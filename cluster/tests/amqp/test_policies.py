@@ -146,7 +146,7 @@ def test_a_later_policy_dead_letters_by_hidden_keys(api, shop):
 
 
 @pytest.mark.slow
-def test_delayed_messages_end_with_their_virtual_host_and_dead_letters_wait(api, shop):
+def test_delayed_messages_end_with_their_virtual_host_and_dead_letters_and_mandatory_ones_wait(api, shop):
     def declare(client):
         client.channel.exchange_declare("later", "x-delayed-message", arguments={"x-delayed-type": "direct"})
 
@@ -157,11 +157,12 @@ def test_delayed_messages_end_with_their_virtual_host_and_dead_letters_wait(api,
     with Client(shop.port, virtual_host="shop") as client:
         declare(client)
         target, source = client.bound_queue("later", "early"), client.queue(dead_letter_exchange="later")
+        client.publish(source, b"mandatory", exchange="later", mandatory=True, headers={"x-delay": 1000})
         client.publish(source, b"dead", headers={"x-delay": 1000})
         client.channel.basic_reject(client.take(source).tag, requeue=False)
         api.until(lambda answer: "delayed-message-waits" in str(answer["alarms"]), "/overview")
         client.channel.queue_bind(target, "later", source)
-        assert client.take(target).body == b"dead"
+        assert {client.take(target).body for _ in range(2)} == {b"dead", b"mandatory"}
     api.until(lambda answer: "delayed-message-waits" not in str(answer["alarms"]), "/overview")
 
 

@@ -37,7 +37,8 @@ final class SessionPublisher: Publisher {
     func route(_ given: RoutableMessage, _ options: PublishOptions) throws(QueueError) -> Publication {
         if let outbox { return try manager.address(given.message, key: given.recordKey ?? .empty, to: outbox) }
         let isLimited = !options.contains(.reply) && (!rights.areUnlimited || quota != nil)
-        let publication = try manager.route(given, host: host, by: isLimited ? self : nil)
+        let publication = try manager.route(
+            given, host: host, by: isLimited ? self : nil, isMandatory: options.contains(.mandatory))
         guard let quota else { return publication }
         let furtherCopies = max(publication.chargedBytes - publication.size, 0)
         let bytes = given.message.body.count + given.message.properties.count + furtherCopies
