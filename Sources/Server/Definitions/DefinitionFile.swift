@@ -40,10 +40,13 @@ struct DefinitionFile: Sendable {
     var report = ImportReport()
     private(set) var queueCount = 0
     let options: ImportOptions
+    /// Whether Holdfast has exported the file.
+    let isOwnExport: Bool
     private var policies: [ByteString: [Policy]] = [:]
 
     init(_ members: [(String, JSONValue)], _ options: ImportOptions) throws(AdminError) {
         self.options = options
+        isOwnExport = members.contains { $0.0 == "product_name" && $0.1.text == "Holdfast" }
         guard members.contains(where: { Section(rawValue: $0.0) != nil }) else {
             throw .badRequest("the definitions have none of \(Section.allCases.map(\.rawValue))")
         }
@@ -123,11 +126,7 @@ struct DefinitionFile: Sendable {
         case .bindings:
             let binding = try fields.binding(from: name)
             return binding.target == .queue && binding.destination.isReserved ? nil : .binding(binding)
-        case .users:
-            var user = try fields.user(named: try fields.text("name"))
-            // An export has no hash for a password of `holdfast user set`. Importing it must not remove the password.
-            if user.password == .none { user.password = .keep }
-            return .user(user)
+        case .users: return .user(try fields.user(named: try fields.text("name")))
         case .permissions: return .permission(try fields.permission(of: try fields.text("user"), in: name.host))
         }
     }

@@ -114,7 +114,19 @@ private final class DefinitionImporter: AdminHandler {
         }
     }
 
-    private func add(_ user: UserDefinition) throws -> Bool {
+    /// Whether an empty password in the file takes one from the user.
+    private func removesPassword(of user: String) -> Bool {
+        if broker.accounts[user]?.hash != nil { return true }
+        guard ScramMechanism.allCases.contains(where: { broker.users.credential(of: user, $0)?.isPending == false })
+        else { return false }
+        if file.isOwnExport { file.report.note("user '\(user)' keeps the password, which an export cannot contain") }
+        return !file.isOwnExport
+    }
+
+    private func add(_ given: UserDefinition) throws -> Bool {
+        var user = given
+        if user.password == .none, !removesPassword(of: user.name) { user.password = .keep }
+        if user.password == .none { file.report.note("user '\(user.name)' loses the password") }
         if !context.configuration.access.checksClients {
             file.report.note("passwords have no effect until the nodes have the setting amqp-login or authorization")
         }
@@ -169,7 +181,10 @@ private final class DefinitionImporter: AdminHandler {
 
     private func awaitEnd() {
         let state = broker.lastImport
-        if state.number == plan.number { file.report.progress = state.document }
+        if state.number == plan.number {
+            file.report.progress = state.document
+            file.report.failure = state.failure.map { "\(state.failed) definitions were not imported, first: \($0)" }
+        }
         guard state.number == plan.number, state.isRunning, context.loop.now < deadline else {
             return done(.success(file.report))
         }

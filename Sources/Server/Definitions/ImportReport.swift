@@ -24,6 +24,8 @@ struct ImportReport: Sendable {
     var refusal: String?
     /// `DefinitionImport.document` of this import; nil if it has not begun.
     var progress: Document?
+    /// Description of the steps that have failed so far; nil if none has.
+    var failure: String?
     /// The first definitions that cannot be taken over, each with the reason.
     private(set) var problems: [String] = []
     private(set) var problemCount = 0

@@ -229,3 +229,17 @@ def test_the_next_leader_completes_an_import_and_does_not_load_the_file_again(se
     assert load(api, definitions) == 0
     api("/queue", 404, name="once")
     leader.start()
+
+
+def test_an_empty_hash_removes_the_password_but_our_own_export_does_not(secured, api):
+    tool(secured, "user", "set", "native", stdin="secret\n")
+    load(api, {"users": [user("hashed")], "permissions": [permission(name, "/") for name in ("native", "hashed")]})
+    for name, product in (("native", "RabbitMQ"), ("hashed", "Holdfast")):
+        export = api("/definitions/export")
+        assert load(api, {key: export[key] for key in ("product_name", "users")}) == 0
+        assert load(api, {"users": [{"name": name}]}) == 0
+        emptied = {"product_name": product, "users": [{"name": name, "password_hash": ""}]}
+        with connect(api, name, "/"):
+            assert [load(api, emptied), load(api, emptied)] == [1, 0]
+        with pytest.raises(AMQPConnectionError, match="403"):
+            connect(api, name, "/")

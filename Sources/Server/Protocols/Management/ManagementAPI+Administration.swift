@@ -154,7 +154,8 @@ extension ManagementAPI {
 
     func loadDefinitions(_ call: ManagementCall) {
         importDefinitions(call.body, ImportOptions(host: call.host)) { result in
-            call.finish(result.flatMap { $0.refusal.map { .failure(.badRequest($0)) } ?? .success(false) })
+            let problem = result.map { $0.refusal ?? $0.failure }
+            call.finish(problem.flatMap { $0.map { .failure(.badRequest($0)) } ?? .success(false) })
         }
     }
 }
