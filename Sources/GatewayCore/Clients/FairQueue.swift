@@ -32,7 +32,8 @@ package final class FairQueue {
     }
 
     private var hosts = RoundRobin<RoundRobin<Deque<Job>>>()
-    private(set) var count = 0
+    /// Number of jobs that have not begun.
+    package private(set) var count = 0
     /// Queue length at which `sweep` next removes the jobs of disconnected clients, to free memory.
     private var sweepCount = 64
     /// Number of further jobs that may run concurrently now.

@@ -17,6 +17,11 @@ package final class HTTPReply {
     /// Like `isConnected`, but also false if the client has closed its side, which a paused connection does not notice.
     package var isAwaited: Bool { isConnected && session?.connection.hasPeerClosed == false }
 
+    /// Whether the request cannot go on until the client sends more of its body, or reads a part of the response.
+    package var awaitsClient: Bool { !isUsed && session?.awaitsClient == true }
+
+    package func closeConnection(reason: String) { session?.connection.close(.closedLocally(reason)) }
+
     /// Receives the body on a server that `isExtended`. If it is malformed, late, or has more than `limit` bytes, the
     /// connection ends, and `completion` is not called.
     package func readBody(limit: Int, _ completion: @escaping (ByteSlice) -> Void) {

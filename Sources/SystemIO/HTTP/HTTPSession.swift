@@ -37,6 +37,8 @@ final class HTTPSession: ConnectionHandler {
     /// Whether the next request may be served. False while earlier responses are unread (backpressure).
     private var isIdle: Bool { connection.isOpen && request == nil && connection.queuedBytes == 0 }
 
+    var awaitsClient: Bool { onBody != nil || onPartSent != nil }
+
     private func awaitRequest(within timeout: Duration) {
         cancelDeadline()
         deadline = loop.schedule(after: timeout) { [weak self] in

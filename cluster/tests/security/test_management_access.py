@@ -132,6 +132,20 @@ def test_logins_tags_and_rights(new_cluster, scratch):
             stalled.enter_context(send(maker, "POST /api/queues/v/own/get", "Content-Length: 2\r\n\r\n"))
         wait_until(lambda: metric(node, "holdfast_management_requests") == 20, SECONDS, "the stalled requests")
         assert root("GET queues?columns=name") == root("GET queues?columns=name&sort=name")
+        second = send(monitor, "POST /api/queues/v/own/get", "Content-Length: 2\r\nExpect: 100-continue\r\n\r\n")
+        assert stalled.enter_context(second).recv(100).startswith(b"HTTP/1.1 100")
+        root("GET queues?sort=name")
+        assert "closed a slow management request" in node.log.read_text()
+
+
+def test_a_flood_of_refusals_neither_fills_the_log_nor_hides_a_deletion(cluster, amqp):
+    node, name = follower(cluster), amqp.queue()
+    api = Management(node.management_port)
+    for _ in range(200):
+        api(f"DELETE queues/%2F/no-{name}", status=404)
+    api(f"DELETE queues/%2F/{name}", status=204)
+    log = node.log.read_text()
+    assert log.count(f"no-{name}") < 200 and f"/api/queues/%2F/{name}" in log
 
 
 def test_garbage_is_refused(cluster, amqp):

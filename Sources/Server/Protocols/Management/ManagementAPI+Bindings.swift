@@ -121,7 +121,7 @@ extension BindingRequest {
 
 extension ByteString {
     /// Escapes all bytes but ASCII letters, digits and `marks`.
-    fileprivate func percentEncoded(keeping marks: String) -> String {
+    func percentEncoded(keeping marks: String) -> String {
         bytes.map { byte in
             let character = Character(Unicode.Scalar(byte))
             let isKept = character.isASCII && (character.isLetter || character.isNumber || marks.contains(character))

@@ -16,11 +16,15 @@ final class ManagementAPI: AdminHandler {
     private static let smallBody = 128 << 10
     /// Maximum number of JSON values in a client's body. A parsed value takes many times the memory of its text.
     private static let maximumValues = 10_000
+    /// Number of logged changes that a user may make at once, and the time for each further one.
+    private static let changeLimit = (burst: 1000, interval: Duration.milliseconds(100))
 
     let context: AdminContext
     let totals: QueueTotalsReader
     /// Open ports for RabbitMQ's clients and tools, with RabbitMQ's names of their protocols.
     var listeners: [(name: String, address: Address)] = []
+    /// Time at which each user has the whole burst of `changeLimit` again.
+    private var burstRestoredAt: [String: Instant] = [:]
 
     init(_ context: AdminContext, _ totals: QueueTotalsReader) {
         (self.context, self.totals) = (context, totals)
@@ -86,12 +90,29 @@ final class ManagementAPI: AdminHandler {
         }
     }
 
-    private func dispatch(_ call: ManagementCall) {
-        if call.method == "DELETE" || call.method != "GET" && call.route.target == .leader {
-            context.logger.audit("change requested", [
-                "method": call.method, "path": call.http?.request.path ?? "", "user": call.user,
-            ])
+    /// Logs a change. A suppressed line could hide one, so a user who makes very many is slowed down instead. Only the
+    /// lines of refusals may be suppressed. Neither applies to administrators.
+    private func audit(_ call: ManagementCall) {
+        let path = "/api/" + call.segments.map { ByteString($0).percentEncoded(keeping: "-._~") }.joined(separator: "/")
+        let fields: LogFields = ["user": call.user, "method": call.method, "path": path.prefix(2000)]
+        if call.isAdministrator { return context.logger.audit("change requested", fields) }
+        call.respond = { [self, respond = call.respond, account = call.rights?.client.user ?? ""] response in
+            if response.status / 100 == 4 {
+                context.logger.info("change refused", fields)
+                return respond(response)
+            }
+            context.logger.audit("change requested", fields)
+            let (now, (burst, interval)) = (context.loop.now, Self.changeLimit)
+            if burstRestoredAt[account] == nil { burstRestoredAt = burstRestoredAt.filter { $0.value > now } }
+            let restored = max(burstRestoredAt[account] ?? now, now) + interval
+            burstRestoredAt[account] = restored
+            let delay = (restored - now) - interval * burst
+            if delay > .zero { context.loop.schedule(after: delay) { respond(response) } } else { respond(response) }
         }
+    }
+
+    private func dispatch(_ call: ManagementCall) {
+        if call.method == "DELETE" || call.method != "GET" && call.route.target == .leader { audit(call) }
         guard call.route.target == .leader else { return run(call) }
         let words = [call.rights?.client.user ?? "", call.method] + call.segments
         send(words, call.body, to: replica.leaderID, Self.leaderTimeout) { [self] response in

@@ -17,7 +17,7 @@ final class ManagementCall {
     private(set) var host: ByteString?
     /// The other variable parts of the path.
     private(set) var names: [ByteString] = []
-    let respond: Responder
+    var respond: Responder
     var body = ByteSlice.empty
     var fields = DefinitionFields(.null)
     var user = ""

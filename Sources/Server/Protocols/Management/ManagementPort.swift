@@ -10,6 +10,8 @@ final class ManagementPort: AdminHandler {
     private static let maximumCachedLogins = 1000
     /// Delay of the response to a wrong password. It slows down guessing.
     private static let refusalDelay = Duration.milliseconds(100)
+    /// Total time for which a large request may wait for its client while other users wait for its slot.
+    private static let slowClientTime = Duration.seconds(2)
 
     private let api: ManagementAPI
     private let adminGuard: AdminGuard
@@ -183,6 +185,23 @@ final class ManagementPort: AdminHandler {
         }
         let start = { [api] in api.serve(call, currentTags: tags) }
         guard api.isLarge(call) else { return wait(in: own.small, then: start) }
-        wait(in: own.large) { [self] in wait(in: largeRequests, then: start) }
+        wait(in: own.large) { [self] in
+            wait(in: largeRequests) { [self] in
+                // An import may need a long upload.
+                if !call.has(.administrator) { closeIfSlow(reply, of: account, within: Self.slowClientTime) }
+                start()
+            }
+        }
+    }
+
+    private func closeIfSlow(_ reply: HTTPReply, of user: String, within time: Duration) {
+        let step = Self.slowClientTime / 10
+        context.loop.schedule(after: step) { [self, weak reply] in
+            guard let reply, reply.isConnected else { return }
+            let left = reply.awaitsClient && largeRequests.count > 0 ? time - step : time
+            if left > .zero { return closeIfSlow(reply, of: user, within: left) }
+            context.logger.warning("closed a slow management request, because others wait", ["user": user])
+            reply.closeConnection(reason: "too slow")
+        }
     }
 }
