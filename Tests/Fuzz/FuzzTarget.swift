@@ -32,7 +32,7 @@ struct FuzzTarget: Sendable {
         kafkaRequest, kafkaResponse, kafkaSession, login, forwardedRequest, consumerProtocol, frameStream,
         recordBatch, compressedRecords, cleanedBatches, peerFrame, peerHandshake, voteFile, identity, memberships,
         segmentIndex, offsetIndex, snapshotFile, logRecovery, brokerCommand, brokerLog, brokerSnapshot,
-        httpRequest,
+        httpRequest, httpBody,
         httpResponse, adminRequest, json, configuration, peerAuthentication, amqpFrames, amqpTable, amqpMethod,
         amqpSession, queueSession, rocketMQFrame, rocketMQHeader, rocketMQSession, planted,
     ]

@@ -24,6 +24,36 @@ extension FuzzTarget {
             require(problem != nil || request.method != "POST", "no change is served without the token")
         })
 
+    /// Input: the size of the pieces in which the bytes arrive, then the bytes after the head.
+    static let httpBody = FuzzTarget(
+        "http-body", "chunked bodies at the management port; the result does not depend on how they arrive",
+        seeds: {
+            [
+                "\02\r\n{}\r\n0\r\n\r\nGET", "\u{3}A;x=y\r\n0123456789\r\n1\r\n.\r\n0\r\nTrailer: 1\r\n\r\n",
+                "\u{1}1\r\n.\r\n7fffffffffffffff\r\n", "\01\r\n{}\r\n",
+            ].map { ByteSlice(utf8: $0) }
+        },
+        run: { input in
+            let head = Array("PUT / HTTP/1.1\r\nTransfer-Encoding: chunked".utf8)
+            let (request, limit) = (try HTTPRequest(head: head[...], isExtended: true), 500)
+            var choices = ByteReader(input)
+            let results = [choices.choice() + 1, Int.max].map { size in
+                accepted { () -> [[UInt8]] in
+                    var (reader, rest, buffer) = (HTTPBodyReader(request, limit: limit), choices, [UInt8]())
+                    while rest.remaining > 0 {
+                        buffer += rest.part(size).array
+                        if let body = try reader.read(from: &buffer) {
+                            require(body.count <= limit, "the body keeps its limit")
+                            return [body.array, buffer + rest.part(.max).array]
+                        }
+                        require(buffer.count < 1024, "at most one line is buffered")
+                    }
+                    return []
+                }
+            }
+            require(results[0] == results[1], "pieces give the same body and the same rest")
+        })
+
     static let httpResponse = FuzzTarget(
         "http-response", "responses as the command-line tools read them",
         seeds: {
