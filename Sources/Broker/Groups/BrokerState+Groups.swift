@@ -46,4 +46,5 @@ extension Broker {
 
     /// Names of all consumer groups, not sorted. This is much faster than `allGroups`, but a name may appear twice.
     package var groupNames: [String] { state.groups.elements.map { $0.name } + state.offsets.elements.map { $0.name } }
+    package func groupsWithOffsets(limit: Int) -> [String] { state.offsets.elements.prefix(limit).map { $0.name } }
 }

@@ -1,8 +1,8 @@
 // The list of consumer groups, and one group.
 
 import { deleteGroup, redriveGroup, resetOffsets } from "./actions.js";
-import { poll } from "./api.js";
-import { bar, chart, history } from "./chart.js";
+import { get, poll, watch } from "./api.js";
+import { bar, chart, growth, history } from "./chart.js";
 import { h } from "./dom.js";
 import { age, brief, count, plural, printable, rate, roughly } from "./format.js";
 import {
@@ -122,6 +122,13 @@ function summary(group) {
   const rates = ratesOf(group, group);
   const lag = history(`lag of ${group.name}`);
   lag.add(group.time, group.lag);
+  const load = () => get("history/named", { kind: "group", name: group.name });
+  const all = watch(`history of group ${group.name}`, "", load, false).data?.nodes.find((list) => list.length) ?? [];
+  lag.begin(all.map(([time, , , value]) => ({ time, value })));
+  // Another number of partitions, or a reset of offsets, is no traffic.
+  const samples = all.filter((sample) => sample[4] === all.at(-1)[4]);
+  [rates.written, rates.read]
+    .forEach((series, index) => series.begin(growth([samples], 1 + index).filter(({ value }) => value >= 0)));
   const [outlook, tone] = outlookOf(group, group);
   const { read, written } = rates;
   const basis = tone !== "ok" && read.mean > 0

@@ -1,8 +1,8 @@
 // The list of topics, and one topic.
 
 import { changeSetting, createTopic, deleteTopic, growTopic, sendMessage } from "./actions.js";
-import { poll } from "./api.js";
-import { bar, chart } from "./chart.js";
+import { get, poll, watch } from "./api.js";
+import { bar, chart, growth } from "./chart.js";
 import { h } from "./dom.js";
 import { byteRate, bytes, count, duration, plural, rate } from "./format.js";
 import { groupColumns } from "./groups.js";
@@ -75,6 +75,10 @@ export function topicView() {
 }
 
 function traffic(topic) {
+  const load = () => get("history/named", { kind: "topic", name: topic.name });
+  const lists = watch(`history of topic ${topic.id}`, "", load, false).data?.nodes ?? [];
+  ["messagesIn", "messagesOut", "bytesIn", "bytesOut"]
+    .forEach((name, index) => rateOf(topic, topic, name).begin(growth(lists, 1 + index)));
   const both = (title, what, format) => chart({
     title, format, look: "large", showsGaps: true,
     lines: [{ label: "In", series: rateOf(topic, topic, `${what}In`), tone: "blue" },
@@ -82,7 +86,7 @@ function traffic(topic) {
   });
   return [
     h("div.columns", both("Messages a second", "messages", rate), both("Bytes a second, as stored", "bytes", byteRate)),
-    h("p.muted", "Out counts what all consumers fetch. Charts begin when you open the topic, and keep five minutes."),
+    h("p.muted", "Out counts what all consumers fetch. Charts keep five minutes."),
   ];
 }
 

@@ -94,6 +94,8 @@ struct AdminRoute: Sendable {
         "/exchange/route": AdminRoute(.get, .leader, isScan: true) { $0.incidents.route },
         "/history": AdminRoute(.get, .allNodes) { $0.incidents.history },
         "/samples": AdminRoute(.get, .peer) { $0.incidents.reportSamples },
+        "/history/named": AdminRoute(.get, .allNodes) { $0.incidents.named.gather },
+        "/samples/named": AdminRoute(.get, .peer) { $0.incidents.named.report },
         "/queue/history": AdminRoute(.get, .preferLeader) { $0.incidents.queueHistory },
         "/muted": AdminRoute(.get, .leader) { $0.incidents.listMuted },
         "/mute": AdminRoute(.post, .leaderThenApply) { $0.incidents.mute },
@@ -165,7 +167,7 @@ struct AdminResources {
         messages = MessageResource(context)
         outcomes = OutcomeResource(context)
         queues = QueueResource(context)
-        incidents = IncidentResource(context)
+        incidents = IncidentResource(context, lags)
         exchanges = ExchangeResource(context)
         virtualHosts = VirtualHostResource(context)
         accessKeys = AccessKeyResource(context)

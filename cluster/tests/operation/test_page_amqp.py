@@ -2,6 +2,7 @@
 
 import re
 
+import confluent_kafka
 import pytest
 
 from amqp_client import Client, Consumer, bodies
@@ -27,6 +28,12 @@ def cluster():
             client.channel.queue_declare("sampled")
             client.publish("sampled", b"1")
             client.drain("sampled")
+        api = Api(cluster.leader(), admin_token(cluster))
+        api("/topic/create", name="charted", partitions=1)
+        api("/message/send", topic="charted", value="1")
+        reader = confluent_kafka.Consumer({"bootstrap.servers": cluster.leader().bootstrap, "group.id": "charted"})
+        reader.commit(offsets=[confluent_kafka.TopicPartition("charted", 0, 0)], asynchronous=False)
+        reader.close()
         yield cluster
     finally:
         cluster.delete()
@@ -131,7 +138,12 @@ def test_charts_begin_with_the_last_minutes(cluster, tab):
     api = Api(follower(cluster))
     samples = api.until(lambda answer: len(answer["samples"]) > 2, "/queue/history", name="sampled")["samples"]
     assert samples[-1][1:4] == [0, 1, 1] and len(api("/history")["nodes"]) == 3
-    for view, name in (("overview", "messagesIn"), ("queue?name=sampled", 'queue ["/","sampled"] published')):
+    for kind in ("topic", "group"):
+        lists = api.until(lambda answer: len(max(answer["nodes"])) > 2, "/history/named", kind=kind, name="charted")
+        assert max(lists["nodes"])[-1][1:3] == [1, 0]
+    topic = api("/topic", name="charted")["id"]
+    for view, name in (("overview", "messagesIn"), ("queue?name=sampled", 'queue ["/","sampled"] published'),
+                       ("topic?name=charted", f"topic {topic} bytesIn"), ("group?name=charted", "lag of charted")):
         tab.page.goto("about:blank")
         tab.open(follower(cluster), view)
         has_old_point = """async (name) =>

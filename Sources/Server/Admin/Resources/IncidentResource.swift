@@ -14,11 +14,12 @@ final class IncidentResource: AdminHandler {
     private static let maximumQueues = 1_000
 
     let context: AdminContext
+    let named: HistoryResource
     /// This node's recent counters, as `openapi/incidents.json` describes them.
     private var samples: [[JSONValue]] = []
 
-    init(_ context: AdminContext) {
-        self.context = context
+    init(_ context: AdminContext, _ lags: GroupLagReader) {
+        (self.context, named) = (context, HistoryResource(context, lags))
         scheduleSample()
     }
 
@@ -35,6 +36,7 @@ final class IncidentResource: AdminHandler {
         let waited = commits.sum.converted(from: .nanoseconds, to: .microseconds)
         samples = samples.suffix(Self.maximumSamples - 1)
         samples.append([time.jsonValue] + counts + [commits.count.jsonValue, waited.jsonValue])
+        named.sample(time: time, keeping: Self.maximumSamples)
         scheduleSample()
     }
 

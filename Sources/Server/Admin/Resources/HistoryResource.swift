@@ -1,0 +1,65 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastSystemIO
+
+/// The last minutes of topics and groups, with which their charts begin. The limits keep the memory below 10 MiB.
+final class HistoryResource: AdminHandler {
+    private static let maximumNames = 1_000
+    /// Maximum number of committed offsets that one round of samples visits.
+    private static let maximumOffsets = 10_000
+    /// Numbers in a sample: its time, and four counters, as `openapi/incidents.json` describes them.
+    private static let columns = 5
+
+    let context: AdminContext
+    private let lags: GroupLagReader
+    /// Samples one after the other, oldest first.
+    private var topics: [UInt32: [Int64]] = [:]
+    private var groups: [String: [Int64]] = [:]
+    private var isSampling = false
+
+    init(_ context: AdminContext, _ lags: GroupLagReader) { (self.context, self.lags) = (context, lags) }
+
+    /// Adds a sample to each series, and keeps `count` of them. Only the leader samples groups.
+    func sample(time: Int64, keeping count: Int) {
+        if isSampling { return }
+        isSampling = true
+        func extended(_ old: [Int64]?, by values: [Int64]) -> [Int64] {
+            Array((old ?? []).suffix(Self.columns * (count - 1))) + [time] + values
+        }
+        var (newTopics, newGroups, budget) = ([UInt32: [Int64]](), [String: [Int64]](), Self.maximumOffsets)
+        scans.run(Array(broker.topicNumbers.prefix(Self.maximumNames))) { [self] number in
+            let sum = traffic(ofTopic: number)
+            let values = [sum.recordsIn, sum.recordsOut, sum.bytesIn, sum.bytesOut].map { Int64(clamping: $0) }
+            if values.contains(where: { $0 > 0 }) { newTopics[number] = extended(topics[number], by: values) }
+        } then: { [self] in
+            topics = newTopics
+            scans.run(replica.isLeader ? broker.groupsWithOffsets(limit: Self.maximumNames) : []) { [self] name in
+                let offsets = broker.offsets(ofGroup: name)
+                guard offsets.count <= budget else { return }
+                budget -= offsets.count
+                let end = offsets.reduce(0) { $0 &+ (broker.partition($1.key)?.endOffset ?? 0) }
+                let lag = offsets.reduce(0) { $0 &+ (lags.records(behind: $1) ?? 0) }
+                newGroups[name] = extended(groups[name], by: [end, end &- lag, lag, Int64(offsets.count)])
+            } then: { [self] in
+                (groups, isSampling) = (newGroups, false)
+            }
+        }
+    }
+
+    func gather(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (name, kind) = (try parameters.required("name"), try parameters.choice("kind", "topic", "group"))
+        try parameters.finish()
+        context.channel.gather("/samples/named", ["name": name, "kind": kind], from: nodes) { documents in
+            respond((["nodes": documents.compactMap { $0?["samples"] }] as Document).response)
+        }
+    }
+
+    func report(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let (name, kind) = (try parameters.required("name"), try parameters.choice("kind", "topic", "group"))
+        let all = (kind == "group" ? groups[name] : broker.topicNumber(named: name).flatMap { topics[$0] }) ?? []
+        let samples = stride(from: 0, to: all.count, by: Self.columns).map { Array(all[$0..<$0 + Self.columns]) }
+        respond((["samples": samples] as Document).response)
+    }
+}
