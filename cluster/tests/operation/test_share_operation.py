@@ -134,6 +134,8 @@ def test_a_stopped_group_is_reset_to_a_time_and_deleted(cluster, api, client, to
     for age in (3000, 2000, 1000):
         produce(cluster, name, 1, timestamp=now - age)
     client.commit(name, name, 0, 0).ok()
+    # This waits until a new leader knows the members. Before that, it refuses a reset.
+    client.members(name)
     old = client.pop(name, name).messages()[0]
     group(api, "reset-offsets", name, "--topic", name, "--to", f"@{now - 1500}")
     assert client.ack(old, name).code == remoting.NO_MESSAGE
@@ -160,7 +162,9 @@ def test_a_group_that_stalls_or_misses_messages_raises_alarms(cluster, api, topi
         settings={"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "600000"})
     while held < 250_000:
         members.append(ShareMember(cluster.leader().kafka_port, name, name, f"member-{len(members)}"))
-        held = members[-1].share_fetch(count=16_000, wait_ms=20_000).acquired[-1][1] + 1
+        fetched = members[-1].share_fetch(count=16_000, wait_ms=20_000)
+        assert fetched.acquired, (held, fetched)
+        held = fetched.acquired[-1][1] + 1
     members[0].acknowledge((0, 0, [REJECT]))
     for code in ("group-at-limit", "group-dead-letters-blocked"):
         wait_for_alarm(api, code)
