@@ -35,13 +35,16 @@ final class HistoryResource: AdminHandler {
             if values.contains(where: { $0 > 0 }) { newTopics[number] = extended(topics[number], by: values) }
         } then: { [self] in
             topics = newTopics
-            scans.run(replica.isLeader ? broker.groupsWithOffsets(limit: Self.maximumNames) : []) { [self] name in
-                let offsets = broker.offsets(ofGroup: name)
-                guard offsets.count <= budget else { return }
-                budget -= offsets.count
-                let end = offsets.reduce(0) { $0 &+ (broker.partition($1.key)?.endOffset ?? 0) }
-                let lag = offsets.reduce(0) { $0 &+ (lags.records(behind: $1) ?? 0) }
-                newGroups[name] = extended(groups[name], by: [end, end &- lag, lag, Int64(offsets.count)])
+            let shared = Set(broker.subscriptions.all.prefix(Self.maximumNames).map(\.group))
+            let names = replica.isLeader ? shared.union(broker.groupsWithOffsets(limit: Self.maximumNames)) : []
+            scans.run(names.sorted().prefix(Self.maximumNames)) { [self] name in
+                guard broker.offsets(ofGroup: name).count <= budget, case let own = positions(ofGroup: name),
+                    own.count <= budget
+                else { return }
+                budget -= own.count
+                let lag = lags.lag(of: own, withAge: false)
+                let values = [lag.end, lag.end &- lag.records, lag.records, Int64(own.count)]
+                newGroups[name] = extended(groups[name], by: values)
             } then: { [self] in
                 (groups, isSampling) = (newGroups, false)
             }
