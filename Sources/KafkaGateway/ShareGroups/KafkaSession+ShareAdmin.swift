@@ -89,12 +89,12 @@ extension KafkaSession {
             let subscription = number.flatMap { broker.subscriptions.find(group: query.groupId, topic: $0) }
             return NamedShareTopic(name: topic.name, topicId: id(number), partitions: topic.partitions.map { index in
                 guard let subscription, index >= 0,
-                    let log = broker.partition(PartitionKey(topic: subscription.topic, partition: UInt32(index)))
+                    let state = broker.partition(PartitionKey(topic: subscription.topic, partition: UInt32(index)))
                 else { return SharePartitionOffset(index: index, errorCode: refusal ?? .none) }
                 let position = subscription[UInt32(index)]
-                let waiting = max(log.endOffset - max(position.next, log.logStartOffset), 0)
+                let waiting = max(state.endOffset - max(position.next, state.logStartOffset), 0)
                 return SharePartitionOffset(
-                    index: index, startOffset: max(position.firstUnsettled, log.logStartOffset),
+                    index: index, startOffset: max(position.firstUnsettled, state.logStartOffset),
                     leaderEpoch: gateway.leaderEpoch, lag: waiting + Int64(position.attempts.messageCount))
             })
         }

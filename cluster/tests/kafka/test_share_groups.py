@@ -108,7 +108,7 @@ def test_rejected_and_often_released_records_become_dead_letters(cluster, topic,
 
 
 def test_records_return_when_the_lock_expires_or_the_consumer_closes(cluster, topic, group):
-    jobs = group(cluster, topic(), record_lock_duration_ms=1000)
+    jobs = group(cluster, topic(), record_lock_duration_ms=300)
     jobs.write(b"job")
     slow = jobs.consumer(EXPLICIT)
     take(slow)
@@ -156,6 +156,7 @@ def test_the_isolation_level_decides_about_aborted_records(cluster, topic, group
     wait_until(lambda: not consumer.poll(0.05) and jobs.offsets() == [(4, 0)], SECONDS, "the markers to be passed")
 
 
+@pytest.mark.slow
 def test_gaps_of_compaction_are_settled(new_cluster, group):
     cluster = new_cluster(nodes=1, serve_options=QUICK)
     create(AdminClient({"bootstrap.servers": cluster.bootstrap}), "table", config=EAGER)
@@ -194,6 +195,7 @@ def test_counts_and_acknowledgements_survive_a_change_of_leader(cluster, topic, 
     leader.start()
 
 
+@pytest.mark.slow
 def test_a_consumer_logs_in_and_needs_rights_on_group_and_topic(new_cluster, group, scratch):
     make_certificates(scratch)
     cluster = new_cluster(nodes=1, serve_options=(

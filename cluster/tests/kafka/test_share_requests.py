@@ -7,8 +7,8 @@ import pytest
 
 from clusters import follower, metric
 from nodes import wait_until
-from share_wire import (ACCEPT, ALTER_OFFSETS, DELETE_GROUPS, DELETE_OFFSETS, DESCRIBE, FETCH, GAP, HEARTBEAT,
-                        LIST_GROUPS, RELEASE, RENEW, Refused, ShareMember)
+from share_wire import (ACCEPT, ACKNOWLEDGE, ALTER_OFFSETS, DELETE_GROUPS, DELETE_OFFSETS, DESCRIBE, FETCH, GAP,
+                        HEARTBEAT, LIST_GROUPS, RELEASE, RENEW, Refused, ShareMember, decode, encode)
 from test_quotas import alter
 from wire import NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION, batch, string
 
@@ -90,6 +90,22 @@ def test_wrong_requests_change_nothing(member):
     assert refusal(a.configure, isolation_level="none") == INVALID_CONFIG
     assert refusal(a.configure, session_timeout_ms=100) == INVALID_CONFIG
     assert a.offsets()[0] == (0, 10)
+
+
+def test_a_burst_of_costly_acknowledgements_is_answered_in_order(member):
+    a = member()
+    a.produce(a.topic, 0, batch([b""] * 7990))
+    wait_until(lambda: a.share_fetch(count=8000).acquired[-1][1] == 7999, SECONDS, "all records")
+    sent = a.correlation
+    key, version, request, response = ACKNOWLEDGE
+    parts = [[(a.topic_id, [(0, [(first, first + 999, [ACCEPT, RELEASE] * 500)])])] for first in range(0, 8000, 1000)]
+    a.send(b"".join(a.frame(key, version, b"\0" + encode(request, (a.group, a.name, epoch, False, part)))
+                    for epoch, part in enumerate(parts, a.epoch)))
+    for number in range(1, 9):
+        a.correlation = sent + number
+        [(_, [(_, error, _, _)])] = decode(("B", *response), a.receive())[5]
+        assert error == 0
+    assert a.offsets()[0] == (1, 4000)
 
 
 def test_a_follower_names_the_leader(cluster, member):
