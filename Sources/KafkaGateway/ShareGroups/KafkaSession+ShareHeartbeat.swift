@@ -26,7 +26,8 @@ extension KafkaSession {
         if gateway.mayFetch?(number, "") == false || rights.mustRefuse(.read, .topic, name) {
             return ApiError(unauthorized: .topicAuthorizationFailed)
         }
-        return gateway.broker.isQueue(topic: number) == true ? ApiError(.topicIsQueue) : nil
+        guard gateway.broker.isQueue(topic: number) == true else { return nil }
+        return ApiError(.policyViolation, "a share group cannot read a queue; use an AMQP consumer")
     }
 
     /// The manager of the subscriptions, for a request to the coordinator.

@@ -17,7 +17,7 @@ from nodes import REPOSITORY, wait_until
 from share_wire import ShareMember
 from test_compaction import EAGER, QUICK, latest, overwritten, produce_as_one_batch, read
 from test_topic_settings import create
-from wire import batch, batches
+from wire import batch
 
 SECONDS = 30
 EXPLICIT = {"share.acknowledgement.mode": "explicit"}
@@ -164,9 +164,7 @@ def test_gaps_of_compaction_are_settled(new_cluster, group):
     for step, codec in enumerate(CODECS, 1):
         pairs += (part := overwritten(2)[::step])
         produce_as_one_batch(cluster.bootstrap, "table", part, codec)
-    with jobs.at_leader() as member:
-        wait_until(lambda: sum(count for _, _, count in batches(member.fetch("table", 0, 0)[2])) == 50, SECONDS,
-                   "the compaction")
+    wait_until(lambda: read(cluster.bootstrap, "table") == latest(pairs), SECONDS, "the compaction")
     consumer = jobs.consumer()
     assert [(record.offset(), record.key(), record.value()) for record in take(consumer, 50)] == latest(pairs)
     wait_until(lambda: not consumer.poll(0.05) and jobs.offsets() == [(len(pairs), 0)], SECONDS, "the gaps")
