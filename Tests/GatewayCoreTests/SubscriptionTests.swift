@@ -146,7 +146,9 @@ struct SubscriptionTests {
         for (name, value, isValid) in cases {
             #expect((ConfigCatalog.ofSubscriptions.refusal(of: name, value: value) == nil) == isValid, "\(value)")
         }
-        let names = ["a b", "a/b", "a_b", String(repeating: "é", count: 127)].map(Subscription.deadLetterTopic)
-        #expect(Set(names).count == 4 && names.allSatisfy { TopicName.invalidReason(of: $0) == nil })
+        let groups = ["a_b", "a.b", "a%b", "%a%b", "a b", "a/b", String(repeating: "é", count: 127)]
+        let names = groups.map(Subscription.deadLetterTopic)
+        #expect(names.prefix(3).map(Subscription.group(ofDeadLetterTopic:)) == ["a_b", "a.b", "a%b"])
+        #expect(Set(names).count == 7 && names.allSatisfy { TopicName.invalidReason(of: $0) == nil })
     }
 }

@@ -45,16 +45,27 @@ package struct Subscription: Equatable, Sendable {
         return slot
     }
 
-    /// Name of the topic with the group's dead letters: `.DLQ.<group>`, with '.' for each '%'. If that is no valid
-    /// name, illegal characters become '_', and a hash of the group's name follows.
+    private static let deadLetterPrefix = ".DLQ."
+
+    /// Name of the topic with the group's dead letters: `.DLQ.<group>`, with '.' for each '%' as in RocketMQ's topics.
+    /// A name that has dots itself follows `.DLQ..`, so that `a.b` and `a%b` do not share a topic. In a name that no
+    /// topic can have, illegal characters become '_', and a hash follows.
     package static func deadLetterTopic(ofGroup group: String) -> String {
-        let bytes = (".DLQ." + group).utf8.map { $0 == UInt8(ascii: "%") ? UInt8(ascii: ".") : $0 }
-        let name = String(decoding: bytes, as: UTF8.self)
-        if TopicName.invalidReason(of: name) == nil { return name }
+        let hasDots = group.utf8.contains(UInt8(ascii: "."))
+        let name = deadLetterPrefix + (hasDots ? "." + group : String(group.map { $0 == "%" ? "." : $0 }))
+        if TopicName.invalidReason(of: name) == nil, Self.group(ofDeadLetterTopic: name) == group { return name }
         var digest = StateDigest()
         digest.add(ByteSlice(utf8: group))
-        let legal = bytes.prefix(200).map { TopicName.isLegal($0) ? $0 : UInt8(ascii: "_") }
-        return String(decoding: legal, as: UTF8.self) + "-" + String(digest.value, radix: 16)
+        let legal = group.utf8.prefix(200).map { TopicName.isLegal($0) ? $0 : UInt8(ascii: "_") }
+        return "\(deadLetterPrefix).\(String(decoding: legal, as: UTF8.self)).\(String(digest.value, radix: 16))"
+    }
+
+    /// The group whose access rules apply to a dead-letter topic; nil for other topics.
+    package static func group(ofDeadLetterTopic name: String) -> String? {
+        guard name.utf8.starts(with: deadLetterPrefix.utf8) else { return nil }
+        let rest = name.dropFirst(deadLetterPrefix.count)
+        if rest.first == ".", rest.dropFirst().contains(".") { return String(rest.dropFirst()) }
+        return String(rest.map { $0 == "." ? "%" : $0 })
     }
 }
 

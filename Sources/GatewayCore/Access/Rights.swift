@@ -65,7 +65,8 @@ package final class Rights {
     }
 
     func owner(ofTopic name: String) -> AclResource? {
-        hub.gateways.lazy.compactMap { $0.owner(ofTopic: name) }.first
+        if let group = Subscription.group(ofDeadLetterTopic: name) { return AclResource(type: .group, name: group) }
+        return hub.gateways.lazy.compactMap { $0.owner(ofTopic: name) }.first
     }
 
     /// The right on `owner` that stands for `operation` on one of its topics. Such a topic has copies of other topics'

@@ -6,7 +6,7 @@ import HoldfastRecords
 /// Runs all subscriptions while this node leads. It checks no rights and no quotas.
 ///
 /// Each reply waits for its log entry or for a read barrier. Only that to a take without messages does not.
-/// `Queues.docc/Subscriptions.md` explains the design.
+/// `Handbook/Change/Subscriptions.md` explains the design.
 package final class SubscriptionManager {
     private static let sweepInterval = Duration.milliseconds(100)
     /// Number of subscriptions and partitions that one call of `sweep` visits.

@@ -14,10 +14,11 @@ from commands import holdfast
 from keys import admin_token, key_file
 from nodes import REPOSITORY, wait_until
 from remoting import Connection
+from share_wire import ACCEPT, ShareMember
 from test_backup import begin, ports, read, transactional, write
 from wire import create_topic
 
-LEVELS = (1, 2, 3, 4, 5, 6, 7, 8)
+LEVELS = (1, 2, 3, 4, 5, 6, 7, 8, 9)
 # Nothing may expire, however old the files become.
 SERVE = (*SMALL["serve_options"], "--offset-retention-minutes", "52560000", "--authorization", "true",
          "--super-users", "User:ANONYMOUS", "--amqp-login", "false", "--rocketmq-login", "false")
@@ -50,6 +51,27 @@ def add_state(cluster, name, level):
         add_shared_message(cluster, name)
     if level >= 8:
         add_virtual_host(cluster, name)
+    if level >= 9:
+        add_subscription(cluster, name)
+
+
+def add_subscription(cluster, name):
+    """Leaves three records: 0 was delivered once, 1 is acknowledged, and 2 was never delivered."""
+    topic = f"shared-{name}"
+    ask(cluster, "topic", "create", topic, "--partitions", 1)
+    ask(cluster, "topic", "configure", topic, "retention.ms=-1")
+    holdfast(cluster, "produce", "--topic", topic, "--bootstrap", cluster.bootstrap, given="0\n1\n2\n")
+    with ShareMember(cluster.leader().kafka_port, topic, topic) as member:
+        member.configure(auto_offset_reset="earliest")
+        member.share_fetch(count=2)
+        assert member.acknowledge((1, 1, [ACCEPT])) == 0
+
+
+def check_subscription(cluster, name):
+    with ShareMember(cluster.leader().kafka_port, f"shared-{name}", f"shared-{name}") as member:
+        taken = []
+        wait_until(lambda: taken.extend(member.share_fetch().acquired) or len(taken) >= 2, 30, "two records")
+        assert taken == [(0, 0, 2), (2, 2, 1)]
 
 
 def add_virtual_host(cluster, name):
@@ -221,6 +243,8 @@ def test_released_files_are_read(new_cluster, scratch, level, source):
             assert bodies(client.drain("right")) == [b"own", b"early", b"own", b"late"]
     for name in ("early", "late") if level >= 8 else ():
         check_virtual_host(cluster, name)
+    for name in ("early", "late") if level >= 9 else ():
+        check_subscription(cluster, name)
     if level == 1:
         quota = ("quota", "set", "--user", "ann", "producer_byte_rate=1000", "--bootstrap", cluster.bootstrap)
         assert "needs cluster level 2" in holdfast(cluster, *quota, code=1)
