@@ -6,7 +6,7 @@ import HoldfastRecords
 /// Runs all subscriptions while this node leads. It checks no rights and no quotas.
 ///
 /// Each reply waits for its log entry or for a read barrier. Only that to a take without messages does not.
-/// `Queues.docc/Subscriptions.md` explains the design.
+/// `Handbook/Change/Subscriptions.md` explains the design.
 package final class SubscriptionManager {
     private static let sweepInterval = Duration.milliseconds(100)
     /// Number of subscriptions and partitions that one call of `sweep` visits.
@@ -19,6 +19,7 @@ package final class SubscriptionManager {
     let agenda: SubscriptionAgenda
     let ledger: AttemptLedger
     let starter: SubscriptionStarter
+    package private(set) var alarms = SubscriptionAlarms()
     private let cache: BatchCache
     private let dispatcher: TakeDispatcher
     private let deadLetters: SubscriptionDeadLetters
@@ -198,9 +199,11 @@ package final class SubscriptionManager {
             if let stored {
                 agenda.rotation.append(owner)
                 revisit(owner, stored)
+                alarms.update(owner, limit: ledger.partitionLimit, now: context.now)
             } else {
                 ended += [owner.arrivals, owner.waiters, owner.unmatched].joined().map(\.take)
                 agenda.unload(owner)
+                alarms.remove(owner.id)
             }
             visited += 1 + (stored?.positions.count ?? 16)
             if visited >= Self.sweepSize { break }

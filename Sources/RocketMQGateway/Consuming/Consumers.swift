@@ -9,6 +9,7 @@ final class Consumers {
 
     let clients: ClientRegistry
     let pulls: Pulls
+    let pops: Pops
     let offsets: OffsetRequests
     let reader: RecordReader
     let committer: OffsetCommitter
@@ -30,6 +31,7 @@ final class Consumers {
         committer = OffsetCommitter(gateway)
         rewinds = Rewinds(gateway, committer)
         pulls = Pulls(gateway, reader, committer, rewinds)
+        pops = Pops(gateway)
         offsets = OffsetRequests(gateway, reader, committer)
         keeper = OffsetKeeper(hub, settings)
         members = MemberDirectory(hub, settings) { [unowned gateway] conflict, text in
@@ -55,15 +57,14 @@ final class Consumers {
 
     /// Handles the request with which Java checks a filter at its start (46).
     func checkFilter(_ request: Request) throws(RocketMQError) {
-        guard try CheckClientRequest(body: request.command.body).subscription.filtersByTag else {
-            throw .unsupportedFilter
-        }
+        _ = try CheckClientRequest(body: request.command.body).subscription.parseFilter().get()
         request.respond()
     }
 
     func onEnd(_ session: RocketMQSession) {
         clients.onEnd(session)
         pulls.onEnd(session)
+        pops.onEnd(session)
         rewinds.forget(session)
     }
 

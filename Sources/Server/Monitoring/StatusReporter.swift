@@ -97,7 +97,7 @@ final class StatusReporter: AdminHandler {
             "snapshot": status.snapshotIndex, "lastTerm": replica.log.lastTerm, "voters": status.voters,
             "learners": status.learners, "configuration": status.configurationIndex, "member": status.isMember,
             "inTouch": replica.membership.activeVoterCount, "followers": followersDocument, "topics": topics,
-            "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": broker.groupCount,
+            "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": groupCount,
             "queues": queuesDocument(queues), "waiting": waitingDocument, "spool": context.spool?.document,
         ]
         return identity + nodeDocument + rest
@@ -114,24 +114,23 @@ final class StatusReporter: AdminHandler {
 
     /// Calls `completion` with one row for each of the first `maximumRows` groups in name order.
     private func listGroups(_ completion: @escaping ([Document]) -> Void) {
-        guard broker.groupCount > 0 || hub.gateways.contains(where: { !$0.groupsWithUnloggedMembers.isEmpty }) else {
+        guard groupCount > 0 || hub.gateways.contains(where: { !$0.groupsWithUnloggedMembers.isEmpty }) else {
             return completion([])
         }
         lags.sortGroupNames { [self] names in
             let groups = names.prefix(Self.maximumRows).compactMap(group(named:))
-            let offsets = groups.map { broker.offsets(ofGroup: $0.name) }
-            let allOffsets = offsets.indices.lazy.flatMap { group in offsets[group].lazy.map { (group, $0) } }
-            var sums = [Int64](repeating: 0, count: groups.count)
-            scans.run(allOffsets) { [self] group, offset in
-                sums[group] += lags.records(behind: offset) ?? 0
+            var sums = [(partitions: Int, lag: GroupLag)](repeating: (0, GroupLag()), count: groups.count)
+            scanPositions(ofGroups: groups.map(\.name)) { [self] group, position in
+                sums[group].partitions += 1
+                if let lag = lags.lag(of: position, withAge: false) { sums[group].lag = sums[group].lag + lag }
             } then: {
                 completion(groups.enumerated().map { index, group in
                     let generation = group.stored.map { $0.membership?.epoch ?? $0.generation.number } ?? 0
                     let row: Document = [
                         "name": group.name.abbreviated, "generation": generation, "members": group.memberCount,
-                        "partitions": offsets[index].count, "lag": sums[index],
+                        "partitions": sums[index].partitions, "lag": sums[index].lag.records,
                     ]
-                    return row + group.failures
+                    return row + group.failures(retrying: sums[index].lag.shared?.retrying ?? 0)
                 })
             }
         }
