@@ -80,6 +80,10 @@ package final class QueueManager: QueueService {
         return writer.hasCapacity(in: queue, for: count, bytes: 1)
     }
 
+    package func prepareRetention(at key: PartitionKey, before offset: Int64) -> Int64 {
+        subscriptions.prepareRetention(at: key, before: offset)
+    }
+
     package func tick() {
         scheduler.tick()
         log.tick()

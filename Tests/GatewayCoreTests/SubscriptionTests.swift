@@ -12,7 +12,7 @@ struct SubscriptionTests {
     private let nodes: ProxyCluster
 
     init() throws {
-        nodes = try ProxyCluster()
+        nodes = try ProxyCluster { $0.tasks.retentionCheckMilliseconds = 100 }
         nodes.append("a", "b", "c", at: try nodes.follower())
         try nodes.result("c")
     }
@@ -105,6 +105,23 @@ struct SubscriptionTests {
         try run(.topics(.delete(deadLetterTopic)))
         nodes.cluster.run(milliseconds: 1_500)
         #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 1 && stored[0].attempts[1] == nil)
+    }
+
+    @Test func retentionWaitsUntilARedrivenMessageIsADeadLetterAgain() throws {
+        #expect(try take(1) == "a1 b1 c1" && settle(0, 1) && settle(1, 1))
+        try result { try manager.redeliver([1], group: "g", at: nodes.key, $0) }.get()
+        #expect(try take(2) == "b1")
+        try changeLeader()
+        _ = try result { try hub.topics.configure("t", [.init(name: "retention.ms", value: "1")], completion: $0) }
+        nodes.cluster.run(milliseconds: 4_000)
+        #expect(try hub.broker.partition(nodes.key)?.logStartOffset == 3)
+        #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 1 && manager.counts(of: stored).deleted == 1)
+    }
+
+    @Test func aGroupBeginsAtItsCommittedOffsets() throws {
+        try set("share.auto.offset.reset", "latest")
+        try run(.offsets(.commit(group: "g", offsets: [.init(key: nodes.key, offset: 2, metadata: "")])))
+        #expect(try take(1) == "c1")
     }
 
     @Test func noMessageOvertakesInAnOrderedGroup() throws {

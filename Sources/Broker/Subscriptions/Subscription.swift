@@ -17,6 +17,8 @@ package struct Subscription: Equatable, Sendable {
         /// First offset that was never delivered.
         package internal(set) var next: Int64 = 0
         package internal(set) var attempts = AttemptTable()
+        /// Offset after the last message that has had an attempt with the count 0, as a redrive logs it.
+        package internal(set) var redrivenEnd: Int64 = 0
 
         /// Offset below which all messages are settled. Kafka calls it the share-partition start offset.
         package var firstUnsettled: Int64 { attempts.ranges.first?.offsets.lowerBound ?? next }
@@ -71,12 +73,12 @@ package struct Subscription: Equatable, Sendable {
 
 extension Subscription.Position: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(partition, next)
+        writer.write(partition, next, redrivenEnd)
         attempts.encode(into: &writer, hasTokens: true)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        (partition, next) = (try reader.read(), try reader.read())
+        (partition, next, redrivenEnd) = (try reader.read(), try reader.read(), try reader.read())
         attempts = try AttemptTable(from: &reader, hasTokens: true)
         if next < attempts.ranges.last?.offsets.upperBound ?? 0 { throw .badValue("next offset", next) }
     }

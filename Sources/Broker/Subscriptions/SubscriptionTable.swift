@@ -10,6 +10,8 @@ package struct SubscriptionTable: Sendable {
     /// Ids by group and topic.
     private var idsOfGroup: [String: [UInt32: UInt64]] = [:]
     private var idsOfTopic: [UInt32: Set<UInt64>] = [:]
+    /// Ids of the subscriptions that have had a redrive, by topic.
+    private var redrivenIDs: [UInt32: Set<UInt64>] = [:]
 
     init() {}
 
@@ -27,6 +29,7 @@ package struct SubscriptionTable: Sendable {
     }
 
     package var groupCount: Int { idsOfGroup.count }
+    package func redriven(inTopic topic: UInt32) -> Set<UInt64> { redrivenIDs[topic] ?? [] }
 
     private func slot(of id: UInt64) -> ChunkedArray<Subscription>.Index? {
         let slot = all.lowerBound { $0.id < id }
@@ -40,6 +43,7 @@ package struct SubscriptionTable: Sendable {
         all.insert(new, at: all.endIndex)
         idsOfGroup[new.group, default: [:]][new.topic] = new.id
         idsOfTopic[new.topic, default: []].insert(new.id)
+        if new.positions.contains(where: { $0.redrivenEnd > 0 }) { redrivenIDs[new.topic, default: []].insert(new.id) }
         positionCount += new.positions.count
         for position in new.positions { unsettledCount &+= position.attempts.messageCount }
     }
@@ -51,11 +55,13 @@ package struct SubscriptionTable: Sendable {
         idsOfGroup[old.group]?[old.topic] = nil
         if idsOfGroup[old.group]?.isEmpty == true { idsOfGroup[old.group] = nil }
         idsOfTopic[old.topic]?.remove(id)
+        redrivenIDs[old.topic]?.remove(id)
         positionCount -= old.positions.count
         for position in old.positions { unsettledCount &-= position.attempts.messageCount }
     }
 
     mutating func remove(topic: UInt32) {
+        redrivenIDs[topic] = nil
         let newestFirst = idsOfTopic.removeValue(forKey: topic)?.sorted(by: >) ?? []
         for id in newestFirst { remove(id) }
     }
@@ -67,6 +73,7 @@ package struct SubscriptionTable: Sendable {
         let index = all[slot].slot(of: step.partition)
         positionCount += all[slot].positions.count
         unsettledCount &+= all[slot].positions[index].apply(step, moved: moved)
+        if all[slot].positions[index].redrivenEnd > 0 { redrivenIDs[all[slot].topic, default: []].insert(all[slot].id) }
     }
 
     // MARK: Snapshots
@@ -90,7 +97,10 @@ extension Subscription.Position {
         // An operator may have dropped a damaged entry. The messages that it passed must not count as settled.
         if next < step.passed.lowerBound { attempts.set(Attempt(next..<step.passed.lowerBound, count: 0)) }
         next = max(next, step.passed.upperBound)
-        for attempt in step.attempts.ranges { attempts.set(attempt.clamped(to: 0..<next)) }
+        for attempt in step.attempts.ranges {
+            attempts.set(attempt.clamped(to: 0..<next))
+            if attempt.count == 0 { redrivenEnd = max(redrivenEnd, attempt.offsets.upperBound) }
+        }
         for range in step.settled.ranges { attempts.remove(range) }
         for offsets in moved {
             for range in offsets.ranges { attempts.remove(range) }

@@ -53,6 +53,9 @@ extension Command {
         let settings = JSONValue.object(changes.map { ($0.name, .text($0.value)) })
         _ = try admin.post("/group/configure", [("name", .string(name)), ("settings", settings)])
         try Output.printAll("configured group '\(shown(group: name))'\n")
+        if changes.contains(where: { $0.name == "share.auto.offset.reset" }) {
+            try Output.printAll("In topics that the group has read before, use 'holdfast group reset-offsets'.\n")
+        }
         return 0
     }
 
@@ -198,6 +201,9 @@ private enum OffsetTarget {
         default:
             guard let number = Int64(text.dropFirst(text.hasPrefix("@") ? 1 : 0)), number >= 0 else {
                 throw .usage("--to '\(text)' is neither earliest, latest, an offset nor @MILLISECONDS")
+            }
+            if text.hasPrefix("@"), 1_000_000_000..<10_000_000_000 ~= number {
+                throw .usage("--to '\(text)' is in 1970; give milliseconds, not seconds")
             }
             self = text.hasPrefix("@") ? .time(number) : .offset(number)
         }

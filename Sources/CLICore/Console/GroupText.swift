@@ -47,6 +47,9 @@ enum GroupText {
         if counts["deadLetterProblem"]?.text != nil {
             text += "ALARM: \(cell("deadPending")) dead letters cannot be stored: \(cell("deadLetterProblem"))\n"
         }
+        if counts["filtered"]?.int ?? 0 > 0 {
+            text += "skipped by a filter, since the last change of leader: \(cell("filtered"))\n"
+        }
         if counts["deleted"]?.int != 0 {
             text += "deleted before their acknowledgement, since the last change of leader: \(cell("deleted"))\n"
         }

@@ -29,8 +29,9 @@ function outlookOf(answer, group, topic) {
   if (!answer.fromLeader) return ["Not known", "neutral"];
   if (lag === 0) return ["Caught up", "ok"];
   if (shared?.atLimit) return ["Gets only retries", "warning"];
-  if (shared?.retrying === lag) return ["Retrying", "blue"];
   if (members === 0 && !shared?.inFlight && !read.mean) return ["No consumers", "neutral"];
+  if (shared?.retrying === lag) return ["Retrying", "blue"];
+  if (shared?.waiting === 0 && !read.mean) return ["Awaits acks", "blue"];
   if ((lagMilliseconds ?? Infinity) < USUAL_DELAY_MILLISECONDS) return ["Keeping up", "ok"];
   const gain = read.mean - written.mean;
   if (gain > 0) return [`Catches up in ${roughly((1000 * lag) / gain)}`, "blue"];
@@ -131,7 +132,7 @@ const SHARED_STATES = [
 ];
 
 function sharedFigures(group) {
-  const { atLimit, deadLetterProblem, deadPending, deleted } = group.shared;
+  const { atLimit, deadLetterProblem, deadPending, deleted, filtered } = group.shared;
   return [
     atLimit && notice("warning", "A partition has too many unacknowledged messages.",
       "It delivers no new ones. Repair the consumers, or lower the delivery limit."),
@@ -140,7 +141,7 @@ function sharedFigures(group) {
     deleted > 0 && notice("warning", `The group has missed ${plural(deleted, "message")} under this leader.`,
       "Retention or an operator has deleted messages before their acknowledgement."),
     figures(...SHARED_STATES.map(([field, title]) => [title, amount(group.shared[field])]),
-      ["Dead letters", deadLetters(group)]),
+      ["Dead letters", deadLetters(group)], ...(filtered ? [["Skipped by filter", amount(filtered)]] : [])),
   ];
 }
 

@@ -93,6 +93,7 @@ final class ShareCall {
     private func acknowledge(_ request: ShareFetchRequest, in session: ShareSession) {
         let (queues, group) = (gateway.replica.leader?.queues, session.key.group)
         var applied: [(place: Place, subscription: UInt64)] = []
+        var seen: Set<PartitionKey> = []
         for topic in request.topics {
             for partition in topic.partitions {
                 let place = place(topic.topicId, partition.index)
@@ -101,6 +102,10 @@ final class ShareCall {
                     let found = try find(topic.topicId)
                     guard 0..<found.partitionCount ~= Int(partition.index) else { throw .unknownPartition }
                     let key = PartitionKey(topic: found.number, partition: UInt32(partition.index))
+                    // Each repetition could cost a visit of all the session's locks.
+                    guard seen.insert(key).inserted else {
+                        throw ApiError(.invalidRequest, "the request acknowledges this partition twice")
+                    }
                     let ranges = try Self.ranges(partition.batches, mayRenew: request.isRenewAck)
                     guard let id = gateway.broker.subscriptions.id(group: group, topic: key.topic),
                         queues?.subscriptions.acknowledge(ranges, group: group, at: key, token: session.token) == true

@@ -9,6 +9,8 @@ package protocol QueueService: AnyObject {
     var arrivalTime: Int64 { get }
     /// Whether the queue that is stored in partition `key` has room for another batch from a producer.
     func takesRecords(at key: PartitionKey) -> Bool
+    /// Called before retention deletes the records before `offset`. Returns the offset up to which it may do so now.
+    func prepareRetention(at key: PartitionKey, before offset: Int64) -> Int64
 
     func tick()
     /// Responds to clients, delivers messages and proposes the entry of this turn of the event loop.

@@ -180,6 +180,16 @@ final class AttemptLedger {
         return parts.count < Self.rangesPerStep
     }
 
+    /// Makes some of the messages dead for which retention waits. The partition is served again if there were any.
+    func giveUpExpiring(in partition: SubscribedPartition) {
+        for var attempt in partition.attempts.parts(in: partition.expiring, limit: Self.rangesPerStep) {
+            if attempt.phase == .locked { attempt.token = 0 }
+            if attempt.phase != .moving { attempt.phase = .dead }
+            set(attempt, in: partition)
+            partition.expiring = attempt.offsets.upperBound..<partition.expiring.upperBound
+        }
+    }
+
     /// Forgets some attempts of a subscription that is gone. The partition is served again if it had any.
     func drain(_ partition: SubscribedPartition) {
         guard let last = partition.attempts.parts(in: 0..<Int64.max, limit: Self.rangesPerStep).last else { return }

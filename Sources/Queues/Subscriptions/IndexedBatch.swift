@@ -15,6 +15,8 @@ final class IndexedBatch: Sendable {
     /// Header of the stored batch.
     let header: RecordBatchHeader
     let isPlaceholder: Bool
+    /// The stored batch, if it is compressed, and its records may be too large for a log entry without that.
+    let compressed: ByteSlice?
     /// Encoded header to which the records in `body` refer.
     private let head: ByteSlice
     private let body: ByteSlice
@@ -42,12 +44,13 @@ final class IndexedBatch: Sendable {
             body = batch.dropFirst(RecordBatchHeader.size)
             index = [(header.lastOffsetDelta, UInt32(body.count))]
         }
+        compressed = !isPlaceholder && body.count > max(stored.count, 31 << 20) ? stored.detached() : nil
         (self.offsets, self.header, self.isPlaceholder) = (offsets, header, isPlaceholder)
         (head, self.body, self.index) = (batch.slice(0, RecordBatchHeader.size).detached(), body, index)
     }
 
     var count: Int { index.count }
-    var memoryBytes: Int { 512 + body.count + 8 * index.capacity }
+    var memoryBytes: Int { 512 + body.count + (compressed?.count ?? 0) + 8 * index.capacity }
 
     /// Position of the first record at or after `offset`; `count` if there is none.
     func position(from offset: Int64) -> Int { index.lowerBound { header.baseOffset + Int64($0.delta) < offset } }

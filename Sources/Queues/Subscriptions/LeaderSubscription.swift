@@ -61,6 +61,9 @@ final class SubscribedPartition {
     let number: UInt64
     var next: Int64
     var attempts: AttemptTable
+    var redrivenEnd: Int64
+    /// Offsets for which retention waits. Their unsettled messages must become dead letters.
+    var expiring: Range<Int64> = 0..<0
     /// Offsets in the phase `ready`.
     var ready = OffsetRanges()
     /// Offsets in the phase `dead`.
@@ -84,7 +87,7 @@ final class SubscribedPartition {
     init(_ position: Subscription.Position, of owner: LeaderSubscription, number: UInt64) {
         (self.owner, self.number) = (owner, number)
         key = PartitionKey(topic: owner.topic, partition: position.partition)
-        (next, attempts) = (position.next, position.attempts)
+        (next, attempts, redrivenEnd) = (position.next, position.attempts, position.redrivenEnd)
         owner.storedCount += attempts.messageCount
     }
 }

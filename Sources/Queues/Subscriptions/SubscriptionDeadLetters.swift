@@ -22,6 +22,8 @@ package enum DeadLetterHeader {
 /// cannot be moved stays unsettled, and is tried again.
 final class SubscriptionDeadLetters {
     private static let retryDelay = Duration.seconds(1)
+    /// Number of headers above which the copy is a placeholder. A redrive could not read many more.
+    private static let maximumHeaders = 32_000
     private static let topicConfigs = [
         ("cleanup.policy", "delete"), ("max.message.bytes", "\(32 << 20)"), ("message.timestamp.type", "LogAppendTime"),
         ("retention.bytes", "-1"), ("retention.ms", "-1"),
@@ -56,10 +58,14 @@ final class SubscriptionDeadLetters {
     }
 
     private func moveAll(of partition: SubscribedPartition) {
-        if context.areWritesBlocked { return postpone(before: .max, in: partition, "disks are low on space") }
+        // Retention may be the only way to more space, so the messages that it waits for are moved in any case.
+        let end = context.areWritesBlocked ? partition.expiring.upperBound : .max
+        guard partition.dead.first(from: partition.deadRetry?.offset ?? 0) ?? 0 < end else {
+            return postpone(before: .max, in: partition, "disks are low on space")
+        }
         guard let target = target(for: partition) else { return }
         var moved = OffsetRanges()
-        while let offset = partition.dead.first(from: partition.deadRetry?.offset ?? 0) {
+        while let offset = partition.dead.first(from: partition.deadRetry?.offset ?? 0), offset < end {
             // Dead letters must not fill the log ahead of the clients' writes.
             guard !context.replica.isCongested, context.leader.uncommittedBytes < context.leader.windowBytes + (4 << 20)
             else {
@@ -139,14 +145,17 @@ final class SubscriptionDeadLetters {
         _ position: Int, of batch: IndexedBatch, _ attempt: Attempt, _ partition: SubscribedPartition
     ) -> Record {
         let (key, offset) = (partition.key, attempt.offsets.lowerBound)
-        var record = batch.record(at: position) ?? Record(
+        let compressed = batch.size(of: position..<position + 1) > 31 << 20 ? batch.compressed : nil
+        let decoded = compressed == nil ? batch.record(at: position) : nil
+        var record = decoded.flatMap { $0.headers.count <= Self.maximumHeaders ? $0 : nil } ?? Record(
             offset: offset, timestamp: batch.header.maxTimestamp, key: nil,
-            value: batch.excerpt([position..<position + 1]), headers: [.unreadableBatch])
+            value: compressed ?? batch.excerpt([position..<position + 1]), headers: [.unreadableBatch])
+        let cause = offset < partition.expiring.upperBound ? "retention after a redrive" : "delivery limit"
         let added = [
             (DeadLetterHeader.topic, context.broker.name(ofTopic: key.topic) ?? ""),
             (DeadLetterHeader.partition, String(key.partition)), (DeadLetterHeader.offset, String(offset)),
             (DeadLetterHeader.group, partition.owner.group), (DeadLetterHeader.deliveryCount, String(attempt.count)),
-            (DeadLetterHeader.reason, attempt.mark == .rejected ? "rejected" : "delivery limit"),
+            (DeadLetterHeader.reason, attempt.mark == .rejected ? "rejected" : cause),
             (DeadLetterHeader.timestamp, String(record.timestamp)), (DeadLetterHeader.topicNumber, String(key.topic)),
         ]
         record.headers.removeAll { header in added.contains { $0.0 == header.name } }

@@ -128,16 +128,37 @@ extension SubscriptionManager {
             return reply(.failure(.refused(.offsetOutOfRange(logStart: state.logStartOffset, end: state.endOffset))))
         }
         if partition.attempts.messageCount >= ledger.partitionLimit { return reply(.failure(.refused(.entryFull))) }
+        redriven[key.topic, default: []].insert(owner.id)
         for offset in offsets where offset < partition.next {
             var attempt = Attempt(offset..<offset + 1, count: 0)
             attempt.phase = .ready
+            partition.redrivenEnd = max(partition.redrivenEnd, offset + 1)
             // A message that is still unsettled comes again, or gets another dead letter.
             if partition.attempts[offset]?.phase ?? .moving == .moving { ledger.record(attempt, in: partition) }
         }
         log.whenStored { [context] isStored in
             guard isStored else { return reply(.failure(.notLeading)) }
-            reply(context.broker.subscriptions.has(owner.id) ? .success(()) : .failure(.refused(.entryFull)))
+            // A reset or a deletion of records may have come first in the log.
+            let isKept = offsets.min() ?? .max >= context.broker.partition(key)?.logStartOffset ?? .max
+            reply(isKept && context.broker.subscriptions.has(owner.id) ? .success(()) : .failure(.refused(.entryFull)))
         }
+    }
+
+    /// A redrive has deleted dead letters, which never expire. So retention must wait until their unsettled originals
+    /// are dead letters again. Returns the offset up to which it may delete now.
+    func prepareRetention(at key: PartitionKey, before offset: Int64) -> Int64 {
+        var allowed = offset
+        let ids = context.broker.subscriptions.redriven(inTopic: key.topic).union(redriven[key.topic] ?? []).sorted()
+        for id in ids {
+            guard let partition = agenda.subscription(id)?.partitions[key.partition],
+                let first = partition.attempts.ranges.first?.offsets.lowerBound,
+                first < min(offset, partition.redrivenEnd)
+            else { continue }
+            partition.expiring = first..<min(offset, partition.redrivenEnd)
+            agenda.markDue(partition)
+            allowed = min(allowed, first)
+        }
+        return allowed
     }
 
     /// Counts the messages of a subscription in one partition, or in all if `partition` is nil.
@@ -155,6 +176,7 @@ extension SubscriptionManager {
             sum.retrying += counts.retrying
             sum.deadPending += counts.deadPending
             sum.deleted += counts.deleted
+            sum.filtered += counts.filtered
             sum.isAtLimit = sum.isAtLimit || unsettled >= limit
             sum.deadLetterProblem = sum.deadLetterProblem ?? counts.deadLetterProblem
         }

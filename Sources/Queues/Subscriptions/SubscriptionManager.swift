@@ -32,6 +32,8 @@ package final class SubscriptionManager {
     private var notices = Deque<(watcher: LeaderSubscription, partition: UInt32)>()
     /// Tokens of ended sessions, whose locks are not released yet.
     private var endedSessions = Deque<UInt64>()
+    /// Ids of the subscriptions that have had a redrive in this term, by topic.
+    var redriven: [UInt32: Set<UInt64>] = [:]
     private var nextSweep = Instant.zero
     /// Id up to which `sweep` has loaded all subscriptions.
     private var sweptID: UInt64 = 0
@@ -164,6 +166,7 @@ package final class SubscriptionManager {
         else { return ledger.drain(partition) }
         guard ledger.dropDeleted(before: start, in: partition) else { return }
         ledger.expireDue(in: partition)
+        ledger.giveUpExpiring(in: partition)
         deadLetters.serve(partition)
         agenda.offer(partition)
     }

@@ -46,7 +46,7 @@ final class SubscriptionStarter {
 
     var hasWork: Bool { !ready.isEmpty || !searching.isEmpty && !isSearchRunning }
 
-    /// Makes or resets a subscription. If `start` is nil, the group's settings decide.
+    /// Makes or resets a subscription. If `start` is nil, the group's committed offsets decide, or its settings.
     func start(
         group: String, topic: UInt32, _ kind: Subscription.Kind, at start: SubscriptionStart?, resets: Bool,
         _ reply: @escaping SubscriptionReply<Void>
@@ -60,7 +60,8 @@ final class SubscriptionStarter {
         }
         pending.replies += 1
         if let running { return running.replies.append(reply) }
-        var start = start ?? SubscriptionSettings(group: group, kind, topics: [], broker).start
+        let committed = broker.offsets(ofGroup: group).contains(topic: topic) ? SubscriptionStart.committed : nil
+        var start = start ?? committed ?? SubscriptionSettings(group: group, kind, topics: [], broker).start
         if case .age(let age) = start { start = .timestamp(writer.arrivalTime - age) }
         let job = Job(key, kind, start, resets: resets, partitionCount: broker.partitionCount(ofTopic: topic) ?? 0)
         job.replies = [reply]

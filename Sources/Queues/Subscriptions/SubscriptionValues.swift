@@ -131,6 +131,8 @@ package struct SubscriptionCounts: Equatable, Sendable {
     package var deadPending = 0
     /// Offsets that were deleted in this term before they were settled.
     package var deleted = 0
+    /// Messages that a filter has skipped in this term.
+    package var filtered = 0
     /// Whether a partition has so many unsettled messages that it delivers only retries.
     package var isAtLimit = false
     /// Reason why dead letters cannot be stored now; nil if they can.

@@ -187,6 +187,8 @@ final class TakeDispatcher {
             case .restOfBatch: owner.candidates.prepend(partition)
             }
             if take.room == 0 || !agenda.mayContinue { break }
+            // Java handles an ordered answer in series, so a failing message would stop the other partitions in it.
+            if owner.settings.isOrdered, !take.isEmpty { break }
         }
         return isMatched
     }
@@ -259,6 +261,7 @@ final class TakeDispatcher {
             if position < batch.count, offset < end {
                 if let filter, !matches(filter, batch, position) {
                     offset += 1
+                    partition.counts.filtered += 1
                 } else {
                     let room = filter == nil ? min(limit - partition.attempts.messageCount, Int(end - offset)) : 1
                     give(batch, position, limit: room, count: 1, partition, take)

@@ -65,6 +65,9 @@ package struct MessageFilter: Equatable, Sendable {
         left.tags == right.tags && left.condition == right.condition && left.properties == right.properties
     }
 
+    /// Upper estimate of the memory of the parsed filter, in bytes.
+    package var memoryBytes: Int { 48 * expression.utf8.count }
+
     package var matchesAll: Bool { tags.isEmpty && condition == nil }
 
     /// Whether the record passes. `cost` grows by about the bytes compared: one pass over the names of the headers,

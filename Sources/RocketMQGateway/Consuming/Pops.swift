@@ -114,8 +114,7 @@ final class Pops {
         guard waiting[session.number]?.count ?? 0 < Self.maximumWaitingOfSession, session.responseRoom > 0 else {
             throw .unavailable("the connection has too many waiting POP requests or unread responses")
         }
-        // A parsed filter is much larger than its text.
-        let responder = try request.responder.holding(16 * header.expression.utf8.count)
+        let responder = try request.responder.holding(take.filter?.memoryBytes ?? 0)
         waiting[session.number, default: [:]][take.token] = group
         let finish = { [unowned self, take] (result: Result<[TakenMessages], OperationError>) in
             waiting[session.number]?[take.token] = nil

@@ -31,8 +31,8 @@ final class GRPCCall {
     var leaderDeadline: Instant { gateway.hub.now + gateway.settings.sendTimeout }
 
     /// Counts the memory of a call that is about to wait. See `Responder.holding`.
-    func hold(_ message: ProtobufMessage) throws(RocketMQError) {
-        responder = try responder.holding(Self.ownBytes + message.bytes.count)
+    func hold(_ message: ProtobufMessage, besides bytes: Int = 0) throws(RocketMQError) {
+        responder = try responder.holding(Self.ownBytes + message.bytes.count + bytes)
     }
 
     /// Ends the call with a response that has `status` and `fields`, and then the responses in `more`.

@@ -66,7 +66,7 @@ struct GRPCClient {
     func exchangeSettings(_ command: ProtobufMessage) throws {
         if call.session.telemetry?.stream != call.stream { call.session.endTelemetry() }
         call.session.telemetry = (call.stream, headers)
-        guard command.has(2) else { return call.responder.respond() }
+        guard command.has(2) else { throw GRPCStatus(.badRequest, "a client may send only its settings by Telemetry") }
         let own = try command.message(2)
         var settings = ProtobufWriter()
         settings.integer(1, own.integer(1))

@@ -63,11 +63,11 @@ final class GRPCConsumers {
             group: group, sources: [.init(topic: number)], token: token,
             invisibleTime: try Self.milliseconds(ofInvisibleTime: time, minimum: 10))
         take.maximumCount = min(Int(message.integer(4)), SubscriptionOperations.maximumMessages)
-        take.filter = try Self.filter(try message.message(3))
+        take.filter = try filter(try message.message(3), of: group)
         let wanted = min(message.has(7) ? try message.duration(7) : .hours(1), call.deadline - hub.now - .seconds(1))
         let wait = min(max(wanted, Self.waits.lowerBound), Self.waits.upperBound)
         take.waitMilliseconds = wait.wholeMilliseconds
-        try call.hold(message)
+        try call.hold(message, besides: take.filter?.memoryBytes ?? 0)
         waiting[token] = (call, hub.now + wait)
         call.onCancel = { [unowned self, id = ObjectIdentifier(call)] in
             // A repeat with the same token may have replaced this call.
@@ -89,11 +89,15 @@ final class GRPCConsumers {
                 try deliver(taken, of: topic, token: token, for: time, to: call)
                 if renews { renewals.add(receipts, group: group, topic: number, of: call.session) }
             } catch {
+                let hasGone = !call.isOpen
                 call.fail(error)
-                if mayRepeat || receipts.isEmpty { return }
-                // Nobody has these receipts. If the release fails, the messages return after their invisible time.
-                let deadline = call.leaderDeadline
-                hub.subscriptions.settle(receipts, group: group, topic: number, .release, deadline: deadline) { _ in }
+                // The other calls of a client that cannot use messages would use up their deliveries. So the messages
+                // return only after their invisible time, as they do if the release fails.
+                guard hasGone, !mayRepeat, !receipts.isEmpty else { return }
+                hub.subscriptions.settle(
+                    receipts, group: group, topic: number, .release, milliseconds: min(time.wholeMilliseconds, 1_000),
+                    deadline: call.leaderDeadline
+                ) { _ in }
             }
         }
     }
@@ -105,9 +109,11 @@ final class GRPCConsumers {
         return max(bits >> 1, 1)
     }
 
-    private static func filter(_ message: ProtobufMessage) throws -> MessageFilter {
+    private func filter(_ message: ProtobufMessage, of group: String) throws -> MessageFilter {
         let text = try message.text(2)
         do { return try MessageFilter(message.integer(1) == 2 ? .sql92 : .tags, text) } catch {
+            // A push consumer shows the error only in its own log file.
+            gateway.consumers.warn("a consumer of group \(group) gets no messages: \(error.description)")
             throw GRPCStatus(.illegalFilter, error.description)
         }
     }

@@ -12,6 +12,8 @@ final class GRPCSession: ClientSession {
     static let maximumRequestBytes = 256 << 10
     /// Size up to which the frequent calls do not count in `BodyBudget`, in bytes.
     private static let smallRequestBytes = 8 << 10
+    /// Body that a shorter message of Telemetry counts as. One frame can have thousands of empty ones.
+    private static let smallestBody = ByteSlice([UInt8](repeating: 0, count: 1 << 10))
 
     let base: RocketMQSession
     /// Calls whose response the client still awaits, by stream.
@@ -57,7 +59,8 @@ final class GRPCSession: ClientSession {
         let isCostly = method == .telemetry || input.message.count > Self.smallRequestBytes
         let command = RemotingCommand(
             method == .sendMessage ? .sendMessage : .heartbeat, opaque: input.stream, format: .binary,
-            body: isCostly ? input.message : .empty)
+            body: !isCostly ? .empty : input.message.count < Self.smallestBody.count ? Self.smallestBody : input.message
+        )
         let request = Request(command: command, frame: frame, responder: Responder(base, command))
         let call = GRPCCall(self, method, request.responder, timeout: headers.timeout)
         calls.updateValue(call, forKey: input.stream)?.onCancel.take()?()

@@ -23,6 +23,7 @@ package enum GRPCMethod: String, CaseIterable, Sendable {
 package enum GRPCCode: Int64, Sendable {
     case ok = 20000, multipleResults = 30000
     case badRequest = 40000, illegalAccessPoint = 40001, illegalTopic = 40002, illegalConsumerGroup = 40003
+    case illegalTag = 40004
     case illegalProperty = 40007, invalidTransactionID = 40008, illegalMessageID = 40009, illegalFilter = 40010
     case illegalInvisibleTime = 40011, illegalDeliveryTime = 40012, invalidReceipt = 40013, conflictWithType = 40014
     case unrecognizedClientType = 40015

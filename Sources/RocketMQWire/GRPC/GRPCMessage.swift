@@ -56,6 +56,13 @@ package struct GRPCMessage {
         guard [isHalf, dueTime != nil, !group.isEmpty].count(where: { $0 }) <= 1 else {
             throw GRPCStatus(.conflictWithType, "a message can have only one of: message group, delay, transaction")
         }
+        let kind = Kind(rawValue: system.integer(Field.kind))
+        if kind == .delay && dueTime == nil || kind == .fifo && group.isEmpty {
+            throw GRPCStatus(.conflictWithType, "a delayed message needs a time, and a FIFO message a message group")
+        }
+        if system.bytes(Field.tag).withUnsafeBytes({ $0.contains(UInt8(ascii: "|")) }) {
+            throw GRPCStatus(.illegalTag, "a tag must not contain '|', because no filter could name it")
+        }
         var pairs = Self.texts.map { ($0.name, system.bytes($0.field)) }
         pairs.append(("KEYS", ByteSlice(utf8: system.list(Field.keys).map(\.text).joined(separator: " "))))
         pairs.removeAll { $0.1.isEmpty }

@@ -76,6 +76,7 @@ extension SubscriptionCounts: JSONConvertible {
     var jsonValue: JSONValue {
         let document: Document = [
             "waiting": waiting, "inFlight": inFlight, "retrying": retrying, "deadPending": deadPending,
+            "filtered": filtered,
             "deleted": deleted, "atLimit": isAtLimit, "deadLetterProblem": deadLetterProblem,
         ]
         return document.jsonValue
@@ -88,6 +89,7 @@ extension SubscriptionCounts: JSONConvertible {
         sum.retrying += retrying
         sum.deadPending += deadPending
         sum.deleted += deleted
+        sum.filtered += filtered
         sum.isAtLimit = sum.isAtLimit || isAtLimit
         sum.deadLetterProblem = deadLetterProblem ?? sum.deadLetterProblem
         return sum

@@ -40,6 +40,14 @@ def refusal(call, *arguments, **options):
     return caught.value.args[0]
 
 
+def test_a_request_acknowledges_a_partition_only_once(member):
+    a = member()
+    assert a.share_fetch(count=2).acquired == [(0, 1, 1)]
+    twice = [(a.topic_id, [(0, [(offset, offset, [ACCEPT])])]) for offset in (0, 1)]
+    [(_, [partition])] = a.checked(ACKNOWLEDGE, a.group, a.name, a.epoch, False, twice)[1]
+    assert partition[1] == INVALID_REQUEST and a.offsets()[0] == (1, 9)
+
+
 def test_members_share_a_batch_and_decide_only_about_their_own_records(member):
     a, b = member("a"), member("b")
     assert a.share_fetch(count=4).acquired == [(0, 3, 1)]

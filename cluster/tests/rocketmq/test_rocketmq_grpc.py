@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import confluent_kafka
 import pytest
 
+import http2
 from clusters import follower, kafka_ports, leader_and_followers, metric
 from commands import allow, holdfast, tool
 from grpc_clients import (SECONDS, Code, GRPCClients, Listener, collect, configure, grpc, message, service_pb2,
@@ -163,8 +164,8 @@ def test_clients_go_on_when_the_leader_is_killed_and_leave_a_node_without_a_lead
         assert old.send("jobs", *(b"%d" % n for n in range(start, start + 1000))).status.code == Code.OK
     producer.send(message("pushed", b"before"))
     wait_until(lambda: listener.seen, SECONDS, "the push consumer")
-    due = time.time() + 8
-    taken = collect(lambda: old.receive("workers", "jobs", 1000, invisible=8), 10_000)
+    due = time.time() + 15
+    taken = collect(lambda: old.receive("workers", "jobs", 1000, invisible=15), 10_000)
     random.Random(1).shuffle(taken)
     for start in range(0, 5000, 500):
         if start == 2500:
@@ -186,6 +187,23 @@ def test_clients_go_on_when_the_leader_is_killed_and_leave_a_node_without_a_lead
     wait_until(lambda: metric(node, "holdfast_rocketmq_grpc_connections") == 0, SECONDS, "the connections to end")
     with pytest.raises(grpc.RpcError, match="UNAVAILABLE"):
         clients.calls(node).call("Heartbeat")
+
+
+def test_a_client_that_does_not_read_uses_up_no_deliveries(new_cluster, clients):
+    cluster = new_cluster(nodes=1)
+    node, calls = cluster.leader(), clients.calls(cluster.leader())
+    create_topic(kafka_ports(cluster), "t", 1)
+    assert calls.receive("g", "t") == []
+    request = service_pb2.ReceiveMessageRequest(
+        group={"name": "g"}, message_queue={"topic": {"name": "t"}}, batch_size=1, invisible_duration={"seconds": 600})
+    stalled = http2.Client(node.rocketmq_port, window=0)
+    for _ in range(40):
+        stalled.start("ReceiveMessage", http2.prefixed(request.SerializeToString()))
+    stalled.ping()
+    for body in [bytes(4_000_000)] * 9 + [b"small"] * 3:
+        assert calls.send("t", body).status.code == Code.OK
+    wait_until(lambda: metric(node, "holdfast_subscriptions_delivered_total") >= 12, SECONDS, "all deliveries")
+    assert calls.receive("g", "t") == [] and metric(node, "holdfast_subscriptions_redelivered_total") == 0
 
 
 def test_bad_requests_get_clear_errors_and_the_connection_goes_on(cluster, name, clients):

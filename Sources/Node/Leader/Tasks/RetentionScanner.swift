@@ -25,6 +25,13 @@ struct RetentionScanner {
             checked += max(broker.topic(number: number)?.partitions.count ?? 0, 1)
             commands += broker.retention(ofTopic: number, at: time)
         }
-        return commands
+        return commands.compactMap { command in
+            guard case .records(.delete(let key, let offset)) = command else { return command }
+            guard let allowed = replica.leader?.queueService?.prepareRetention(at: key, before: offset) else {
+                return broker.subscriptions.redriven(inTopic: key.topic).isEmpty ? command : nil
+            }
+            if allowed == offset { return command }
+            return allowed > broker.partition(key)?.logStartOffset ?? 0 ? .records(.delete(key, before: allowed)) : nil
+        }
     }
 }
