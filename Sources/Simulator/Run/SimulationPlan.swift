@@ -37,10 +37,8 @@ package struct SimulationPlan: Sendable {
     package var maximumValueBytes: Int
     /// Mean time after which the producers change to a new topic.
     package var topicLifetime: UInt64
-    /// Every n-th topic has `holdfast.flush=async`; 0 means no topic.
-    package var relaxedEvery = 0
-    /// Every n-th topic has `holdfast.acks.leader=allow`; 0 means no topic.
-    package var leaderAcksEvery = 0
+    /// Every n-th topic has `holdfast.flush=async`, or `holdfast.acks.leader=allow`; 0 means no topic.
+    private var every = (relaxed: 0, leaderAcks: 0)
 
     /// Lowest seed that can have queues: odd seeds from here on do. Runs with lower seeds use an older cluster level
     /// (feature version), which has no queues.
@@ -158,7 +156,7 @@ package struct SimulationPlan: Sendable {
         settings.rewriteStepBytes = 512 << random.below(8)
         compaction = CompactionPlan(seed: seed)
         compaction?.configure(&settings)
-        if random.chance(perMille: 300) { relaxedEvery = random.pick([1, 1, 2]) }
+        if random.chance(perMille: 300) { every.relaxed = random.pick([1, 1, 2]) }
         if hasRelaxed, spares == 0, random.chance(perMille: 600) {
             faults += Array(repeating: .forgetfulMinority, count: faults.count)
             produceInterval /= 4
@@ -170,7 +168,7 @@ package struct SimulationPlan: Sendable {
                 settings.raft.maximumInflightBytes = 8 * 512
             }
         }
-        if random.chance(perMille: 250) { leaderAcksEvery = random.pick([1, 2]) }
+        if random.chance(perMille: 250) { every.leaderAcks = random.pick([1, 2]) }
         settings.maximumRepairBytes = 256 << random.below(10)
         if random.chance(perMille: 200) { faults.append(.lostBlock) }
         if random.chance(perMille: 200) { faults.append(.truncatedFile) }
@@ -191,12 +189,12 @@ package struct SimulationPlan: Sendable {
     /// Whether some topics have `holdfast.flush=async`. False in runs with both power failures and membership changes,
     /// because the machines that lose power could become a majority of the members.
     var hasRelaxed: Bool {
-        relaxedEvery > 0 && (spares == 0 || !faults.contains(where: FaultClass.powerFaults.contains))
+        every.relaxed > 0 && (spares == 0 || !faults.contains(where: FaultClass.powerFaults.contains))
     }
 
-    func allowsLeaderAcks(topic number: Int) -> Bool { leaderAcksEvery > 0 && number % leaderAcksEvery == 0 }
+    func allowsLeaderAcks(topic number: Int) -> Bool { every.leaderAcks > 0 && number % every.leaderAcks == 0 }
 
-    func isRelaxed(topic number: Int) -> Bool { hasRelaxed && number % relaxedEvery == 0 }
+    func isRelaxed(topic number: Int) -> Bool { hasRelaxed && number % every.relaxed == 0 }
 
     /// Number of extra machines, for members that join later.
     package var spares: Int { faults.contains(where: FaultClass.membershipFaults.contains) ? 2 : 0 }
