@@ -1,3 +1,4 @@
+import Glibc
 import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastTestSupport
@@ -5,6 +6,12 @@ import Testing
 
 /// Malformed bytes may cause an error, but must never stop the process.
 struct MalformedBytesTests {
+    /// Swift Testing records a backtrace at each `throw`, and these tests throw millions of errors. That takes most of
+    /// their time, so this removes its hook from the runtime. Failures still name their file and line.
+    init() {
+        dlsym(nil, "_swift_willThrowTypedImpl")?.storeBytes(of: 0, as: UInt.self)
+    }
+
     @Test(arguments: ApiCase.all) func truncationAtEveryByteIsRefused(_ api: ApiCase) {
         for version in api.versions {
             truncate(api.request, version: version)

@@ -10,12 +10,13 @@ import Testing
 @Suite struct GRPCTests {
     @Test func aMessageIsRenewedUntilItsConsumerFallsSilent() throws {
         let cluster = try RocketMQCluster(count: 1)
-        let (holder, other) = (try cluster.connectGRPC(), try cluster.connectGRPC())
+        let holder = try cluster.connectGRPC()
         var codes = [try holder.code(.sendMessage), try holder.code(.receiveMessage)]
         for _ in 0..<4 {
             cluster.run(milliseconds: 20_000)
             _ = try holder.code(.heartbeat)
         }
+        let other = try cluster.connectGRPC()
         codes.append(try other.code(.receiveMessage))
         cluster.run(milliseconds: 62_000)
         codes.append(try other.code(.receiveMessage))
