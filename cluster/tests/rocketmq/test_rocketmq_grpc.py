@@ -192,7 +192,7 @@ def test_clients_go_on_when_the_leader_is_killed_and_leave_a_node_without_a_lead
 def test_a_client_that_does_not_read_uses_up_no_deliveries(new_cluster, clients):
     cluster = new_cluster(nodes=1)
     node, calls = cluster.leader(), clients.calls(cluster.leader())
-    create_topic(kafka_ports(cluster), "t", 1)
+    calls.call("QueryRoute", topic={"name": "t"}, endpoints={"addresses": [{"host": "h", "port": 1}]})
     assert calls.receive("g", "t") == []
     request = service_pb2.ReceiveMessageRequest(
         group={"name": "g"}, message_queue={"topic": {"name": "t"}}, batch_size=1, invisible_duration={"seconds": 600})

@@ -131,9 +131,11 @@ def test_large_requests_take_turns_and_responses_wait_for_a_window(cluster, topi
         client.send(number(WINDOW_UPDATE, held, 1 << 20) + number(WINDOW_UPDATE, 0, 1 << 20))
         assert client.result(held) == (OK, "") and b"h" * 200_000 in client.data[held]
         # One stream may carry many windows of small messages.
-        stream = client.start("Telemetry", prefixed(field(15, bytes(5000))) * 40)
-        client.send(number(WINDOW_UPDATE, stream, 1 << 20))
-        assert client.result(stream) == (OK, "")
+        settings = prefixed(field(2, b"\x08\x01") + field(15, bytes(5000)))
+        for data, status in ((settings * 40, OK), (prefixed(b"") * 1000, INVALID_ARGUMENT)):
+            stream = client.start("Telemetry", data)
+            client.send(number(WINDOW_UPDATE, stream, 1 << 20))
+            assert client.result(stream)[0] == status
 
 
 def test_one_port_serves_both_protocols_with_and_without_tls(cluster, topic):

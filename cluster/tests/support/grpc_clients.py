@@ -1,5 +1,6 @@
 """RocketMQ's gRPC client for Python, in the test's own process, and single calls made with its message classes."""
 
+import asyncio
 import hmac
 import os
 import uuid
@@ -18,6 +19,7 @@ with mock.patch.dict(os.environ, HOME=str(default_root() / "test-grpc-client")):
     import grpc
     import rocketmq
     from rocketmq.grpc_protocol import Code, service_pb2
+    from rocketmq.v5.client.connection import RpcClient
 
 SECONDS = 60
 SERVICE = "/apache.rocketmq.v2.MessagingService/"
@@ -127,11 +129,14 @@ class GRPCClients:
     def close(self):
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda client: client.shutdown(), self.started))
+        asyncio.set_event_loop(None)
 
     def _start(self, kind, nodes, *arguments, credentials=(), **options):
         endpoints = ";".join(node.rocketmq for node in nodes)
         settings = rocketmq.ClientConfiguration(endpoints, rocketmq.Credentials(*credentials), request_timeout=20)
         self.started.append(kind(settings, *arguments, **options))
+        # The client needs its loop in this thread, but sets it only with a new channel. Other tests replace it.
+        asyncio.set_event_loop(RpcClient._io_loop)
         self.started[-1].startup()
         return self.started[-1]
 
