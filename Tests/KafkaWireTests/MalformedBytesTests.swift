@@ -7,9 +7,11 @@ import Testing
 /// Malformed bytes may cause an error, but must never stop the process.
 struct MalformedBytesTests {
     /// Swift Testing records a backtrace at each `throw`, and these tests throw millions of errors. That takes most of
-    /// their time, so this removes its hook from the runtime. Failures still name their file and line.
+    /// their time, so this removes its hooks from the runtime. Failures still name their file and line.
     init() {
-        dlsym(nil, "_swift_willThrowTypedImpl")?.storeBytes(of: 0, as: UInt.self)
+        for hook in ["_swift_willThrow", "_swift_willThrowTypedImpl"] {
+            dlsym(nil, hook)?.storeBytes(of: 0, as: UInt.self)
+        }
     }
 
     @Test(arguments: ApiCase.all) func truncationAtEveryByteIsRefused(_ api: ApiCase) {
