@@ -251,6 +251,10 @@ package final class Simulation {
         let usesQueues = plan.queues != nil || blockingClient != nil
         var gateways = plan.rocketMQ?.gateways ?? GatewaySettings()
         if let queues = plan.queues { gateways.sessionTimeouts = queues.sessions.timeouts }
+        // A node holds the frames that came during a transfer until it stops waiting for a leader. As with the real
+        // timeouts, that must come before it nacks and blocks.
+        let block = Int(gateways.sessionTimeouts.block.wholeMilliseconds)
+        if block <= gateways.leaderWaitMilliseconds { gateways.leaderWaitMilliseconds = block / 2 }
         let rocketMQ = plan.rocketMQ?.settings
         plan.subscriptions?.configure(&node.replica.queueEnvironment.subscriptionLimits)
         machine.serve(

@@ -72,6 +72,12 @@ def test_a_new_member_catches_up_while_queues_are_busy():
 
 
 @pytest.mark.simulator
+def test_publishes_that_came_during_a_transfer_are_nacked_without_a_leader():
+    code, words = simulate("--seed", "6101773")
+    assert code == 0, words[-4000:]
+
+
+@pytest.mark.simulator
 def test_every_link_graph_passes():
     """Each of the 64 graphs is run with three different leaders."""
     code, words = simulate("--link-graphs")
