@@ -4,23 +4,32 @@ import PackageDescription
 // Arrows point down only; Tests/TidyTests reads the sources and fails on an import that breaks this table.
 let package = Package(
     name: "Holdfast",
+    platforms: [.macOS(.v15)],
     products: [
         .executable(name: "holdfast", targets: ["holdfast"]),
         .executable(name: "holdfast-devtools", targets: ["holdfast-devtools"]),
         .library(name: "HoldfastClient", targets: ["HoldfastClient"]),
     ],
+    // An application can leave out C libraries that its client does not need. The programs need all of them.
+    // There is only one default trait: SwiftPM passes several in a changing order, and then rebuilds everything.
+    traits: [
+        .default(enabledTraits: ["AllLibraries"]),
+        .trait(name: "AllLibraries", description: "TLS, SCRAM and all codecs"),
+        .trait(name: "TLS", description: "TLS and SCRAM logins, with OpenSSL"), "Gzip", "LZ4", "Snappy", "Zstandard",
+    ],
     targets: [
         .target(name: "CSystem"),
-        .target(name: "Bytes", dependencies: ["CSystem"]),
+        .target(name: "CChecksum"),
+        .target(name: "Bytes", dependencies: ["CChecksum"]),
         .target(name: "Ports", dependencies: ["Bytes"]),
         .target(name: "Raft"),
         .target(name: "Records", dependencies: ["Bytes"]),
         .systemLibrary(name: "CPcre2", providers: [.apt(["libpcre2-dev"])]),
         .target(name: "NamePatterns", dependencies: ["CPcre2"]),
-        .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
-        .systemLibrary(name: "CLz4", providers: [.apt(["liblz4-dev"])]),
-        .systemLibrary(name: "CZstd", providers: [.apt(["libzstd-dev"])]),
-        .systemLibrary(name: "CSnappy", providers: [.apt(["libsnappy-dev"])]),
+        .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"]), .brew(["zlib"])]),
+        .systemLibrary(name: "CLz4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"]), .brew(["lz4"])]),
+        .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"]), .brew(["zstd"])]),
+        .systemLibrary(name: "CSnappy", pkgConfig: "snappy", providers: [.apt(["libsnappy-dev"]), .brew(["snappy"])]),
         .target(name: "Compression", dependencies: ["CZlib", "CLz4", "CZstd", "CSnappy", "Bytes", "Records"]),
         .target(name: "Compaction", dependencies: ["Bytes", "Records", "Compression"]),
         .target(name: "Broker", dependencies: ["Bytes", "Records"]),
@@ -34,7 +43,7 @@ let package = Package(
         .target(name: "KafkaGateway", dependencies: ["KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node", "Queues"]),
         .target(name: "AMQPGateway", dependencies: ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"]),
         .target(name: "RocketMQGateway", dependencies: ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node", "Queues"]),
-        .systemLibrary(name: "COpenSSL", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         .target(name: "Digests", dependencies: ["COpenSSL", "Bytes"]),
         .target(name: "SystemIO", dependencies: ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"]),
         .systemLibrary(name: "CNghttp2", providers: [.apt(["libnghttp2-dev"])]),
@@ -52,7 +61,7 @@ let package = Package(
         .executableTarget(name: "holdfast", dependencies: ["CLI"]),
         .executableTarget(name: "holdfast-devtools", dependencies: ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"]),
         .target(name: "TestSupport", dependencies: ["Bytes", "Records"], path: "Tests/TestSupport"),
-        .testTarget(name: "BytesTests", dependencies: ["Bytes", "CSystem", "TestSupport"]),
+        .testTarget(name: "BytesTests", dependencies: ["Bytes", "CChecksum", "TestSupport"]),
         .testTarget(name: "RaftTests", dependencies: ["Raft", "TestSupport"], exclude: ["Scripts"]),
         .testTarget(name: "RecordsTests", dependencies: ["Records", "Bytes", "TestSupport"]),
         .testTarget(name: "NamePatternsTests", dependencies: ["NamePatterns"]),
@@ -119,13 +128,18 @@ for target in package.targets where target.name != "CPageAccess" && !target.depe
 // So the module of the folder Sources/Raft is HoldfastRaft. The table above and CLUSTER_TARGETS use the folders' names.
 func moduleName(ofFolder name: String) -> String { name.lowercased().hasPrefix("holdfast") ? name : "Holdfast" + name }
 
+let traitOfLibrary = ["COpenSSL": "TLS", "CZlib": "Gzip", "CLz4": "LZ4", "CSnappy": "Snappy", "CZstd": "Zstandard"]
+let allLibraries = traitOfLibrary.values.sorted().map { SwiftSetting.define($0, .when(traits: ["AllLibraries"])) }
+
 for target in package.targets {
-    let names = target.dependencies.map { moduleName(ofFolder: name(of: $0)) }
-    target.dependencies = names.map { .byName(name: $0) }
+    target.dependencies = target.dependencies.map(name(of:)).map { folder in
+        let condition = traitOfLibrary[folder].flatMap { TargetDependencyCondition.when(traits: [$0, "AllLibraries"]) }
+        return .byName(name: moduleName(ofFolder: folder), condition: condition)
+    }
     if !target.isTest {
         target.path = target.path ?? "Sources/\(target.name)"
         target.name = moduleName(ofFolder: target.name)
     }
     // A file sees the members of a type only if it imports their module. So the imports show all that a file uses.
-    if target.type != .system { target.swiftSettings = [.enableUpcomingFeature("MemberImportVisibility")] }
+    if target.type != .system { target.swiftSettings = [.enableUpcomingFeature("MemberImportVisibility")] + allLibraries }
 }

@@ -1,4 +1,4 @@
-import HoldfastCSystem
+import HoldfastCChecksum
 
 /// CRC-32C (Castagnoli, RFC 3720 appendix B.4): the checksum of Kafka record batches v2 and of Holdfast's own formats.
 package enum CRC32C {

@@ -6,6 +6,10 @@ package enum CompressionError: Error, Equatable, Sendable {
     case damaged(CompressionCodec)
     /// The decompressed size is more than `limit` bytes.
     case tooLarge(limit: Int)
+    #if !(Gzip && Snappy && LZ4 && Zstandard)
+    /// The application has turned off the package trait of this codec.
+    case notBuilt(CompressionCodec)
+    #endif
 }
 
 /// Compresses and decompresses bodies of record batches as Kafka's clients do, with the codecs' own libraries.
@@ -25,10 +29,21 @@ package enum Compression {
         var output = Output(codec, limit: limit)
         switch codec {
         case .none: try output.append(body)
+        #if Gzip
         case .gzip: try Gzip.decompress(body, into: &output)
+        #endif
+        #if Snappy
         case .snappy: try Snappy.decompress(body, into: &output)
+        #endif
+        #if LZ4
         case .lz4: try Lz4.decompress(body, into: &output)
+        #endif
+        #if Zstandard
         case .zstd: try Zstandard.decompress(body, into: &output)
+        #endif
+        #if !(Gzip && Snappy && LZ4 && Zstandard)
+        default: throw .notBuilt(codec)
+        #endif
         }
         return output.writer.finish()
     }
@@ -45,10 +60,21 @@ package enum Compression {
     package static func compress(_ body: ByteSlice, _ codec: CompressionCodec) throws(CompressionError) -> ByteSlice {
         switch codec {
         case .none: body
+        #if Gzip
         case .gzip: try Gzip.compress(body)
+        #endif
+        #if Snappy
         case .snappy: try Snappy.compress(body)
+        #endif
+        #if LZ4
         case .lz4: try Lz4.compress(body)
+        #endif
+        #if Zstandard
         case .zstd: try Zstandard.compress(body)
+        #endif
+        #if !(Gzip && Snappy && LZ4 && Zstandard)
+        default: throw .notBuilt(codec)
+        #endif
         }
     }
 }

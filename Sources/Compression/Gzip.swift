@@ -1,3 +1,4 @@
+#if Gzip
 import HoldfastBytes
 import HoldfastCZlib
 import HoldfastRecords
@@ -56,3 +57,4 @@ enum Gzip {
         }
     }
 }
+#endif

@@ -1,3 +1,4 @@
+#if LZ4
 import HoldfastBytes
 import HoldfastCLz4
 import HoldfastRecords
@@ -41,3 +42,4 @@ enum Lz4 {
         }
     }
 }
+#endif

@@ -1,3 +1,4 @@
+#if Snappy
 import HoldfastBytes
 import HoldfastCSnappy
 import HoldfastRecords
@@ -64,3 +65,4 @@ enum Snappy {
         }
     }
 }
+#endif

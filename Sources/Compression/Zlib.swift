@@ -1,3 +1,4 @@
+#if Gzip
 import HoldfastBytes
 import HoldfastCZlib
 import HoldfastRecords
@@ -23,3 +24,4 @@ package enum Zlib {
         bytes.withUnsafeBytes { UInt32(crc32_z(0, $0.assumingMemoryBound(to: UInt8.self).baseAddress, $0.count)) }
     }
 }
+#endif

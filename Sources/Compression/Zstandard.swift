@@ -1,3 +1,4 @@
+#if Zstandard
 import HoldfastBytes
 import HoldfastCZstd
 import HoldfastRecords
@@ -58,3 +59,4 @@ enum Zstandard {
         }
     }
 }
+#endif

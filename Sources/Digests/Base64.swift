@@ -1,3 +1,4 @@
+#if TLS
 import HoldfastBytes
 import HoldfastCOpenSSL
 
@@ -30,3 +31,4 @@ package enum Base64 {
         return isValid ? ByteSlice(bytes) : nil
     }
 }
+#endif

@@ -1,3 +1,4 @@
+#if TLS
 import HoldfastBytes
 import HoldfastCOpenSSL
 
@@ -75,3 +76,4 @@ extension ByteSlice {
             }
     }
 }
+#endif

@@ -1,4 +1,4 @@
-import HoldfastCSystem
+import HoldfastCChecksum
 import HoldfastTestSupport
 import Testing
 

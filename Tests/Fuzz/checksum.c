@@ -1,4 +1,4 @@
-#include "CSystem.h"
+#include "checksum.h"
 
 // Replaces CRC-32C in the fuzzer: every checksum is 0. With real checksums, almost every changed input would be refused
 // by the first check, and the code after it would never run.

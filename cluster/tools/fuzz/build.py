@@ -56,7 +56,7 @@ def link(build, optimisation, title):
     with lock(program):
         if not (program.exists() and stamp.exists() and stamp.read_text() == inputs):
             stamp.unlink(missing_ok=True)
-            call("clang", "-O1", "-c", "-I", REPOSITORY / "Sources" / "CSystem" / "include", CHECKSUM, "-o", checksum)
+            call("clang", "-O1", "-c", "-I", REPOSITORY / "Sources/CChecksum/include", CHECKSUM, "-o", checksum)
             call(*command)
             stamp.write_text(inputs)
     return program

@@ -24,7 +24,8 @@ PROGRAMS = ("holdfast", "holdfast-devtools")
 LOWEST_PRIORITY = ("sh", "-c", '[ ! -w /proc/self/autogroup ] || echo 19 >/proc/self/autogroup; exec nice -n 19 "$@"',
                    "sh")
 # Modules whose tests are in the test target of another module.
-TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "CSystem": "SystemIO", "Queues": "Node"}
+TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "CSystem": "SystemIO", "Queues": "Node",
+               "CChecksum": "Bytes"}
 # Messages of Swift Testing for tests that start or pass. The arguments of a test may contain line breaks.
 ROUTINE = re.compile(r"^◇ (?s:.*?)started\.\n|^✔ .*\n", re.MULTILINE)
 

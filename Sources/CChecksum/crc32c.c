@@ -1,4 +1,4 @@
-#include "CSystem.h"
+#include "checksum.h"
 #include <pthread.h>
 #include <string.h>
 
