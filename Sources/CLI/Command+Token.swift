@@ -8,6 +8,7 @@ extension Command {
             Flag("key-file", "FILE", "the file cluster.key in the data directory of a node", need: .required),
             Flag(switch: "read-only", "a token that reads only names and metrics, for monitoring"),
             Flag(switch: "read-messages", "a token that also reads all messages, and changes nothing"),
+            Flag("scope", "admin|messages|read|backup", "what the token allows; backup: only 'holdfast backup'"),
         ],
         details: """
             Save the token in a file that only you can read, and give it to commands with --token-file. Other programs
@@ -15,8 +16,16 @@ extension Command {
             """
     ) { arguments throws(CommandError) in
         let key = try KeyFile.read(try arguments.text("key-file"))
-        let scope: AdminToken.Scope =
+        var scope: AdminToken.Scope =
             arguments.has("read-messages") ? .messages : arguments.has("read-only") ? .read : .admin
+        if arguments.has("scope") {
+            guard scope == .admin else { throw .usage("give only one of --scope, --read-only and --read-messages") }
+            let name = try arguments.text("scope")
+            guard let named = AdminToken.Scope(rawValue: name) else {
+                throw .usage("--scope '\(name)' is not admin, messages, read or backup")
+            }
+            scope = named
+        }
         try Output.printAll(AdminToken(scope, key: key).text + "\n")
         return 0
     }

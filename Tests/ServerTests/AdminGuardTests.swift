@@ -45,6 +45,13 @@ import Testing
         #expect(try verdict(line, bearer(.admin), key: nil) == "no-key")
     }
 
+    @Test func aBackupTokenMakesOnlyBackups() throws {
+        #expect(try verdict("POST /api/v1/backup/begin", bearer(.backup)) == "served")
+        for line in ["POST /api/v1/topic/delete", "POST /api/v1/backups", "GET /api/v1/messages", "GET /metrics"] {
+            #expect(try verdict(line, bearer(.backup), hasOpenReads: false) == "backup-only", "\(line)")
+        }
+    }
+
     @Test(arguments: ["GET", "HEAD"]) func readsCanBeClosed(_ method: String) throws {
         #expect(try verdict("\(method) /metrics") == "served")
         #expect(try verdict("\(method) /metrics", hasOpenReads: false) == "no-token")

@@ -50,7 +50,7 @@ struct AdminGuard {
     /// local. A request with a read-only token stays limited to that token's scope, so that an operator can test the
     /// token.
     private func showsMessages(to request: HTTPRequest, isLocal: Bool) -> Bool {
-        hasOpenReads && hasOpenClients && isLocal && !request.isProxied && scope(of: request) != .read
+        hasOpenReads && hasOpenClients && isLocal && !request.isProxied && ![.read, .backup].contains(scope(of: request))
     }
 
     private static func bearer(of request: HTTPRequest) -> String? {
@@ -97,6 +97,10 @@ struct AdminGuard {
         guard let scope = scope(of: request) else {
             return AdminError(
                 401, "wrong-token", "the token was not made with this cluster's key; check --key-file or --token-file")
+        }
+        if scope == .backup {
+            if request.path.hasPrefix(AdminAPI.prefix + "/backup/") { return nil }
+            return AdminError(403, "backup-only", "this token may only make backups")
         }
         if !isRead, scope != .admin {
             return AdminError(403, "read-only", "this token may only read; 'holdfast token' makes one for changes")

@@ -11,6 +11,8 @@ package struct AdminToken: Sendable, Equatable {
         case messages
         /// Allows GET and HEAD requests for names and metrics.
         case read
+        /// Allows only the requests of `holdfast backup`.
+        case backup
     }
 
     package let text: String
