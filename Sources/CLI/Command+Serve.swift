@@ -9,7 +9,7 @@ extension Command {
         } + [Flag("config", "FILE", "configuration file")],
         details: """
             Before the first start, prepare the data directory with 'holdfast format'. The node runs until it receives
-            SIGTERM or SIGINT (Ctrl-C).
+            SIGTERM or SIGINT (Ctrl-C). It reloads certificates and cluster key when their files change, or at SIGHUP.
 
             Every flag can also be an environment variable or a line of the configuration file: --node-id 1 is
             HOLDFAST_NODE_ID=1 or 'node-id = 1'. Flags override the environment, and the environment overrides the file.

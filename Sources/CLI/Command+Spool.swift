@@ -127,7 +127,8 @@ extension Command {
         ],
         details: "The exit code is 0 if the spool delivers and is not full, otherwise 1."
     ) { arguments throws(CommandError) in
-        let address = try arguments.addresses("admin-listen")[0]
+        let given = try arguments.addresses("admin-listen")[0]
+        let address = AdminAddress(host: given.host, port: given.port, tls: nil)
         let report = ClusterStatus.query([address], token: nil, timeoutMilliseconds: 5_000)[0]
         if case .unreachable(_, let reason) = report { throw .failed("no spool answers: \(reason)") }
         guard let spool = report.document?["spool"], spool != .null else {

@@ -12,6 +12,8 @@ import HoldfastSystemIO
 package final class HoldfastServer {
     /// SIGTERM and SIGINT.
     private static let stopSignals: [Int32] = [15, 2]
+    /// SIGHUP.
+    private static let reloadSignal: Int32 = 1
     /// Interval at which the gateways check their deadlines.
     private static let gatewayTickMilliseconds = 50
 
@@ -32,6 +34,7 @@ package final class HoldfastServer {
         self.configuration = configuration
         let logger = LineLogger(node: configuration.node.rawValue, level: configuration.logLevel)
         endProcess(on: Self.stopSignals)
+        postpone(signal: Self.reloadSignal)
         let loop = try Self.makeLoop(logger)
         let disk = try Self.disk { () throws(DiskError) in
             // A missing directory means a missing disk or a wrong path. Never create an empty one in its place.
@@ -53,7 +56,7 @@ package final class HoldfastServer {
             entropy: entropy, queueFactory: QueueEnvironment(clock: loop, entropy: entropy, format: queueMessageFormat))
         let node = try Self.openNode(environment, identity, configuration, logger)
         var settings = configuration.gatewaySettings
-        if let key { settings.access.mockSaltSecret = key.mockSaltSecret }
+        if let key { settings.access.mockSaltSecret = key.current.mockSaltSecret }
         var gateways: [any Gateway] = []
         runtime = NodeRuntime(node)
         let ticks = max(Self.gatewayTickMilliseconds / node.settings.tickMilliseconds, 1)
@@ -65,8 +68,9 @@ package final class HoldfastServer {
         listeners = try ClientListeners(configuration, gateways, hub, loop, files: queue, logger: logger)
         let context = AdminContext(configuration, logger, loop, hub, peers, listeners)
         admin = try Self.system { () throws(SystemError) in
-            try AdminPort(context, AdminGuard(key: key, configuration), disk: queue)
+            try AdminPort(context, AdminGuard(keys: key, configuration), disk: queue)
         }
+        try admin.startTLS()
         try admin.management.open()
         shutdown = GracefulShutdown(hub, listeners, loop, queue, logger) { [admin] in
             admin.close()
@@ -77,6 +81,8 @@ package final class HoldfastServer {
         peers.start()
         try Self.system { [shutdown] () throws(SystemError) in
             try loop.handleSignals(Self.stopSignals) { _ in shutdown.begin() }
+            context.credentials = try Credentials(context)
+            try loop.handleSignals([Self.reloadSignal]) { _ in context.credentials?.reloader.reloadAll() }
         }
     }
 
@@ -214,14 +220,14 @@ extension HoldfastServer {
     }
 
     private static func openLinks(
-        _ loop: EventLoop, _ identity: NodeIdentity, _ key: ClusterKey?, _ configuration: Configuration,
+        _ loop: EventLoop, _ identity: NodeIdentity, _ key: KeyRing?, _ configuration: Configuration,
         _ logger: LineLogger
     ) throws(ServerError) -> PeerLinks {
         var cluster = ByteWriter(capacity: 16)
         cluster.uint64(identity.cluster.high)
         cluster.uint64(identity.cluster.low)
         var settings = PeerLinksSettings(
-            localID: identity.node, clusterID: cluster.finish(), key: key, listenHost: configuration.peerListen.host,
+            localID: identity.node, clusterID: cluster.finish(), keys: key, listenHost: configuration.peerListen.host,
             listenPort: configuration.peerListen.port)
         settings.maximumFrame = max(settings.maximumFrame, configuration.maximumRequestBytes + (4 << 20))
         let tls = try configuration.startPeerTLS(loop)

@@ -5,7 +5,9 @@ import Testing
 @testable import HoldfastCLICore
 
 struct ClusterStatusTests {
-    private func address(_ node: Int) throws -> Address { try #require(Address("127.0.0.1:808\(node)")) }
+    private func address(_ node: Int) throws -> AdminAddress {
+        AdminAddress(host: "127.0.0.1", port: try #require(UInt16("808\(node)")), tls: nil)
+    }
 
     private func responded(_ node: Int, leader: Int?, term: Int, role: String = "follower") throws -> NodeReport {
         let followers = #"[{"node":2,"lag":0},{"node":3,"lag":17}]"#

@@ -33,7 +33,7 @@ extension FuzzTarget {
     private static func side(_ id: UInt8) -> PeerAuthentication {
         let settings = PeerLinksSettings(
             localID: NodeID(UInt32(id)), clusterID: ByteSlice(Array(1...16)),
-            key: ClusterKey(bytes: ByteSlice(Array(1...32))), listenHost: "", listenPort: 0)
+            keys: KeyRing(ClusterKey(bytes: ByteSlice(Array(1...32)))), listenHost: "", listenPort: 0)
         return PeerAuthentication(settings, nonce: ByteSlice([UInt8](repeating: id, count: PeerHandshake.nonceSize)))
     }
 

@@ -15,7 +15,8 @@ import Testing
     ) throws -> String {
         let head = ([line + " HTTP/1.1"] + headers).joined(separator: "\r\n")
         let request = try HTTPRequest(head: Array(head.utf8)[...])
-        return AdminGuard(key: key, names: ["One.example"], hasOpenReads: hasOpenReads).check(request)?.code
+        let keys = key.map { KeyRing($0) }
+        return AdminGuard(keys: keys, names: ["One.example"], hasOpenReads: hasOpenReads).check(request)?.code
             ?? "served"
     }
 

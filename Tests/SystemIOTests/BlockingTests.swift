@@ -47,6 +47,7 @@ import Testing
     private final class Port: Sendable {
         let value = Mutex<UInt16>(0)
         var number: UInt16 { value.withLock { $0 } }
+        var admin: AdminAddress { AdminAddress(host: "127.0.0.1", port: number, tls: nil) }
     }
 
 
@@ -119,15 +120,15 @@ import Testing
             port.value.withLock { $0 = server.port }
             return { server.close() }
         }
-        let found = try BlockingHTTP.get(host: "127.0.0.1", port: port.number, path: "/metrics")
+        let found = try BlockingHTTP.get(port.admin, path: "/metrics")
         #expect(found.status == 200)
         #expect(found.body.text == page)
-        #expect(try BlockingHTTP.get(host: "127.0.0.1", port: port.number, path: "/x").status == 404)
+        #expect(try BlockingHTTP.get(port.admin, path: "/x").status == 404)
         let posted = try BlockingHTTP.post(
-            host: "127.0.0.1", port: port.number, path: "/x", json: #"{"node":4}"#, token: nil)
+            port.admin, path: "/x", json: #"{"node":4}"#, token: nil)
         #expect(posted.status == 202 && posted.body.text == #"{"node":4}"#)
         let long = #expect(throws: BlockingError.self) {
-            try BlockingHTTP.get(host: "127.0.0.1", port: port.number, path: "/metrics", maximum: 1000)
+            try BlockingHTTP.get(port.admin, path: "/metrics", maximum: 1000)
         }
         #expect(long == .badResponse("response longer than 1000 bytes"))
         background.stop()
@@ -144,7 +145,7 @@ import Testing
             return { server.close() }
         }
         let error = #expect(throws: BlockingError.self) {
-            try BlockingHTTP.get(host: "127.0.0.1", port: port.number, path: "/")
+            try BlockingHTTP.get(port.admin, path: "/")
         }
         #expect(error == .badResponse("127.0.0.1:\(port.number) does not speak HTTP"))
         background.stop()

@@ -9,7 +9,8 @@ import Testing
 
     private func side(_ id: UInt32, key: ClusterKey? = Self.key, sees name: String? = nil) -> PeerAuthentication {
         let settings = PeerLinksSettings(
-            localID: NodeID(id), clusterID: ByteSlice(Array(1...16)), key: key, listenHost: "", listenPort: 0)
+            localID: NodeID(id), clusterID: ByteSlice(Array(1...16)), keys: key.map { KeyRing($0) }, listenHost: "",
+            listenPort: 0)
         return PeerAuthentication(settings, nonce: SystemEntropy().bytes(PeerHandshake.nonceSize), certifiedName: name)
     }
 

@@ -27,7 +27,8 @@ import Testing
         ) throws {
             self.id = NodeID(id)
             var settings = PeerLinksSettings(
-                localID: NodeID(id), clusterID: cluster, key: key, listenHost: "127.0.0.1", listenPort: port)
+                localID: NodeID(id), clusterID: cluster, keys: key.map { KeyRing($0) }, listenHost: "127.0.0.1",
+                listenPort: port)
             settings.minimumBackoff = .milliseconds(2)
             settings.maximumBackoff = .milliseconds(20)
             change(&settings)

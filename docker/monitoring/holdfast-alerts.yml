@@ -83,6 +83,28 @@ groups:
           summary: "Cluster {{ $labels.job }} refuses records, because its disks are low on space"
           description: "Shorten the retention of a topic, delete topics, or enlarge the disks."
 
+      - alert: HoldfastCertificateExpiresSoon
+        expr: holdfast_certificates_expiring > holdfast_certificates_invalid
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires soon"
+          description: "The node's page and log name the file. Replace it; the node needs no restart."
+
+      - alert: HoldfastCertificateInvalid
+        expr: holdfast_certificates_invalid > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} is not valid"
+          description: "New connections with TLS fail. The node's log names the file. Replace it."
+
+      - alert: HoldfastReloadFailed
+        expr: holdfast_reload_problems > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use a changed certificate or key"
+          description: "The node uses the old one, but may not start again. Its page and log name the reason."
+
       - alert: HoldfastDiskLow
         expr: holdfast_disk_low == 1
         labels: {severity: critical}

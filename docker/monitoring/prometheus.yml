@@ -14,6 +14,7 @@ scrape_configs:
       # List all nodes: only the leader reports topics, groups and queues. A node answers only to its own names and to
       # those in its setting admin-hosts.
       - targets: ["node1:8081", "node2:8081", "node3:8081"]
+    # With admin-tls, add 'scheme: https' and 'tls_config: {ca_file: ca.crt}'.
     # The file holds the output of 'holdfast token --read-only'. Nodes need it if admin-open-reads is false.
     authorization:
       credentials_file: holdfast.token

@@ -51,7 +51,7 @@ struct BackupRun {
         }
     }
 
-    private mutating func copy(from node: Address) throws -> BackupManifest {
+    private mutating func copy(from node: AdminAddress) throws -> BackupManifest {
         guard let index = try minimumIndex ?? UInt64(request(node, "index").text) else {
             throw CommandError.failed("\(node) is not the admin port of a Holdfast node")
         }
@@ -78,7 +78,7 @@ struct BackupRun {
     }
 
     /// Copies the first entries of `range` into one file. Returns the index after them.
-    private mutating func copyPart(of range: Range<UInt64>, from node: Address) throws -> UInt64 {
+    private mutating func copyPart(of range: Range<UInt64>, from node: AdminAddress) throws -> UInt64 {
         let start = SystemClock.now
         var elapsed: Duration { SystemClock.now - start }
         let pieceBytes = bytesPerSecond.map { $0 / 4 } ?? BackupServer.chunkBytes
@@ -109,14 +109,14 @@ struct BackupRun {
     /// Sends the backup request `action` to `node`, and returns the response body. Every action except "index" carries
     /// the session id. Parameters are sent as strings, because they may exceed `Int64`.
     private func request(
-        _ node: Address, _ action: String, _ parameters: KeyValuePairs<String, UInt64> = [:]
+        _ node: AdminAddress, _ action: String, _ parameters: KeyValuePairs<String, UInt64> = [:]
     ) throws -> ByteSlice {
         let numbers = (action == "index" ? [] : [("session", session)]) + parameters.map { ($0.key, $0.value) }
         let body = JSONValue.object(numbers.map { ($0.0, .string("\($0.1)")) }).encoded
         let response: BlockingHTTP.Response
         do throws(BlockingError) {
             response = try BlockingHTTP.post(
-                host: node.host, port: node.port, path: AdminNodes.apiPrefix + "/backup/\(action)", json: body,
+                node, path: AdminNodes.apiPrefix + "/backup/\(action)", json: body,
                 token: nodes.token, connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000,
                 maximum: LogEntry.maximumPayload + (1 << 20))
         } catch {

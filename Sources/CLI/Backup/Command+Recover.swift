@@ -100,7 +100,7 @@ extension Command {
         if voters.isEmpty, survivor.isDamaged { return }
         if voters.isEmpty { throw BackupError("node \(own.node) is alone in cluster \(own.cluster); start it") }
         let selection = try ClusterSelection(arguments, .admin)
-        let addresses = try selection.addresses()
+        let addresses = try selection.adminAddresses()
         // Require explicit addresses: silence at the default addresses says nothing about this cluster.
         guard arguments.has("admin") || arguments.has("context"), Set(addresses.map { "\($0)" }).count >= voters.count
         else {

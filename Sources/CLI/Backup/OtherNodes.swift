@@ -15,18 +15,18 @@ struct OtherNodes {
     private var responding: Set<Int64>
     private let survivor: SurvivingNode
 
-    init(of survivor: SurvivingNode, at addresses: [Address], token: AdminToken?, timeoutMilliseconds: Int) {
+    init(of survivor: SurvivingNode, at addresses: [AdminAddress], token: AdminToken?, timeoutMilliseconds: Int) {
         self.survivor = survivor
         responding = [Int64(survivor.identity.node.rawValue)]
         for address in addresses {
             Progress.show("asking \(address)")
             do {
                 let response = try BlockingHTTP.get(
-                    host: address.host, port: address.port, path: "/status", token: token,
+                    address, path: "/status", token: token,
                     timeoutMilliseconds: timeoutMilliseconds)
                 guard response.status == 200 else { throw BackupError(AdminErrorResponse(response).message) }
                 try check(try JSONValue(parsing: response.body.text), at: address)
-            } catch let error as BlockingError where !error.wasConnected {
+            } catch let error as BlockingError where !error.wasConnected && !error.isFailedHandshake {
                 lines.append("\(address): no answer (\(error))")
             } catch {
                 objections.append("\(address) runs, but tells no status (\(error)); stop it, or correct --admin")
@@ -42,7 +42,7 @@ struct OtherNodes {
         }
     }
 
-    private mutating func check(_ status: JSONValue, at address: Address) throws(BackupError) {
+    private mutating func check(_ status: JSONValue, at address: AdminAddress) throws(BackupError) {
         guard let node = status["node"]?.int, let cluster = status["cluster"]?.text, let last = status["last"]?.int,
             let term = status["lastTerm"]?.int
         else { throw BackupError("the answer is not that of a Holdfast node") }

@@ -46,14 +46,14 @@ extension AdminNodes {
     }
 
     private func send(
-        _ path: String, _ body: JSONValue?, to admin: Address
+        _ path: String, _ body: JSONValue?, to admin: AdminAddress
     ) throws(BlockingError) -> BlockingHTTP.Response {
         guard let body else {
             return try BlockingHTTP.get(
-                host: admin.host, port: admin.port, path: path, token: token, connectMilliseconds: connectMilliseconds)
+                admin, path: path, token: token, connectMilliseconds: connectMilliseconds)
         }
         return try BlockingHTTP.post(
-            host: admin.host, port: admin.port, path: path, json: body.encoded, token: token,
+            admin, path: path, json: body.encoded, token: token,
             connectMilliseconds: connectMilliseconds, timeoutMilliseconds: 15_000, maximum: 64 << 20)
     }
 

@@ -12,7 +12,7 @@ package struct AdminNodes {
     private static let defaultUnreachableMilliseconds = 5_000
     private static let retryDelay = Duration.milliseconds(100)
 
-    package let addresses: [Address]
+    package let addresses: [AdminAddress]
     /// Token to send with every request; nil if the user has none.
     package let token: AdminToken?
     /// Maximum time to connect to one node: the time limit for unreachable nodes, divided by the number of nodes.
@@ -25,7 +25,7 @@ package struct AdminNodes {
 
     package init(_ arguments: Arguments) throws(CommandError) {
         selection = try ClusterSelection(arguments, .admin)
-        addresses = try selection.addresses()
+        addresses = try selection.adminAddresses()
         token = try selection.adminToken()
         let given = try selection.timeoutMilliseconds()
         let reach = given ?? Self.defaultUnreachableMilliseconds

@@ -24,13 +24,15 @@ extension Flag {
         + kafkaCluster.filter { $0.name != "bootstrap" && $0.name != "timeout" }
         + clusterFlags([Flag("timeout", "SECONDS", "longest wait for an answer; the spool then connects again [10]")])
 
-    /// Flags for commands that use the admin ports of a cluster. These ports have no TLS.
+    /// Flags for commands that use the admin ports of a cluster.
     package static let adminCluster = clusterFlags([
-        Flag("admin", "HOST:PORT,...", "admin addresses of the nodes", default: ClusterSelection.Port.admin.local),
+        Flag(
+            "admin", "HOST:PORT,...", "admin addresses of the nodes; https://HOST:PORT for TLS",
+            default: ClusterSelection.Port.admin.local),
         context, adminTimeout, Flag("timeout-ms", "MS", "like --timeout, in milliseconds"),
         Flag("key-file", "FILE", "the file cluster.key in the data directory of a node; needed for changes"),
         Flag("token-file", "FILE", "file with the output of 'holdfast token', instead of --key-file"),
-    ])
+    ]) + kafkaCluster.filter { $0.name == "tls-ca" || $0.name == "tls-insecure" }
 
     private static let context = Flag("context", "NAME", "a cluster saved with 'holdfast context add'")
     private static let adminTimeout = Flag("timeout", "SECONDS", "give up after this time")

@@ -78,16 +78,40 @@ package struct ClusterSelection {
     // MARK: Addresses
 
     package func addresses() throws(CommandError) -> [Address] {
+        let (text, source) = try addressList()
+        if port == .admin { return try Arguments.adminAddresses(text, source).map(\.address) }
+        return try Arguments.addresses(text, source)
+    }
+
+    /// Admin ports. Only a TLS flag on the command line implies HTTPS: a saved one may be meant for the Kafka ports.
+    package func adminAddresses() throws(CommandError) -> [AdminAddress] {
+        let (text, source) = try addressList()
+        let prefersTLS = arguments.has("tls-ca") || arguments.has("tls-insecure")
+        let list = try Arguments.adminAddresses(text, source, prefersTLS: prefersTLS)
+        let context = try list.contains(where: \.usesTLS) ? adminTLS() : nil
+        return list.map { AdminAddress(host: $0.host, port: $0.port, tls: $1 ? context : nil) }
+    }
+
+    private func adminTLS() throws(CommandError) -> TLSContext {
+        let verifies = try !isOn("tls-insecure")
+        do {
+            return try TLSContext(authorities: value("tls-ca"), certificate: nil, key: nil, verifiesServer: verifies)
+        } catch {
+            throw .failed(error.description)
+        }
+    }
+
+    private func addressList() throws(CommandError) -> (text: String, source: String) {
         let name = port.rawValue
-        if arguments.has(name) { return try arguments.addresses(name) }
+        if arguments.has(name) { return (try arguments.text(name), "--\(name)") }
         if let context {
             guard let text = context.values[name] else {
                 throw .usage("context '\(context.name)' has no \(name) addresses; give --\(name)")
             }
-            return try Arguments.addresses(text, "context '\(context.name)'")
+            return (text, "context '\(context.name)'")
         }
         let variable = Self.variable(name)
-        return try Arguments.addresses(environment[variable] ?? port.local, variable)
+        return (environment[variable] ?? port.local, variable)
     }
 
     /// Sentence that says where the addresses come from; nil if they are on the command line.

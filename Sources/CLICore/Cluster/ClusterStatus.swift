@@ -3,8 +3,8 @@ import HoldfastSystemIO
 
 /// Response of one node to `/status`, or the reason why the node did not respond.
 package enum NodeReport: Sendable {
-    case responded(Address, JSONValue)
-    case unreachable(Address, String)
+    case responded(AdminAddress, JSONValue)
+    case unreachable(AdminAddress, String)
 
     package var document: JSONValue? {
         guard case .responded(_, let document) = self else { return nil }

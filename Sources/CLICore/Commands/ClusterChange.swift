@@ -50,7 +50,7 @@ package struct ClusterChange {
         for admin in nodes.addresses {
             do throws(BlockingError) {
                 let response = try BlockingHTTP.post(
-                    host: admin.host, port: admin.port, path: AdminNodes.apiPrefix + "/cluster/\(action)", json: body,
+                    admin, path: AdminNodes.apiPrefix + "/cluster/\(action)", json: body,
                     token: nodes.token, connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000)
                 if response.status < 300 { return nil }
                 let failure = AdminErrorResponse(response)

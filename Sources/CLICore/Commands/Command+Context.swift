@@ -67,7 +67,8 @@ extension Command {
         guard Context.isName(name) else {
             throw .usage("'\(name)' is not a valid name: use only letters, digits, '-', '_' and '.'")
         }
-        for port in ["bootstrap", "admin"] where arguments.has(port) { _ = try arguments.addresses(port) }
+        _ = try arguments.addresses("bootstrap")
+        if let text = arguments.given("admin") { _ = try Arguments.adminAddresses(text, "--admin") }
         var context = Context(name: name, values: [:])
         for flag in addFlags { context.values[flag.name] = arguments.given(flag.name) }
         for file in ["tls-ca", "client-certificate", "client-key", "password-file", "key-file", "token-file"] {
@@ -93,7 +94,8 @@ extension Command {
     /// Cluster flags that a context can save, without their defaults: `context add` saves only given values.
     private static let addFlags: [Flag] = {
         let flags = (Flag.kafkaCluster + Flag.adminCluster).filter { Context.settings.contains($0.name) }
-        return flags.map { flag in
+        var names: Set<String> = []
+        return flags.filter { names.insert($0.name).inserted }.map { flag in
             guard let placeholder = flag.placeholder else { return Flag(switch: flag.name, flag.help) }
             return Flag(flag.name, placeholder, flag.help, need: flag.name == "bootstrap" ? .required : .optional)
         }

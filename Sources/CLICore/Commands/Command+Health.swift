@@ -29,14 +29,16 @@ extension Command {
     private static func unreadyNodes(_ selection: ClusterSelection) throws(CommandError) -> [String] {
         let timeout = try selection.timeoutMilliseconds() ?? 2_000
         var problems: [String] = []
-        for address in try selection.addresses() {
+        for address in try selection.adminAddresses() {
             Progress.show("asking \(address)")
             do throws(BlockingError) {
                 let response = try BlockingHTTP.get(
-                    host: address.host, port: address.port, path: "/health/ready", timeoutMilliseconds: timeout)
+                    address, path: "/health/ready", timeoutMilliseconds: timeout)
                 switch response.status {
                 case 200: break
-                case 503: problems.append("\(address) is not ready")
+                case 503:
+                    let text = response.body.text.prefix(500).filter { !$0.isNewline }
+                    problems.append("\(address) is " + (text.hasPrefix("not ready") ? text : "not ready: " + text))
                 default: problems.append("\(address): \(AdminErrorResponse(response).message)")
                 }
             } catch {

@@ -23,7 +23,7 @@ extension Command {
         let timeout = try selection.timeoutMilliseconds() ?? 2_000
         Progress.show("asking the nodes")
         let status = ClusterStatus(nodes: ClusterStatus.query(
-            try selection.addresses(), token: try selection.adminToken(), timeoutMilliseconds: timeout))
+            try selection.adminAddresses(), token: try selection.adminToken(), timeoutMilliseconds: timeout))
         Progress.show(nil)
         try Output.printAll(arguments.has("json") ? status.json.encoded + "\n" : status.table)
         if !status.nodes.contains(where: { $0.document != nil }) { throw selection.unreachable("no node answers") }
@@ -35,11 +35,13 @@ extension ClusterStatus {
     /// Reports of the nodes, in the order of their addresses. One thread per node fills in its report.
     private final class Reports: Sendable {
         let values: Mutex<[NodeReport]>
-        init(_ addresses: [Address]) { values = Mutex(addresses.map { .unreachable($0, "not asked") }) }
+        init(_ addresses: [AdminAddress]) { values = Mutex(addresses.map { .unreachable($0, "not asked") }) }
     }
 
     /// Asks all nodes at the same time. If several are down, the call still takes only one timeout.
-    package static func query(_ addresses: [Address], token: AdminToken?, timeoutMilliseconds: Int) -> [NodeReport] {
+    package static func query(
+        _ addresses: [AdminAddress], token: AdminToken?, timeoutMilliseconds: Int
+    ) -> [NodeReport] {
         let reports = Reports(addresses)
         let threads = addresses.enumerated().compactMap { index, address -> WorkerThread? in
             let fill: @Sendable () -> Void = {
@@ -57,10 +59,10 @@ extension ClusterStatus {
         return reports.values.withLock { $0 }
     }
 
-    private static func query(_ address: Address, token: AdminToken?, timeoutMilliseconds: Int) -> NodeReport {
+    private static func query(_ address: AdminAddress, token: AdminToken?, timeoutMilliseconds: Int) -> NodeReport {
         do {
             let response = try BlockingHTTP.get(
-                host: address.host, port: address.port, path: "/status", token: token,
+                address, path: "/status", token: token,
                 timeoutMilliseconds: timeoutMilliseconds)
             guard response.status == 200 else {
                 return .unreachable(address, AdminErrorResponse(response).message.filter { !$0.isNewline })

@@ -85,9 +85,9 @@ function banner(view, { data, problem }) {
 }
 
 /** Address of the page on `node`. A port that listens on all addresses is reached by the host that its peers use. */
-function pageOf({ admin, peer }) {
+function pageOf({ admin, adminTLS, peer }) {
   const host = peer?.replace(/:\d+$/, "") ?? location.hostname;
-  return `http://${admin.replace(/^(0\.0\.0\.0|\[::\])(?=:)/, host)}/${location.hash}`;
+  return `http${adminTLS ? "s" : ""}://${admin.replace(/^(0\.0\.0\.0|\[::\])(?=:)/, host)}/${location.hash}`;
 }
 
 /** Tells that this page gets no news, and offers the other nodes. */

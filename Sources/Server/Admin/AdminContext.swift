@@ -25,6 +25,8 @@ final class AdminContext {
     let started: (monotonic: Instant, wall: Int64)
     /// Source of the spool's status; nil unless this node runs as a spool (a store-and-forward node).
     var spool: (any SpoolReporter)?
+    /// Certificates and cluster keys; nil until all ports are open.
+    var credentials: Credentials?
     /// Traffic of the messages that operators have sent through the API, by the topic's numeric id.
     var apiTraffic: [UInt32: Traffic] = [:]
     /// Number of imports and exports of definitions that are being served.

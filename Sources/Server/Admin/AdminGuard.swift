@@ -5,25 +5,25 @@ struct AdminGuard {
     /// Health probe paths. They need no token, because load balancers and container engines often cannot send one.
     static let probes = ["/health/live", "/health/ready"]
 
-    /// Accepted tokens; nil if the node has no key.
-    private let tokens: [(scope: AdminToken.Scope, token: AdminToken)]?
+    /// Keys whose tokens are accepted; nil if the node has no key.
+    let keys: KeyRing?
     /// Accepted host names, in lower case.
     private let names: [String]
     private let hasOpenReads: Bool
     /// Whether the client ports check no logins or rights. A token then cannot hide messages from local processes.
     private var hasOpenClients = false
 
-    init(key: ClusterKey?, names: [String], hasOpenReads: Bool) {
-        tokens = key.map { key in AdminToken.Scope.allCases.map { ($0, AdminToken($0, key: key)) } }
+    init(keys: KeyRing?, names: [String], hasOpenReads: Bool) {
+        self.keys = keys
         self.names = ["localhost"] + names.map { $0.lowercased() }
         self.hasOpenReads = hasOpenReads
     }
 
-    init(key: ClusterKey?, _ configuration: Configuration) {
+    init(keys: KeyRing?, _ configuration: Configuration) {
         let own = [configuration.adminListen, configuration.peers[configuration.node]].compactMap { $0?.host }
         let advertised = configuration.access.protocols.compactMap { $0.advertisedHost }
         self.init(
-            key: key, names: own + advertised + configuration.trust.adminHosts,
+            keys: keys, names: own + advertised + configuration.trust.adminHosts,
             hasOpenReads: configuration.trust.hasOpenReads)
         hasOpenClients = !configuration.access.checksClients
     }
@@ -43,7 +43,7 @@ struct AdminGuard {
     /// Scope of the request's token; nil if it has no token of this cluster.
     func scope(of request: HTTPRequest) -> AdminToken.Scope? {
         guard let token = Self.bearer(of: request).flatMap({ AdminToken($0) }) else { return nil }
-        return tokens?.first { $0.token == token }?.scope
+        return keys.flatMap(token.scope)
     }
 
     /// Whether `request` may read message contents without a token. A request through a local proxy does not count as
@@ -84,7 +84,7 @@ struct AdminGuard {
         let showsRights = request.path == AdminAPI.prefix + "/users" && !hasOpenClients
         let isOpen = isContent ? showsMessages(to: request, isLocal: isLocal) : hasOpenReads && !showsRights
         if isRead, isOpen || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
-        guard tokens != nil else {
+        guard keys != nil else {
             return AdminError(
                 403, "no-key", "this node has no cluster key, so it accepts no token; "
                     + "copy \(ClusterKey.fileName) into its data directory and restart it")

@@ -19,7 +19,7 @@ final class AdminPort {
     /// Number of pending requests, by host.
     private var pendingRequests: [String: Int] = [:]
 
-    /// Opens the port.
+    /// Opens the port, unless it has TLS.
     init(_ context: AdminContext, _ adminGuard: AdminGuard, disk: SystemDiskQueue) throws(SystemError) {
         self.context = context
         self.adminGuard = adminGuard
@@ -33,12 +33,23 @@ final class AdminPort {
         // Allow more connections if file descriptors permit: each browser keeps up to six open.
         let affordable = (ProcessMetrics.descriptorLimit ?? 0) / 16
         settings.maximumConnections = min(max(affordable, settings.maximumConnections), 512)
+        settings.adoptsConnections = context.configuration.trust.adminFiles != nil
         settings.pathLimits = [AdminAPI.prefix + "/message/send": 64 << 10]
         settings.uploadLimit = { head in
             let isImport = head.path == AdminAPI.prefix + DefinitionResource.importPath
             return isImport && adminGuard.scope(of: head) == .admin ? ImportOptions.maximumBytes : nil
         }
         server = try HTTPServer(loop: context.loop, settings: settings) { [unowned self] in admit($0, $1) }
+    }
+
+    /// Opens the port if it has TLS. The clients' limit for a host does not apply: it would lock out administrators.
+    func startTLS() throws(ServerError) {
+        guard let files = context.configuration.trust.adminFiles else { return }
+        do {
+            try server?.startTLS(files, hosts: HostLimit(maximum: .max, logger: context.logger), logger: context.logger)
+        } catch {
+            throw .configuration(ConfigurationError(error.description))
+        }
     }
 
     var evictedConnections: UInt64 { server?.evictedConnections ?? 0 }

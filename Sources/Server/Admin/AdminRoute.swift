@@ -42,6 +42,7 @@ struct AdminRoute: Sendable {
         "/access": AdminRoute(.get, .local) { $0.overview.access },
         "/overview": AdminRoute(.get, .allNodes) { $0.overview.describe },
         "/node": AdminRoute(.get, .peer) { $0.overview.report },
+        Credentials.proofPath: AdminRoute(.get, .peer) { $0.overview.proveKey },
         "/digest": AdminRoute(.get, .local) { $0.overview.digest },
 
         "/connections": AdminRoute(.get, .allNodes, isScan: true) { $0.connections.list },

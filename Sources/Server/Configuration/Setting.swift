@@ -38,6 +38,7 @@ package struct Setting: Sendable {
         Setting("peer-tls-key", "FILE", "key of that certificate, PEM"),
         Setting("peer-tls-ca", "FILE", "authorities that sign the certificates of the nodes, PEM"),
         Setting("admin-listen", "HOST:PORT", "address for the page, the API and /metrics", "127.0.0.1:8081"),
+        Setting("admin-tls", "true|false", "the admin port takes only HTTPS, with tls-certificate", "false"),
         Setting("admin-hosts", "NAME,...", "further host names by which the admin port is reached"),
         Setting("admin-open-reads", "true|false", "GET requests need no token; /health never needs one", "true"),
         Setting("metrics-max-queues", "N", "maximum number of queues with their own series in /metrics", "1000"),

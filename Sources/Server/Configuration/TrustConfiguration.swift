@@ -4,6 +4,8 @@ import HoldfastSystemIO
 struct TrustConfiguration: Sendable {
     /// Files for TLS between nodes; nil if the links are not encrypted.
     let peerFiles: TLSFiles?
+    /// Files for TLS on the admin port; nil if it has none. Probes and browsers need no certificate of their own.
+    let adminFiles: TLSFiles?
     /// Further host names of the admin port.
     let adminHosts: [String]
     /// Whether GET requests need no token.
@@ -15,6 +17,8 @@ struct TrustConfiguration: Sendable {
             usesTLS = true
         }
         peerFiles = try usesTLS ? Self.peerFiles(values) : nil
+        let shared = try values.boolean("admin-tls") ? AccessConfiguration.tlsFiles(values) : nil
+        adminFiles = shared.map { TLSFiles(certificate: $0.certificate, key: $0.key, clientAuthorities: nil) }
         let hosts = try values.optionalText("admin-hosts") ?? ""
         adminHosts = hosts.split { $0 == "," || $0.isWhitespace }.map(String.init)
         for name in adminHosts where !name.allSatisfy({ $0.isLetter || $0.isNumber || "-._".contains($0) }) {
@@ -33,9 +37,10 @@ struct TrustConfiguration: Sendable {
 extension Configuration {
     /// Reads the cluster key from the data directory. If the key is missing, returns nil when all ports are on
     /// loopback, and throws otherwise.
-    func readKey() throws(ServerError) -> ClusterKey? {
+    func readKey() throws(ServerError) -> KeyRing? {
         do throws(KeyFileError) {
-            if let key = try ClusterKey.read(inDirectory: data) { return key }
+            let path = data + "/" + ClusterKey.fileName
+            if try ClusterKey.read(inDirectory: data) != nil { return try KeyRing(file: path) }
         } catch {
             throw .configuration(ConfigurationError(error.description))
         }

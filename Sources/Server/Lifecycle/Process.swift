@@ -13,6 +13,16 @@ func endProcess(on signals: [Int32]) {
     pthread_sigmask(SIG_UNBLOCK, &set, nil)
 }
 
+/// Keeps a signal pending until `EventLoop.handleSignals` takes it over.
+func postpone(signal number: Int32) {
+    // The handler covers threads that do not block the signal, which would otherwise end the process.
+    signal(number) { _ in }
+    var set = sigset_t()
+    sigemptyset(&set)
+    sigaddset(&set, number)
+    pthread_sigmask(SIG_BLOCK, &set, nil)
+}
+
 /// Starts this program again in the same process, with the same arguments. If this fails, ends the process.
 func restartProcess() -> Never {
     fflush(nil)

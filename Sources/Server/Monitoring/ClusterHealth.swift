@@ -106,6 +106,10 @@ struct ClusterHealth {
                 : "Start it, or check the network." + removal
             return raise("yellow", "node-down", id, "Node \(id) does not answer.", advice)
         }
+        for alarm in report["credentialAlarms"]?.elements ?? [] {
+            let text = { alarm[$0]?.text ?? "" }
+            raise(text("level"), text("code"), id, text("text"), text("advice"))
+        }
         if status["disk"]?["low"]?.flag == true {
             raise("yellow", "disk-low", id, "Node \(id) is low on disk space.", "Free space on its data disk.")
         }
@@ -133,9 +137,11 @@ struct ClusterHealth {
         }
     }
 
-    /// Adds an alarm. The first alarm also sets the cluster's colour and summary.
+    /// Adds an alarm. The first alarm of the highest level also sets the cluster's colour and summary.
     private mutating func raise(_ level: String, _ code: String, _ node: NodeID?, _ text: String, _ advice: String) {
-        if alarms.isEmpty { (colour, summary) = (level, level == "red" ? text : text + " Clients are still served.") }
+        if alarms.isEmpty || (level == "red" && colour != "red") {
+            (colour, summary) = (level, level == "red" ? text : text + " Clients are still served.")
+        }
         alarms.append(["level": level, "code": code, "node": node, "text": text, "advice": advice])
     }
 }

@@ -80,6 +80,7 @@ final class MetricsReporter: AdminHandler {
         addWaitingMetrics(to: &page)
         addDedupMetrics(to: &page)
         addSubscriptionMetrics(to: &page)
+        context.credentials?.addMetrics(to: &page)
         context.spool?.addMetrics(to: &page)
         page.histogram(
             "holdfast_loop_turn_seconds", "duration of one turn of the event loop", context.loop.turnTimes.snapshot(),

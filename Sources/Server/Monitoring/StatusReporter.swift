@@ -35,6 +35,7 @@ final class StatusReporter: AdminHandler {
     /// Tells load balancers whether clients can use this node. A node with low disk space still counts as ready: it
     /// serves consumers, and must accept requests that free space.
     var readiness: HTTPResponse {
+        if let reason = context.credentials?.outage { return .text("not ready: \(reason)\n", status: 503) }
         let status = node.status
         var text = status.isReady ? "ready" : "not ready"
         if let disk = status.diskSpace, disk.isLow {
@@ -100,7 +101,7 @@ final class StatusReporter: AdminHandler {
             "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": groupCount,
             "queues": queuesDocument(queues), "waiting": waitingDocument, "spool": context.spool?.document,
         ]
-        return identity + nodeDocument + rest
+        return identity + nodeDocument + rest + (context.credentials?.document ?? [:])
     }
 
     /// Totals of all queues, and the first queues by name; nil on a node that does not lead.

@@ -9,26 +9,27 @@ package enum BlockingHTTP {
 
     /// Sends a GET request. `path` is percent-encoded and may have a query. `maximum` limits the response, in bytes.
     package static func get(
-        host: String, port: UInt16, path: String, token: AdminToken? = nil, connectMilliseconds: Int = 5_000,
+        _ address: AdminAddress, path: String, token: AdminToken? = nil, connectMilliseconds: Int = 5_000,
         timeoutMilliseconds: Int = 10_000, maximum: Int = 64 << 20
     ) throws(BlockingError) -> Response {
-        let connection = try connect(host, port, connectMilliseconds, timeoutMilliseconds)
+        let connection = try connect(address, connectMilliseconds, timeoutMilliseconds)
         return try request(connection, "GET", path, token, body: nil, maximum)
     }
 
     package static func post(
-        host: String, port: UInt16, path: String, json: String, token: AdminToken?,
+        _ address: AdminAddress, path: String, json: String, token: AdminToken?,
         connectMilliseconds: Int = 5_000, timeoutMilliseconds: Int = 10_000, maximum: Int = 1 << 20
     ) throws(BlockingError) -> Response {
-        let connection = try connect(host, port, connectMilliseconds, timeoutMilliseconds)
+        let connection = try connect(address, connectMilliseconds, timeoutMilliseconds)
         return try request(connection, "POST", path, token, body: ByteSlice(utf8: json), maximum)
     }
 
     private static func connect(
-        _ host: String, _ port: UInt16, _ connectMilliseconds: Int, _ timeoutMilliseconds: Int
+        _ address: AdminAddress, _ connectMilliseconds: Int, _ timeoutMilliseconds: Int
     ) throws(BlockingError) -> BlockingConnection {
         let connection = try BlockingConnection(
-            host: host, port: port, timeoutMilliseconds: min(connectMilliseconds, timeoutMilliseconds))
+            host: address.host, port: address.port, timeoutMilliseconds: min(connectMilliseconds, timeoutMilliseconds),
+            tls: address.tls)
         connection.timeoutMilliseconds = timeoutMilliseconds
         return connection
     }
@@ -44,7 +45,13 @@ package enum BlockingHTTP {
         try connection.send([ByteSlice(utf8: head + "\r\n")] + (body.map { [$0] } ?? []))
         var bytes: [UInt8] = []
         while true {
-            let part = try connection.receive(upTo: 64 * 1024)
+            var part = ByteSlice.empty
+            do {
+                part = try connection.receive(upTo: 64 * 1024)
+            } catch {
+                // A server whose socket is full cannot close TLS properly. `parse` notices a response that is cut off.
+                guard case .closedByPeer = error else { throw error }
+            }
             if part.isEmpty { break }
             if bytes.count + part.count > maximum { throw .badResponse("response longer than \(maximum) bytes") }
             part.withUnsafeBytes { bytes.append(contentsOf: $0) }

@@ -21,7 +21,7 @@ package struct HTTPServerSettings: Sendable {
     /// Whether PUT, DELETE and chunked bodies are served, too. A request is then routed without its body, so that a
     /// login can be checked before `HTTPReply.readBody`.
     package var isExtended = false
-    /// Whether the server opens no port, and gets its connections by `adopt`.
+    /// Whether the server opens no port, and waits for `startTLS`.
     package var adoptsConnections = false
 
     package init(host: String, port: UInt16) {
@@ -78,7 +78,10 @@ final class HTTPConnections {
 
 /// HTTP/1.1 server. It serves one request at a time per connection. Event-loop thread only.
 package final class HTTPServer {
+    private let loop: EventLoop
+    private let settings: HTTPServerSettings
     private let listener: Listener
+    private var tls: TLSListener?
     private let connections: HTTPConnections
     private let makeSession: (Connection) -> HTTPSession
 
@@ -86,6 +89,7 @@ package final class HTTPServer {
     package init(
         loop: EventLoop, settings: HTTPServerSettings, route: @escaping (HTTPRequest, HTTPReply) -> Void
     ) throws(SystemError) {
+        (self.loop, self.settings) = (loop, settings)
         var connection = ConnectionSettings(receive: .raw)
         connection.receiveBuffer = 4096
         connection.readBudget = settings.requestLimit
@@ -100,7 +104,17 @@ package final class HTTPServer {
             : try Listener(loop: loop, settings: listenerSettings, onAccept: makeSession)
     }
 
-    package func adopt(_ arrival: TLSListener.Arrival) {
+    /// Opens the port for HTTPS. The settings must have `adoptsConnections`.
+    package func startTLS(_ files: TLSFiles, hosts: HostLimit, logger: LineLogger) throws(TLSSetupError) {
+        let arrivals = loop.makeMailbox(of: TLSListener.Arrival.self) { [self] in $0.forEach(adopt) }
+        tls = try TLSListener(
+            host: settings.host, port: settings.port, files: files, maximumConnections: settings.maximumConnections,
+            hosts: hosts, logger: logger
+        ) { arrivals.post($0) }
+    }
+
+    private func adopt(_ arrival: TLSListener.Arrival) {
+        if tls == nil { return arrival.stream.refuse() }
         listener.adopt(arrival.stream.descriptor, tls: arrival.stream, peer: arrival.peer, makeSession)
     }
 
@@ -118,6 +132,7 @@ package final class HTTPServer {
 
     /// Stops accepting and ends every connection.
     package func close() {
+        tls.take()?.close()
         listener.close()
         listener.closeConnections("shutting down")
     }

@@ -113,6 +113,28 @@ package final class PeerLinks: Transport {
     }
 }
 
+// MARK: - Change of the cluster key
+
+extension PeerLinks {
+    package var keys: KeyRing? { settings.keys }
+
+    /// Peers that have proved only a key that this node no longer accepts. Each needs a call of `renew`.
+    package var peersWithRemovedKey: [NodeID] {
+        links.values.filter { $0.session?.authentication.isKeyRemoved == true }.map(\.id)
+    }
+
+    /// Proof of the current key, for the call of `renew` on `peer`; nil without a link.
+    package func proof(for peer: NodeID) -> String? { links[peer]?.session?.authentication.renewal }
+
+    /// Closes a link that was opened with a removed key, unless `proof` shows that the peer has an accepted one.
+    package func renew(_ peer: NodeID, proof: String) {
+        guard let session = links[peer]?.session else { return }
+        session.authentication.renew(peer, proof: proof)
+        guard session.authentication.isKeyRemoved else { return }
+        session.connection.close(.closedLocally("node \(peer) has not proved the new cluster key"))
+    }
+}
+
 // MARK: - New connections
 
 extension PeerLinks {
@@ -196,7 +218,7 @@ extension PeerLinks {
     }
 
     private func connect(_ link: PeerLink, to address: SocketAddress) throws(SystemError) {
-        guard settings.key != nil || address.isLoopback else {
+        guard settings.keys != nil || address.isLoopback else {
             return dialFailed(link, "this node has no cluster key, so it does not connect to \(address)")
         }
         link.dialer = try Dialer(loop: loop, to: address, within: settings.handshakeTimeout) { [weak self] result in

@@ -19,7 +19,7 @@ package struct PeerLinksSettings: Sendable {
     /// Identity of the cluster: 16 bytes, equal on all its nodes.
     package let clusterID: ByteSlice
     /// Shared secret that peers must know. If nil, this node dials only loopback addresses, and peers must have no key.
-    package let key: ClusterKey?
+    package let keys: KeyRing?
     package let listenHost: String
     package let listenPort: UInt16
     /// Maximum size of a frame after the handshake, in bytes.
@@ -41,13 +41,13 @@ package struct PeerLinksSettings: Sendable {
     /// Maximum number of accepted connections that have not authenticated yet.
     package var maximumUnauthenticated = 128
 
-    package init(localID: NodeID, clusterID: ByteSlice, key: ClusterKey?, listenHost: String, listenPort: UInt16) {
+    package init(localID: NodeID, clusterID: ByteSlice, keys: KeyRing?, listenHost: String, listenPort: UInt16) {
         guard clusterID.count == PeerHandshake.clusterIDSize else {
             fatalError("cluster id of \(clusterID.count) bytes")
         }
         self.localID = localID
         self.clusterID = clusterID
-        self.key = key
+        self.keys = keys
         self.listenHost = listenHost
         self.listenPort = listenPort
     }

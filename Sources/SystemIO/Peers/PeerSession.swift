@@ -5,7 +5,7 @@ import HoldfastPorts
 final class PeerSession: ConnectionHandler {
     let connection: Connection
     private(set) var phase: Phase
-    private var authentication: PeerAuthentication
+    var authentication: PeerAuthentication
     private weak var links: PeerLinks?
     private var deadline: TimerID?
 

@@ -28,6 +28,14 @@ package enum BlockingError: Error, Equatable, Sendable, CustomStringConvertible 
         }
     }
 
+    /// Whether a server has accepted the connection, but TLS could not begin.
+    package var isFailedHandshake: Bool {
+        switch self {
+        case .closedInHandshake, .untrusted, .notTLS, .timedOut("shaking hands", _, _): true
+        default: false
+        }
+    }
+
     /// Names the operation with its target, for example "connecting to 127.0.0.1:9092".
     private static func describe(_ operation: String, _ target: String) -> String {
         switch operation {

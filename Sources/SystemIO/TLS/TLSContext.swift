@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCOpenSSL
 import HoldfastCSystem
+import Synchronization
 
 /// PEM files of a TLS server.
 package struct TLSFiles: Hashable, Sendable {
@@ -15,6 +16,8 @@ package struct TLSFiles: Hashable, Sendable {
         self.key = key
         self.clientAuthorities = clientAuthorities
     }
+
+    var paths: [String?] { [certificate, key, clientAuthorities] }
 }
 
 /// Reason why TLS cannot be set up: a file is unusable, or the port cannot be opened.
@@ -59,14 +62,33 @@ package struct TLSSetupError: Error, CustomStringConvertible {
 }
 
 /// TLS settings of a server or client, for all its connections: version 1.2 or later, OpenSSL's default ciphers.
-package final class TLSContext {
-    let context: OpaquePointer
+///
+/// If the process has a `Reloader`, changed files are loaded again. Open connections keep their settings.
+package final class TLSContext: Sendable {
+    private typealias SetUp = @Sendable (OpenSSLContext) throws(TLSSetupError) -> Void
 
-    init(_ method: OpaquePointer) {
-        guard let context = SSL_CTX_new(method), holdfast_tls_configure(context) == 1 else {
-            fatalError("OpenSSL offers no TLS 1.2")
-        }
-        self.context = context
+    private final class Registry: Sendable {
+        struct Entry { weak var context: TLSContext? }
+        let entries = Mutex<[Entry]>([])
+    }
+
+    private static let registry = Registry()
+
+    /// The contexts of this process that have files.
+    static var all: [TLSContext] { registry.entries.withLock { $0.compactMap(\.context) } }
+
+    let files: WatchedFiles
+    private let setUp: SetUp
+    private let loaded: Mutex<OpenSSLContext>
+
+    private init(paths: [String?], _ setUp: @escaping SetUp) throws(TLSSetupError) {
+        let paths = paths.compactMap { $0 }
+        let (files, first) = (WatchedFiles(paths), OpenSSLContext())
+        try setUp(first)
+        (self.files, self.setUp) = (files, setUp)
+        loaded = Mutex(first)
+        if paths.isEmpty { return }
+        Self.registry.entries.withLock { $0 = $0.filter { $0.context != nil } + [.init(context: self)] }
     }
 
     /// Creates the settings of a client. Blocks while it reads the files, which are in PEM format.
@@ -78,73 +100,45 @@ package final class TLSContext {
     package convenience init(
         authorities: String?, certificate: String?, key: String?, verifiesServer: Bool
     ) throws(TLSSetupError) {
-        self.init(TLS_client_method())
-        if let certificate {
-            let owner = key == nil ? "client certificate" : "client key"
-            try loadCertificate(certificate, key: key ?? certificate, settings: ("client certificate", owner))
-        }
-        SSL_CTX_set_verify(context, verifiesServer ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, nil)
-        guard let authorities else {
-            SSL_CTX_set_default_verify_paths(context)
-            return
-        }
-        guard SSL_CTX_load_verify_locations(context, authorities, nil) == 1 else {
-            throw TLSSetupError("trusted authorities", authorities, without: "certificate")
+        try self.init(paths: [certificate, key, authorities]) { context throws(TLSSetupError) in
+            try context.setUpClient(
+                authorities: authorities, certificate: certificate, key: key, verifiesServer: verifiesServer)
         }
     }
 
-    /// Loads a certificate and its key. Errors mention the names in `settings`. The key is loaded first: otherwise
-    /// OpenSSL would report a key that does not fit the certificate as unreadable.
-    private func loadCertificate(
-        _ certificate: String, key: String, settings: (certificate: String, key: String)
-    ) throws(TLSSetupError) {
-        guard SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) == 1 else {
-            throw TLSSetupError(settings.key, key, without: "private key")
+    /// Creates the settings of a server. Without `files`, it makes a certificate.
+    convenience init(_ files: TLSFiles?, offersHTTP2: Bool = false) throws(TLSSetupError) {
+        try self.init(paths: files?.paths ?? []) { context throws(TLSSetupError) in
+            if let files { try context.setUpServer(files) } else { try context.makeCertificate() }
+            if offersHTTP2 { context.offerHTTP2() }
         }
-        guard SSL_CTX_use_certificate_chain_file(context, certificate) == 1 else {
-            throw TLSSetupError(settings.certificate, certificate, without: "certificate")
-        }
-        guard SSL_CTX_check_private_key(context) == 1 else {
-            throw TLSSetupError(settings.key, key: key, isNotOf: certificate)
-        }
-    }
-
-    convenience init(_ files: TLSFiles) throws(TLSSetupError) {
-        self.init(TLS_server_method())
-        try loadCertificate(files.certificate, key: files.key, settings: ("tls-certificate", "tls-key"))
-        guard let authorities = files.clientAuthorities else { return }
-        guard SSL_CTX_load_verify_locations(context, authorities, nil) == 1,
-            let names = SSL_load_client_CA_file(authorities)
-        else { throw TLSSetupError("tls-client-ca", authorities, without: "certificate") }
-        SSL_CTX_set_client_CA_list(context, names)
-        SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
-        // Without this name, OpenSSL refuses to resume the session of a client that has shown a certificate.
-        let name = Array("holdfast".utf8)
-        SSL_CTX_set_session_id_context(context, name, UInt32(name.count))
     }
 
     /// Creates the settings for both ends of links between nodes. The certificate must have the common name `name`.
     convenience init(peer files: TLSFiles, name: String) throws(TLSSetupError) {
-        self.init(TLS_method())
-        try loadCertificate(files.certificate, key: files.key, settings: ("peer-tls-certificate", "peer-tls-key"))
-        let found = Self.commonName(of: SSL_CTX_get0_certificate(context))
-        if found != name {
-            throw TLSSetupError("peer-tls-certificate", files.certificate, name: found, insteadOf: name)
-        }
-        let authorities = files.clientAuthorities ?? ""
-        guard SSL_CTX_load_verify_locations(context, authorities, nil) == 1 else {
-            throw TLSSetupError("peer-tls-ca", authorities, without: "certificate")
-        }
-        SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
+        try self.init(paths: files.paths) { context throws(TLSSetupError) in try context.setUpPeer(files, name: name) }
     }
 
-    /// First common name (CN) in the subject of a certificate; empty if there is none.
-    static func commonName(of certificate: OpaquePointer?) -> String {
-        guard let certificate else { return "" }
-        var text = [CChar](repeating: 0, count: 256)
-        let length = X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, &text, 256)
-        return text.withUnsafeBytes { String(decoding: $0.prefix(max(Int(length), 0)), as: UTF8.self) }
-    }
+    /// Settings for a new connection.
+    var current: OpenSSLContext { loaded.withLock { $0 } }
+    var certificates: [CertificateValidity] { current.certificates }
 
-    deinit { SSL_CTX_free(context) }
+    /// Reads the files again if they have changed. Files that would stop new connections replace no working ones.
+    func reload(isForced: Bool, _ logger: LineLogger) {
+        files.check(isForced: isForced, logger) {
+            let (old, new, now) = (current, OpenSSLContext(), SystemClock.wallMilliseconds)
+            // OpenSSL would wait at the terminal for the password of an encrypted key.
+            SSL_CTX_set_default_passwd_cb(new.context) { _, _, _, _ in -1 }
+            try setUp(new)
+            if old.certificates.allSatisfy({ $0.isValid(at: now) }),
+                let warning = new.certificates.first(where: { !$0.isValid(at: now) })?.warning(at: now)
+            {
+                throw TLSSetupError(description: warning)
+            }
+            if old.trustsItself, !new.trustsItself {
+                throw TLSSetupError(description: "peer-tls-ca lacks a valid authority for peer-tls-certificate")
+            }
+            loaded.withLock { $0 = new }
+        }
+    }
 }

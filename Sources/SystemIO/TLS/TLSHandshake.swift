@@ -1,3 +1,4 @@
+import Glibc
 import HoldfastBytes
 import HoldfastCSystem
 
@@ -39,8 +40,17 @@ final class TLSHandshake: EventHandler {
         case .needsReadable, .needsWritable: break
         case .done: finish(.open(TLSStream(session, descriptor: descriptor)))
         case .ended: fail("closed during the handshake")
-        case .failed(let reason): fail(session.isWithoutTLS ? "a client without TLS connected to the TLS port" : reason)
+        case .failed(let reason):
+            if session.isPlainHTTP { explainHTTPS() }
+            fail(session.isWithoutTLS ? "a client without TLS connected to the TLS port" : reason)
         }
+    }
+
+    /// Tells an HTTP client what is wrong, if the socket takes it. Unread input would make the kernel send a reset.
+    private func explainHTTPS() {
+        _ = recv(descriptor, nil, 64 << 10, Int32(MSG_TRUNC))
+        let response = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\nthis port needs TLS; use https://\n"
+        _ = send(descriptor, response, response.utf8.count, Int32(MSG_NOSIGNAL))
     }
 
     func fail(_ reason: String) { finish(.failed(reason: reason)) }

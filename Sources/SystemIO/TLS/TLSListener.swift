@@ -22,8 +22,7 @@ package final class TLSListener {
         host: String, port: UInt16?, files: TLSFiles?, offersHTTP2: Bool = false, maximumConnections: Int,
         hosts: HostLimit, logger: LineLogger, onArrival: @escaping @Sendable (Arrival) -> Void
     ) throws(TLSSetupError) {
-        let context = if let files { try TLSContext(files) } else { try TLSContext.selfSigned() }
-        if offersHTTP2 { context.offerHTTP2() }
+        let context = try TLSContext(files, offersHTTP2: offersHTTP2)
         do throws(SystemError) {
             let loop = try EventLoop()
             let clients = TLSClients(

@@ -17,10 +17,13 @@ final class TLSSession {
     private(set) var isCutOff = false
     /// Whether the last failure shows that the other side does not speak TLS.
     private(set) var isWithoutTLS = false
+    /// Whether the last failure shows that the other side speaks HTTP without TLS.
+    private(set) var isPlainHTTP = false
 
     /// Creates a server's session, or a client's if `host` is given. The server's certificate must then be for `host`.
     init(_ context: TLSContext, descriptor: Int32, connectingTo host: String? = nil) {
-        guard let session = SSL_new(context.context), SSL_set_fd(session, descriptor) == 1 else {
+        let session = withExtendedLifetime(context.current) { SSL_new($0.context) }
+        guard let session, SSL_set_fd(session, descriptor) == 1 else {
             fatalError("TLSSession: no memory")
         }
         self.session = session
@@ -78,7 +81,7 @@ final class TLSSession {
         return length > 0 ? String(decoding: text.prefix(Int(length)), as: UTF8.self) : nil
     }
 
-    var peerCommonName: String { TLSContext.commonName(of: SSL_get0_peer_certificate(session)) }
+    var peerCommonName: String { OpenSSLContext.commonName(of: SSL_get0_peer_certificate(session)) }
 
     /// Reason why the other side's certificate is not trusted; nil if it is trusted or was not checked.
     var verificationError: String? {
@@ -102,6 +105,7 @@ final class TLSSession {
             isCutOff = code == 0 || reason == SSL_R_UNEXPECTED_EOF_WHILE_READING
             isWithoutTLS = ERR_GET_LIB(code) == ERR_LIB_SSL
                 && [SSL_R_HTTP_REQUEST, SSL_R_HTTPS_PROXY_REQUEST, SSL_R_WRONG_VERSION_NUMBER].contains(reason)
+            isPlainHTTP = isWithoutTLS && reason == SSL_R_HTTP_REQUEST
             guard code != 0, let text = ERR_reason_error_string(code) else { return .failed("connection lost") }
             return .failed(String(cString: text))
         }

@@ -18,8 +18,7 @@ package struct AdminToken: Sendable, Equatable {
     package let text: String
 
     package init(_ scope: Scope, key: ClusterKey) {
-        let bytes = key.sign(ByteSlice(utf8: scope.rawValue), as: .token).array
-        text = scope.rawValue + "-" + bytes.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
+        text = scope.rawValue + "-" + key.hexadecimalSignature(ByteSlice(utf8: scope.rawValue), as: .token)
     }
 
     /// Parses a token; nil if `text` has another format.
@@ -29,6 +28,12 @@ package struct AdminToken: Sendable, Equatable {
             parts[1].allSatisfy(\.isHexDigit)
         else { return nil }
         self.text = text
+    }
+
+    /// Scope of this token; nil if none of `keys` has made it.
+    package func scope(for keys: KeyRing) -> Scope? {
+        guard let scope = Scope(rawValue: String(text.prefix { $0 != "-" })) else { return nil }
+        return keys.accepted.contains { AdminToken(scope, key: $0) == self } ? scope : nil
     }
 
     package static func == (left: AdminToken, right: AdminToken) -> Bool {

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastDigests
 
 /// The secret that all nodes of a cluster share. It is never sent: nodes and commands send only HMACs made with it.
-package struct ClusterKey: Sendable {
+package struct ClusterKey: Sendable, Equatable {
     /// Size of a key and of its file, in bytes.
     package static let size = 32
 
@@ -14,12 +14,21 @@ package struct ClusterKey: Sendable {
     enum Purpose: String {
         case dialler = "holdfast peer that connects"
         case listener = "holdfast peer that accepts"
+        case renewal = "holdfast peer that keeps its link"
+        case fingerprint = "holdfast key fingerprint"
         case token = "holdfast admin token"
         case mockSalts = "holdfast salts of unknown users"
     }
 
     /// Secret from which all nodes make the same SCRAM salts for users who do not exist.
     package var mockSaltSecret: ByteSlice { sign(.empty, as: .mockSalts) }
+
+    /// Public name of the key. It is too short to confirm a guess of the key.
+    package var fingerprint: String { String(hexadecimalSignature(.empty, as: .fingerprint).prefix(4)) }
+
+    func hexadecimalSignature(_ message: ByteSlice, as purpose: Purpose) -> String {
+        sign(message, as: purpose).array.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
+    }
 
     /// HMAC-SHA-256 of the purpose, a zero byte and `message`.
     func sign(_ message: ByteSlice, as purpose: Purpose) -> ByteSlice {

@@ -28,8 +28,10 @@ struct PeerAuthentication {
     /// Common name in the other side's certificate; nil without TLS.
     private let certifiedName: String?
     private var phase = Phase.awaitingHello
+    /// Key that the other side has proved, and the frames that identify this connection.
+    private var proven: (key: ClusterKey, transcript: ByteSlice)?
 
-    private var key: ClusterKey { settings.key ?? Self.openKey }
+    private var keys: [ClusterKey] { settings.keys?.accepted ?? [Self.openKey] }
 
     /// Prepares a handshake. `nonce` must be random, and new for each connection.
     init(_ settings: PeerLinksSettings, nonce: ByteSlice, certifiedName: String? = nil) {
@@ -84,15 +86,15 @@ struct PeerAuthentication {
         case (.awaitingChallenge(let peer, let hello), .challenge):
             let transcript = ByteSlice(hello.array + frame.encode().array)
             phase = .awaitingWelcome(peer, transcript: transcript)
-            return .send(.proof(key.sign(transcript, as: .dialler)))
+            return .send(.proof(keys[0].sign(transcript, as: .dialler)))
         case (.awaitingProof(let peer, let transcript), .proof(let proof)):
-            guard proof.isEqualInConstantTime(to: key.sign(transcript, as: .dialler)) else {
+            guard let key = verify(proof, of: transcript, as: .dialler) else {
                 let isKeyless = proof == Self.openKey.sign(transcript, as: .dialler)
                 return .refuse(keyProblem(peer, isKeyless: isKeyless))
             }
             return .proven(peer, welcome: .welcome(proof: key.sign(transcript, as: .listener)))
         case (.awaitingWelcome(let peer, let transcript), .welcome(let proof)):
-            guard proof.isEqualInConstantTime(to: key.sign(transcript, as: .listener)) else {
+            guard verify(proof, of: transcript, as: .listener) != nil else {
                 return .fail(keyProblem(peer, isKeyless: false))
             }
             return .proven(peer, welcome: nil)
@@ -100,6 +102,32 @@ struct PeerAuthentication {
             return .refused(reason)
         default: return .fail("the frames of the handshake are out of order")
         }
+    }
+
+    private mutating func verify(
+        _ proof: ByteSlice, of transcript: ByteSlice, as purpose: ClusterKey.Purpose
+    ) -> ClusterKey? {
+        let key = keys.first { proof.isEqualInConstantTime(to: $0.sign(transcript, as: purpose)) }
+        proven = key.map { ($0, transcript) }
+        return key
+    }
+
+    /// Whether the key that the other side has proved is no longer accepted.
+    var isKeyRemoved: Bool { proven.map { !keys.contains($0.key) } ?? false }
+
+    /// Proof that this node has its current key. It is valid only for this connection and this direction.
+    var renewal: String { renewal(by: settings.localID, keys[0]) }
+
+    /// Checks the other side's `renewal`. If it is right, `isKeyRemoved` becomes false.
+    mutating func renew(_ peer: NodeID, proof: String) {
+        let proof = ByteSlice(utf8: proof)
+        for key in keys where proof.isEqualInConstantTime(to: ByteSlice(utf8: renewal(by: peer, key))) {
+            proven?.key = key
+        }
+    }
+
+    private func renewal(by node: NodeID, _ key: ClusterKey) -> String {
+        key.hexadecimalSignature(ByteSlice(Array("\(node) ".utf8) + (proven?.transcript.array ?? [])), as: .renewal)
     }
 
     private func problem(with identity: PeerHandshake.PeerIdentity) -> String? {
@@ -119,7 +147,7 @@ struct PeerAuthentication {
     private func keyProblem(_ peer: NodeID, isKeyless: Bool) -> String {
         let advice = "all nodes need the same file \(ClusterKey.fileName)"
         if isKeyless { return "node \(peer) has no cluster key; \(advice)" }
-        if settings.key == nil { return "node \(settings.localID) has no cluster key; \(advice)" }
+        if settings.keys == nil { return "node \(settings.localID) has no cluster key; \(advice)" }
         return "node \(peer) has not proved the cluster key of node \(settings.localID); \(advice)"
     }
 }

@@ -50,6 +50,13 @@ final class OverviewResource: AdminHandler {
         respond(localReport.response)
     }
 
+    /// Responds to another node with a proof of the cluster key for the link between both.
+    func proveKey(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let peer = try parameters.integer("node", in: 1...Int(UInt32.max)).map { NodeID(UInt32($0)) }
+        let document: Document = ["proof": peer.flatMap(context.peers.links.proof)]
+        respond(document.response)
+    }
+
     func describe(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
         let nodes = nodes
@@ -86,7 +93,7 @@ final class OverviewResource: AdminHandler {
         let known: Document = [
             "id": member.id, "reachable": member.isReachable, "voter": isVoter(member.id),
             "peer": context.peers.endpoint(of: member.id)?.description, "lag": member.lag,
-            "admin": member.report?["admin"],
+            "admin": member.report?["admin"], "adminTLS": member.report?["adminTLS"]?.flag == true,
         ]
         return known + Document(member.report?["status"])
     }
@@ -106,6 +113,7 @@ final class OverviewResource: AdminHandler {
             "dedupAlarms": dedupAlarms, "incidents": replica.leader?.queues?.incidents(limit: 5) ?? [],
             "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(context.configuration.adminListen)",
             "expiryHeld": broker.hold != nil, "groupAlarms": subscriptionAlarms,
+            "credentialAlarms": context.credentials?.alarms, "adminTLS": context.configuration.trust.adminFiles != nil,
             "blockedTopics": lacksVoters
                 ? broker.topicCount { replica.membership.copiesBeyondMajority($0) > inTouch } : 0,
         ]

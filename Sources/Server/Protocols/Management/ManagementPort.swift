@@ -16,7 +16,6 @@ final class ManagementPort: AdminHandler {
     private let api: ManagementAPI
     private let adminGuard: AdminGuard
     private var servers: [HTTPServer] = []
-    private var tls: TLSListener?
     /// Last accepted login of each host and user. Each request has the password, and a comparison takes milliseconds.
     private var logins: [[String]: (hash: ByteString, proof: LoginProof)] = [:]
     /// Running and waiting requests of each user that has some. All guests count as one user.
@@ -58,21 +57,14 @@ final class ManagementPort: AdminHandler {
         }
         servers.append(server)
         guard let files else { return }
-        let arrivals = context.loop.makeMailbox(of: TLSListener.Arrival.self) { [unowned self] in
-            for arrival in $0 { if tls == nil { arrival.stream.refuse() } else { server.adopt(arrival) } }
-        }
         do {
-            tls = try TLSListener(
-                host: address.host, port: address.port, files: files, maximumConnections: http.maximumConnections,
-                hosts: context.listeners.hosts, logger: context.logger
-            ) { arrivals.post($0) }
+            try server.startTLS(files, hosts: context.listeners.hosts, logger: context.logger)
         } catch {
             throw .configuration(ConfigurationError(error.description))
         }
     }
 
     func close() {
-        tls.take()?.close()
         for server in servers { server.close() }
     }
 

@@ -1,9 +1,8 @@
 import HoldfastCOpenSSL
 
-extension TLSContext {
-    /// Creates the settings of a server with a new key and a self-signed certificate. Both exist only in memory.
-    static func selfSigned() throws(TLSSetupError) -> TLSContext {
-        let server = TLSContext(TLS_server_method())
+extension OpenSSLContext {
+    /// Gives a server a new key and a self-signed certificate. Both exist only in memory.
+    func makeCertificate() throws(TLSSetupError) {
         let (generator, certificate) = (EVP_PKEY_CTX_new_id(EVP_PKEY_EC, nil), X509_new())
         var key: OpaquePointer?
         defer {
@@ -20,9 +19,8 @@ extension TLSContext {
             X509_time_adj_ex(X509_getm_notBefore(certificate), -1, 0, nil) != nil,
             X509_time_adj_ex(X509_getm_notAfter(certificate), 3650, 0, nil) != nil,
             X509_set_pubkey(certificate, key) == 1, X509_sign(certificate, key, EVP_sha256()) > 0,
-            SSL_CTX_use_certificate(server.context, certificate) == 1, SSL_CTX_use_PrivateKey(server.context, key) == 1
+            SSL_CTX_use_certificate(context, certificate) == 1, SSL_CTX_use_PrivateKey(context, key) == 1
         else { throw TLSSetupError(description: "OpenSSL cannot make a certificate: set tls-certificate and tls-key") }
-        return server
     }
 
     /// Chooses `h2` if the client offers it by ALPN (RFC 7301). Other clients get no choice, and may go on.

@@ -1,0 +1,11 @@
+/// Admin port of a node, and how to connect to it. A client never falls back from HTTPS to HTTP.
+package struct AdminAddress: Sendable, CustomStringConvertible {
+    package let host: String
+    package let port: UInt16
+    /// Settings for HTTPS; nil for HTTP.
+    package let tls: TLSContext?
+
+    package init(host: String, port: UInt16, tls: TLSContext?) { (self.host, self.port, self.tls) = (host, port, tls) }
+
+    package var description: String { (tls == nil ? "" : "https://") + Address(host: host, port: port).description }
+}
