@@ -51,6 +51,9 @@ static const unsigned char messages_js[] = {
 static const unsigned char openapi_incidents_json[] = {
 #embed "files/openapi/incidents.json"
 };
+static const unsigned char openapi_backups_json[] = {
+#embed "files/openapi/backups.json"
+};
 static const unsigned char openapi_channels_json[] = {
 #embed "files/openapi/channels.json"
 };
@@ -124,6 +127,7 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("openapi/incidents.json", openapi_incidents_json),
     FILE_OF("openapi.json", openapi_json),
     FILE_OF("openapi/definitions.json", openapi_definitions_json),
+    FILE_OF("openapi/backups.json", openapi_backups_json),
     FILE_OF("openapi/channels.json", openapi_channels_json),
     FILE_OF("openapi/policies.json", openapi_policies_json),
     FILE_OF("openapi/subscriptions.json", openapi_subscriptions_json),

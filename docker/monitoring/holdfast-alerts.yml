@@ -267,6 +267,24 @@ groups:
           summary: "Messages are dropped with the reason {{ $labels.reason }}"
           description: "The leader's log and 'holdfast queue list' name the queues."
 
+  - name: holdfast-backups
+    rules:
+      - alert: HoldfastBackupOld
+        expr: min by (job) (holdfast_backup_age_seconds >= 0) > max by (job) (holdfast_backup_max_age_seconds > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of cluster {{ $labels.job }} is {{ $value | humanizeDuration }} old"
+          description: "Check the job that runs 'holdfast backup'."
+
+      - alert: HoldfastNoBackup
+        expr: max by (job) (holdfast_backup_age_seconds) < 0 and max by (job) (holdfast_backup_max_age_seconds) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }} expects backups, and has none"
+          description: "Run 'holdfast backup' now, and then regularly."
+
   - name: holdfast-spools
     rules:
       - alert: HoldfastSpoolDown

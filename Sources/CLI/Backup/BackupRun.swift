@@ -24,6 +24,10 @@ struct BackupRun {
     private let session = SystemEntropy().next()
     /// Log index that includes everything acknowledged before this run; nil until the leader has reported it.
     private var minimumIndex: UInt64?
+    private var isComplete = false
+    private let startedAt = SystemClock.now
+    /// Size of the states and entries that this run has received, in bytes.
+    private(set) var copiedBytes: Int64 = 0
 
     init(_ nodes: AdminNodes, _ writer: BackupWriter, bytesPerSecond: Int?) {
         self.nodes = nodes
@@ -32,20 +36,32 @@ struct BackupRun {
     }
 
     mutating func run() throws -> BackupManifest {
+        let manifest = try onAnyNode { run, node in try run.copy(from: node) }
+        Progress.show("verifying the backup")
+        try writer.finish(manifest)
+        isComplete = true
+        return manifest
+    }
+
+    /// Tells the cluster that the backup is complete. It sends a duration, because this machine's clock may differ.
+    mutating func recordCompletion() throws {
+        _ = try onAnyNode { run, node in
+            try run.request(node, "done", ["milliseconds": UInt64((SystemClock.now - run.startedAt).wholeMilliseconds)])
+        }
+    }
+
+    private mutating func onAnyNode<Value>(_ body: (inout Self, Address) throws -> Value) throws -> Value {
         nodes.restart()
         while true {
             var failures: [RetriableError] = []
             for node in nodes.addresses {
                 do {
-                    let manifest = try copy(from: node)
-                    Progress.show("verifying the backup")
-                    try writer.finish(manifest)
-                    return manifest
+                    return try body(&self, node)
                 } catch let failure as RetriableError {
                     failures.append(failure)
                 }
             }
-            let advice = writer.entryCount > 0 ? ["the same command continues this backup"] : []
+            let advice = writer.entryCount > 0 && !isComplete ? ["the same command continues this backup"] : []
             let reason = (failures.map(\.reason) + advice).joined(separator: "; ")
             try nodes.pause(reason, isReached: failures.contains(where: \.isReached))
         }
@@ -64,6 +80,7 @@ struct BackupRun {
             if piece.isEmpty { throw RetriableError(reason: "\(node) sent an incomplete state") }
             state.append(piece)
             offset += piece.count
+            copiedBytes += Int64(piece.count)
         }
         for missing in try writer.begin(manifest, state: state) {
             var next = missing.lowerBound
@@ -97,6 +114,7 @@ struct BackupRun {
             }
             pieces.append(piece)
             bytes += piece.count
+            copiedBytes += Int64(piece.count)
             if let bytesPerSecond {
                 let due = Duration.seconds(bytes) / bytesPerSecond
                 SystemClock.sleep(for: due - min(due, elapsed))
@@ -106,12 +124,13 @@ struct BackupRun {
         return next
     }
 
-    /// Sends the backup request `action` to `node`, and returns the response body. Every action except "index" carries
+    /// Sends the backup request `action` to `node`, and returns the response body. All but "index" and "done" carry
     /// the session id. Parameters are sent as strings, because they may exceed `Int64`.
     private func request(
         _ node: AdminAddress, _ action: String, _ parameters: KeyValuePairs<String, UInt64> = [:]
     ) throws -> ByteSlice {
-        let numbers = (action == "index" ? [] : [("session", session)]) + parameters.map { ($0.key, $0.value) }
+        let id = action == "index" || action == "done" ? [] : [("session", session)]
+        let numbers = id + parameters.map { ($0.key, $0.value) }
         let body = JSONValue.object(numbers.map { ($0.0, .string("\($0.1)")) }).encoded
         let response: BlockingHTTP.Response
         do throws(BlockingError) {

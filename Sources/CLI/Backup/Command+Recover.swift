@@ -127,14 +127,10 @@ extension Command {
                 rows.append([topic.name, "\(number)", kept, "from \(end) on" + open])
             }
         }
-        var (seconds, date) = (time_t(state.clock.converted(from: .milliseconds, to: .seconds)), tm())
-        gmtime_r(&seconds, &date)
-        var text = [UInt8](repeating: 0, count: 64)
-        let length = Int(strftime(&text, 64, "%F %T UTC", &date))
         return """
 
             \(TextTable(rows: rows).text)
-            The last change on this node is from \(String(decoding: text[..<length], as: UTF8.self)).
+            The last change on this node is from \(formatUTC(state.clock, as: "%F %T UTC")).
             Later changes may be lost, too: new topics, offsets of groups, users, ACLs and settings.
 
             """

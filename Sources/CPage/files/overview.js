@@ -75,6 +75,9 @@ function leadership({ leader, leaderSince, time, nodes }) {
   return `${isAtRisk ? "One more failure stops the cluster. " : ""}Node ${leader} leads${since}.`;
 }
 
+const lastBackup = ({ backup }) =>
+  (Number.isInteger(backup?.ageSeconds) ? ` The last backup is ${age(1000 * backup.ageSeconds)} old.` : "");
+
 /** The node's advice has commands in single quotes. */
 const withCommands = (text) => text.split(/'(holdfast [^']*)'/).map((part, at) => (at % 2 ? h("code", part) : part));
 
@@ -96,7 +99,8 @@ function verdict(overview, concerns) {
         subject && button("Mute", () => mute(subject), { look: "small", "aria-label": `Mute: ${label}` })));
   return h("section.notice.verdict", { class: tone },
     h("header", icon(tone),
-      h("div", h("h1", { "aria-live": "polite" }, headline), h("p.muted", leadership(overview)))),
+      h("div", h("h1", { "aria-live": "polite" }, headline),
+        h("p.muted", leadership(overview) + lastBackup(overview)))),
     h("ul.alarms", alarms.map(alarm), concerns.map(concern)));
 }
 

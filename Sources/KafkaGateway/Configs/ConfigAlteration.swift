@@ -71,9 +71,9 @@ struct ConfigAlteration {
                 "'\(fixed.name)' cannot be changed while a node runs; " + (advice ?? "it has no setting in Holdfast"))
         }
         var changes = try resolved(ConfigCatalog.ofBrokers, gateway.broker.configs.brokers)
-        // Keep the hidden setting that pauses queue expiry after a restore. Kafka's tools cannot see it to resend it.
-        if replacesAll, let hold = gateway.broker.hold {
-            changes.append(ConfigChange(name: Broker.holdSetting, value: hold))
+        // Keep the hidden settings, such as the time of the last backup. Kafka's tools cannot see them to resend them.
+        for entry in gateway.broker.configs.brokers where replacesAll && entry.name.hasPrefix("holdfast.") {
+            changes.append(ConfigChange(name: entry.name, value: entry.value))
         }
         return .configuration(.set(.brokers, changes: changes, replacesAll: replacesAll))
     }

@@ -28,7 +28,10 @@ package struct BackupWriter {
         for name in names where name.hasSuffix(".entries.tmp") { try disk.remove(name) }
         for first in names.compactMap(BackupPart.first(ofFile:)) {
             do {
-                let count = try BackupPart.decode(try disk.wholeFile(BackupPart.name(first)), first: first).count
+                let file = try disk.open(BackupPart.name(first), .readOnly)
+                defer { disk.close(file) }
+                let bytes = try disk.salvage(file, offset: 0, count: Int(try disk.size(file))).bytes
+                let count = try BackupPart.decode(bytes, first: first).count
                 parts.append(first..<first + UInt64(count))
             } catch is DecodeError {
                 try disk.remove(BackupPart.name(first))
@@ -43,8 +46,7 @@ package struct BackupWriter {
     package mutating func begin(_ manifest: BackupManifest, state: [ByteSlice]) throws -> [Range<UInt64>] {
         if let cluster, cluster != manifest.cluster {
             throw BackupError(
-                "it holds an unfinished backup of cluster \(cluster), not of \(manifest.cluster); choose an empty "
-                    + "directory")
+                "it holds a backup of cluster \(cluster), not of \(manifest.cluster); choose an empty directory")
         }
         cluster = manifest.cluster
         try disk.replace(BackupFiles.unfinishedName, with: [manifest.encoded()], directory: "")

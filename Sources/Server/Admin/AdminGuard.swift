@@ -50,7 +50,8 @@ struct AdminGuard {
     /// local. A request with a read-only token stays limited to that token's scope, so that an operator can test the
     /// token.
     private func showsMessages(to request: HTTPRequest, isLocal: Bool) -> Bool {
-        hasOpenReads && hasOpenClients && isLocal && !request.isProxied && ![.read, .backup].contains(scope(of: request))
+        hasOpenReads && hasOpenClients && isLocal && !request.isProxied
+            && ![.read, .backup].contains(scope(of: request))
     }
 
     private static func bearer(of request: HTTPRequest) -> String? {

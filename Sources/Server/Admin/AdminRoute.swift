@@ -133,6 +133,7 @@ struct AdminRoute: Sendable {
         "/backup/state": AdminRoute(.post, .local) { $0.backups.readState },
         "/backup/entries": AdminRoute(.post, .local) { $0.backups.readEntries },
         "/backup/end": AdminRoute(.post, .local) { $0.backups.end },
+        "/backup/done": AdminRoute(.post, .leaderThenApply) { $0.backups.recordCompletion },
     ]
 
     /// The routes that HTTP callers can reach.

@@ -21,6 +21,8 @@ package struct Configuration: Sendable {
     var queuesInMetrics: Int
     var topicsInMetrics: Int
     var groupsInMetrics: Int
+    /// Age of the last backup that raises an alarm, in hours; 0 if no backups are expected.
+    var backupHours: Int
     package var defaultPartitions: Int
     package var tasks: LeaderTaskSettings
     package var rewriteCheckMilliseconds: Int
@@ -58,6 +60,7 @@ package struct Configuration: Sendable {
         queuesInMetrics = try values.integer("metrics-max-queues", in: 0...10_000)
         topicsInMetrics = try values.integer("metrics-max-topics", in: 0...10_000)
         groupsInMetrics = try values.integer("metrics-max-groups", in: 0...10_000)
+        backupHours = try values.integer("backup-max-age-hours", in: 0...100_000)
         rack = try values.optionalText("rack") ?? ""
         guard rack.utf8.count <= 255 else { throw ConfigurationError("rack is longer than 255 bytes") }
         defaultPartitions = try values.integer("default-partitions", in: 1...10_000)

@@ -44,6 +44,7 @@ package struct Setting: Sendable {
         Setting("metrics-max-queues", "N", "maximum number of queues with their own series in /metrics", "1000"),
         Setting("metrics-max-topics", "N", "maximum number of topics with their own series in /metrics", "1000"),
         Setting("metrics-max-groups", "N", "maximum number of groups with their own series in /metrics", "1000"),
+        Setting("backup-max-age-hours", "N", "age of the last backup that raises an alarm, 0 for no alarm", "0"),
     ]
 
     private static let tuning = [

@@ -59,6 +59,7 @@ struct ClusterHealth {
         }
         let lists = [
             best["waiting"]?["alarms"], best["dedupAlarms"], best["groupAlarms"], best["queueAlarms"]?["first"],
+            best["backupAlarms"],
         ]
         for alarm in lists.flatMap({ $0?.elements ?? [] }) {
             raise("yellow", alarm["code"]?.text ?? "", nil, alarm["text"]?.text ?? "", alarm["advice"]?.text ?? "")

@@ -79,6 +79,7 @@ final class MetricsReporter: AdminHandler {
         addQueueMetrics(queues, to: &page)
         addWaitingMetrics(to: &page)
         addDedupMetrics(to: &page)
+        addBackupMetrics(to: &page)
         addSubscriptionMetrics(to: &page)
         context.credentials?.addMetrics(to: &page)
         context.spool?.addMetrics(to: &page)

@@ -168,10 +168,21 @@ def test_the_right_alerts_fire(up, leads, lag, firing, prometheus, scratch):
     for node in range(3):
         values[f"up{{job='holdfast',instance='{node}'}}"] = up[node]
         values[f"holdfast_role{{job='holdfast',instance='{node}',role='leader'}}"] = leads[node]
+    assert_firing(firing, values, 20, prometheus, scratch)
+
+
+@pytest.mark.parametrize("age, limit, firing", [
+    (5, 9, []), (10, 9, ["BackupOld"]), (-1, 9, ["NoBackup"]), (-1, 0, []), (10, 0, [])])
+def test_alerts_fire_only_where_backups_are_expected(age, limit, firing, prometheus, scratch):
+    values = {"holdfast_backup_age_seconds{job='h'}": age, "holdfast_backup_max_age_seconds{job='h'}": limit}
+    assert_firing(firing, values, 70, prometheus, scratch)
+
+
+def assert_firing(firing, values, minutes, prometheus, scratch):
     (scratch / "test.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
         "interval": "1m",
-        "input_series": [{"series": name, "values": f"{value}+0x20"} for name, value in values.items()],
+        "input_series": [{"series": name, "values": f"{value}+0x{minutes}"} for name, value in values.items()],
         "promql_expr_test": [{
-            "expr": "group by (alertname) (ALERTS{alertstate='firing'})", "eval_time": "20m",
+            "expr": "group by (alertname) (ALERTS{alertstate='firing'})", "eval_time": f"{minutes}m",
             "exp_samples": [{"labels": f"{{alertname='Holdfast{name}'}}", "value": 1} for name in firing]}]}]}))
     promtool(prometheus, "test", "rules", scratch / "test.yml")

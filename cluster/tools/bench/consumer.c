@@ -1,5 +1,6 @@
 // Speed of a librdkafka consumer: reads partition 0 from its start and checks that the offsets have no gap.
 // Usage: consumer BROKERS TOPIC RECORDS [NAME=VALUE …]      (settings of librdkafka)
+// With BENCH_NUMBERED in the environment, each record must have the number that one run of producer.c gave it.
 #include "common.h"
 
 #include <librdkafka/rdkafka.h>
@@ -24,6 +25,7 @@ static size_t consume(rd_kafka_topic_t *topic, size_t records) {
     static rd_kafka_message_t *messages[BATCH];
     size_t seen = 0, bytes = 0;
     int64_t next = -1;
+    int is_numbered = getenv("BENCH_NUMBERED") != NULL;
     uint64_t last_progress = now_nanoseconds();
     while (seen < records) {
         // A call returns early only if it has all messages that it was asked for. So never ask for more than are left.
@@ -40,6 +42,10 @@ static size_t consume(rd_kafka_topic_t *topic, size_t records) {
             if (!message->err) {
                 if (next >= 0 && message->offset != next) {
                     fail("offset %lld follows %lld", (long long)message->offset, (long long)next - 1);
+                }
+                size_t number = seen ? seen - 1 : 0;
+                if (is_numbered && (message->len < sizeof number || memcmp(message->payload, &number, sizeof number))) {
+                    fail("offset %lld has another record", (long long)message->offset);
                 }
                 next = message->offset + 1;
                 seen++;

@@ -23,7 +23,7 @@ from bench.delayed import Delayed
 from bench.fan_out import FanOut
 from bench.fetch_sessions import FetchSessions
 from bench.limits import Limits
-from bench.long_log import LongLog
+from bench.long_log import Backup, LongLog
 from bench.mixed import Mixed
 from bench.neighbours import Neighbours
 from bench.open_pages import OpenPages
@@ -72,7 +72,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
+class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
             Policies, Remedies, RocketMQ, ShareGroups, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
@@ -403,7 +403,8 @@ def parse(arguments):
                         help="duration of the section sustained (default 60, quick 5); shortest delay of the section "
                              "delayed (default 45, quick 8)")
     parser.add_argument("--gigabytes", type=positive,
-                        help="GB that the sections memory, restart, spool and unacked write (default 2, quick 0.2)")
+                        help="GB that the sections memory, restart, spool, backup and unacked write "
+                             "(default 2, quick 0.2)")
     parser.add_argument("--entries", type=whole,
                         help="log entries of the section long-log (default 20000000, quick 1000000)")
     parser.add_argument("--port-offset", type=whole, default=3000, help="first port offset to try (default 3000)")

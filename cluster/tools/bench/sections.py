@@ -138,6 +138,9 @@ SECTIONS = {
     "pages": Section(
         "open pages of the browser: processor time of one, and a producer's latency beside 50",
         lambda arguments: stored(all_runs(arguments, 0.6)) + stored()),
+    "backup": Section(
+        "a full backup, an incremental one after 100 MB more, and a restore with all records verified",
+        lambda arguments: stored(arguments.gigabytes + 0.1, nodes=3 if arguments.keep else 2)),
     "long-log": Section(
         "one node with millions of small entries in its log: restart and memory",
         lambda arguments: stored(arguments.entries * 300 / 1e9, nodes=1)),

@@ -1,9 +1,11 @@
+import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastSystemIO
 
-/// Requests of `holdfast backup`. They reveal all records, so they use POST, which needs the admin token.
+/// Requests of `holdfast backup`. They reveal all records, so they use POST, which needs a token.
 final class BackupResource: AdminHandler {
     let context: AdminContext
 
@@ -46,6 +48,16 @@ final class BackupResource: AdminHandler {
         try parameters.finish()
         replica.backups.end(session)
         respond(Document([]).response)
+    }
+
+    /// Stores the start time of a complete backup in the log, so that every node knows it, also after a restart.
+    func recordCompletion(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let elapsed = Int64(clamping: try parameters.unsigned("milliseconds"))
+        try beginChange(of: "backup", parameters)
+        let change = ConfigChange(name: backupSetting, value: "\(max(context.loop.wallMilliseconds - elapsed, 0))")
+        hub.propose([.configuration(.set(.brokers, changes: [change], replacesAll: false))]) { [self] in
+            acknowledge(respond)(OperationError($0[0]))
+        }
     }
 
     private static func response(_ result: Result<ByteSlice, BackupError>) -> HTTPResponse {

@@ -83,6 +83,7 @@ final class OverviewResource: AdminHandler {
                 "leaderSince": leaderID == nil ? JSONValue.null : best["since"], "nodes": members.map(row),
                 "counts": Document(best["counts"]) + ["connections": connections],
                 "traffic": Traffic.sum(documents.map { $0?["traffic"] }, of: nodes),
+                "backup": best["backup"],
                 "commits": best["commits"], "waiting": best["waiting"], "incidents": best["incidents"]?.elements ?? [],
             ]
             respond((Document(best["source"]) + health.document + rest).response)
@@ -109,6 +110,7 @@ final class OverviewResource: AdminHandler {
         return [
             "source": source, "status": status.nodeDocument, "since": roleSince, "followers": status.followersDocument,
             "counts": counts, "traffic": totalTraffic, "commits": commits(),
+            "backup": backupDocument, "backupAlarms": backupAlarms,
             "queueAlarms": replica.leader?.queues?.alarmsDocument, "waiting": waitingDocument,
             "dedupAlarms": dedupAlarms, "incidents": replica.leader?.queues?.incidents(limit: 5) ?? [],
             "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(context.configuration.adminListen)",

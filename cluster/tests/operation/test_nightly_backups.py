@@ -1,0 +1,74 @@
+"""holdfast backup --keep, its token, and the age of the last backup."""
+
+import re
+import subprocess
+
+import pytest
+
+from api_client import Api
+from backups import SMALL, restored
+from commands import holdfast
+from keys import key_file
+from nodes import wait_until
+from test_backup import ports, read, write
+from wire import create_topic
+
+
+def age(node):
+    return int(re.search(rb"\nholdfast_backup_age_seconds (\S+)", node.get("/metrics", 30)[1])[1])
+
+
+def await_alarm(api, text):
+    api.until(lambda overview: [one["text"] for one in overview["alarms"] if one["code"] == "backup-overdue"] == text,
+              "/overview")
+
+
+@pytest.mark.slow
+def test_a_week_of_backups(new_cluster, scratch):
+    cluster = new_cluster(**SMALL | {"serve_options": (*SMALL["serve_options"], "--backup-max-age-hours", "2")})
+    create_topic(ports(cluster), "t", 1)
+    token, folder = scratch / "token", scratch / "backups"
+    token.write_text(holdfast(cluster, "token", "--scope", "backup", "--key-file", key_file(cluster)))
+    api = Api(cluster.nodes[0], token.read_text().strip())
+    assert api("/topic/delete", 403, name="t")["code"] == api("/messages", 403, topic="t")["code"] == "backup-only"
+    assert age(api.node) == -1
+    await_alarm(api, ["This cluster has no backup yet."])
+    command = ("backup", "--to", folder, "--keep", "2", "--token-file", token, "--admin")
+
+    def back_up(node):
+        output = holdfast(cluster, *command, cluster.nodes[node].admin)
+        return int(re.search(r"copied (\d+) bytes", output)[1]), output
+
+    values = write(cluster, 20, 50_000)
+    assert back_up(0)[0] > 1_000_000
+    await_alarm(api, [])
+    values += write(cluster, 1, 40_000)
+    assert 40_000 < back_up(1)[0] < 50_000
+    first, second = sorted(folder.iterdir())
+
+    values += write(cluster, 10, 30_000)
+    with subprocess.Popen([cluster.binary, *command, cluster.admin, "--bytes-per-second", "1024"]) as slow:
+        try:
+            wait_until((folder / "unfinished" / "state").exists, 30, "the backup to begin")
+            assert "another process" in holdfast(cluster, *command, cluster.admin, code=1)
+        finally:
+            slow.kill()
+    assert second.name in holdfast(cluster, "verify", first, folder)
+    assert back_up(2)[0] < 400_000
+    assert [path.name[:6] for path in sorted(folder.iterdir())] == ["000002", "000003"]
+
+    damaged = max(second.glob("*.entries"), key=lambda path: path.stat().st_size)
+    damaged.write_bytes(damaged.read_bytes().replace(b"vvvv", b"v#vv", 1))
+    assert f"{damaged.name} is damaged" in back_up(0)[1]
+    new = restored(new_cluster, folder, 1)
+    assert read(new) == values and age(new.leader()) == -1
+    assert "not of" in holdfast(new, "backup", "--to", folder, "--keep", 1, "--admin", new.admin, code=1)
+    assert len(list(folder.glob("0*"))) == 2
+
+    api("/backup/done", milliseconds=3 * 3_600_000)
+    cluster.kill_all()
+    for node in cluster.nodes:
+        node.start()
+    cluster.wait_ready()
+    await_alarm(api, ["The last backup is older than 2 h."])
+    assert age(cluster.leader()) // 3600 == 3
