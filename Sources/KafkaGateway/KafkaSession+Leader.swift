@@ -41,10 +41,11 @@ extension KafkaSession {
             header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: reply, refusal: reply)
     }
 
-    /// Proposes `commands`. `completion` gets their outcomes no later than the deadline of `call`.
+    /// Logs and proposes `commands`. `completion` gets their outcomes no later than the deadline of `call`.
     func propose(
         _ commands: [Command], for call: LeaderCall, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
+        commands.forEach(audit)
         gateway.hub.propose(commands, deadline: call.deadline, completion: completion)
     }
 }

@@ -25,6 +25,8 @@ package final class KafkaSession: ClientSession {
     var redirects = RedirectHistory()
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
+    /// Last group whose offsets this connection has set without being a member.
+    var auditedGroup: String?
     /// Parts of the state that a held request needs, and that earlier requests may still change. Empty if none is held.
     private var heldFor: StateParts = []
     private var changes = PendingChanges()

@@ -139,6 +139,28 @@ extension Channel {
         }
     }
 
+    /// Adds a change to the audit trail. Applications declare their queues and exchanges at each start, so only new
+    /// ones are logged. An exclusive queue is a part of its connection.
+    func audit(_ request: QueueRequest) {
+        let (rights, hub) = (session.link.rights, gateway.hub)
+        func log(_ action: String, _ binding: BindingRequest) {
+            let target = named(binding.destination).label(isExchange: binding.target == .exchange)
+            rights.auditChange(action, target, "exchange=\(binding.source.name.escaped) key=\(binding.key.escaped)")
+        }
+        switch request {
+        case .declareQueue(let queue, isExclusive: false) where hub.broker.number(ofQueue: queue.name) == nil:
+            rights.auditChange("declare queue", queue.name.label())
+        case .declareExchange(let exchange) where hub.broker.routing[exchange.name] == nil:
+            rights.auditChange("declare exchange", exchange.name.label(isExchange: true))
+        case .purge(let name): rights.auditChange("purge queue", name.label())
+        case .deleteQueue(let name, _, _): rights.auditChange("delete queue", name.label())
+        case .deleteExchange(let name, _): rights.auditChange("delete exchange", name.label(isExchange: true))
+        case .bind(let binding): log("bind", binding)
+        case .unbind(let binding): log("unbind", binding)
+        default: break
+        }
+    }
+
     // MARK: Names and rights
 
     func named(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }

@@ -148,6 +148,7 @@ final class Channel {
     }
 
     func request(_ request: QueueRequest, _ use: @escaping (QueueResponse) -> Void) {
+        audit(request)
         queues.request(request, awaitValue(use))
     }
 

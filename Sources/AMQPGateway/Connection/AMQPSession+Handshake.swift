@@ -144,6 +144,7 @@ extension AMQPSession {
         guard link.client.isAnonymous else { return offerTune(to: link.client.user) }
         let host = link.client.host
         guard link.client.isOnLoopback || gateway.settings.allowsRemoteGuests else {
+            link.auditRefusedLogin(of: name, reason: "guests may connect only on loopback")
             throw AMQPError(
                 .accessRefused, "guests may connect only on loopback, not from \(host); see the setting amqp-login")
         }
@@ -194,6 +195,7 @@ extension AMQPSession {
         let replica = gateway.replica
         if replica.hasVirtualHost(host) {
             if link.rights.allowOpening(host) { return nil }
+            link.rights.auditRefusal("open", "vhost '\(host.escaped)'")
             return AMQPError(.notAllowed, "access to vhost '\(host)' refused for user '\(link.client.user)'")
         }
         let advice = replica.storesVirtualHosts ? "create it with 'holdfast vhost set'" : "add it to amqp-vhosts"

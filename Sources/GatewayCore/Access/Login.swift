@@ -82,13 +82,13 @@ extension ClientLink {
             let exchange = ScramExchange(mechanism, firstMessage: message, ownNonce: hub.newNonce()) {
                 hub.credential(of: $0, mechanism).credential
             }
-            guard let exchange else { return refuseLogin(completion) }
+            guard let exchange else { return refuseLogin(of: nil, "malformed SCRAM message", completion) }
             login?.step = .awaitsProof(exchange)
             completion(.challenge(exchange.serverFirst))
         case .awaitsProof(let exchange):
             guard let proof = exchange.finish(message),
                 isCurrent(exchange.credential, of: exchange.user, exchange.mechanism)
-            else { return refuseLogin(completion) }
+            else { return refuseLogin(of: exchange.user, "wrong name or password", completion) }
             setUser(exchange.user, by: (exchange.mechanism, exchange.credential))
             completion(.accepted(proof))
         }
@@ -105,7 +105,7 @@ extension ClientLink {
     /// Logs in as the subject of the client's certificate (SASL EXTERNAL). False if the client has no certificate.
     package func logInByCertificate() -> Bool {
         if client.isAnonymous {
-            refuseLogin { _ in }
+            refuseLogin(of: nil, "no client certificate") { _ in }
             return false
         }
         setUser(client.user, by: nil)
@@ -127,10 +127,10 @@ extension ClientLink {
     package func logIn(
         _ credentials: (name: String, password: ByteSlice)?, _ completion: @escaping (LoginResult) -> Void
     ) {
-        guard let (name, password) = credentials else { return refuseLogin(completion) }
+        guard let (name, password) = credentials else { return refuseLogin(of: nil, "no name or password", completion) }
         login?.step = .isComparing
         hub.users.check(password, of: name, from: client.host, isAbandoned: { self.isClosed }) { [self] proof in
-            guard let proof else { return endLogin(completion) }
+            guard let proof else { return endLogin(of: name, "wrong name or password", completion) }
             setUser(name, by: proof)
             completion(.accepted(.empty))
         }
@@ -142,12 +142,13 @@ extension ClientLink {
         hub.broker.users.credential(of: user, mechanism) == credential
     }
 
-    private func refuseLogin(_ completion: (LoginResult) -> Void) {
+    private func refuseLogin(of name: String?, _ reason: String, _ completion: (LoginResult) -> Void) {
         hub.metrics.refusedLogins += 1
-        endLogin(completion)
+        endLogin(of: name, reason, completion)
     }
 
-    private func endLogin(_ completion: (LoginResult) -> Void) {
+    private func endLogin(of name: String?, _ reason: String, _ completion: (LoginResult) -> Void) {
+        auditRefusedLogin(of: name, reason: reason)
         login?.step = .isRefused
         login?.deadline = hub.now + Login.refusalDelay
         completion(.refused)

@@ -9,7 +9,7 @@ package enum QueueAction {
     /// Publishing to a queue through the default exchange. A permission must allow writing to "amq.default".
     case publishByName
 
-    fileprivate var operation: AclOperation {
+    package var operation: AclOperation {
         switch self {
         case .declare: .create
         case .delete, .purge: .delete
@@ -47,10 +47,10 @@ extension Rights {
         }
     }
 
-    /// Whether the action is forbidden. If so, this counts a refusal in the metrics.
+    /// Whether the action is forbidden. If so, this counts and logs a refusal.
     package func mustRefuse(_ action: QueueAction, on name: QueueName, isExchange: Bool = false) -> Bool {
         if allow(action, on: name, isExchange: isExchange) { return false }
-        hub.metrics.refusedForRights += 1
+        auditRefusal("\(action.operation)", name.label(isExchange: isExchange))
         return true
     }
 

@@ -87,17 +87,17 @@ package final class Rights {
             || allow(.create, .topic, topic)
     }
 
-    /// Whether the access rules forbid the operation. If they do, this counts a refusal in the metrics.
+    /// Whether the access rules forbid the operation. If they do, this counts and logs a refusal.
     package func mustRefuse(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         if allow(operation, type, name) { return false }
-        hub.metrics.refusedForRights += 1
+        auditRefusal("\(operation)", type.label(name))
         return true
     }
 
-    /// Whether a rule explicitly denies the operation. If so, this counts a refusal in the metrics.
+    /// Whether a rule explicitly denies the operation. If so, this counts and logs a refusal.
     package func mustRefuse(ifDenied operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
         guard deny(operation, type, name) else { return false }
-        hub.metrics.refusedForRights += 1
+        auditRefusal("\(operation)", type.label(name))
         return true
     }
 

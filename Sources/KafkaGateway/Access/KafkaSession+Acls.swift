@@ -13,7 +13,7 @@ extension KafkaSession {
     func describeAcls(_ request: DescribeAclsRequest) -> DescribeAclsResponse {
         let filter: AclFilter
         do throws(ApiError) {
-            if let refusal = refusalOfAcls ?? rights.refusal(.describe).map(ApiError.init(unauthorized:)) {
+            if let refusal = refusalOfAcls ?? rights.error(.describe) {
                 throw refusal
             }
             filter = try AclFilter(request.filter)
@@ -91,7 +91,7 @@ extension KafkaSession {
     }
 
     private var refusalOfChanging: ApiError? {
-        refusalOfAcls ?? rights.refusal(.alter).map(ApiError.init(unauthorized:))
+        refusalOfAcls ?? rights.error(.alter)
     }
 
     /// Proposes one command for all of `bindings`. `completion` receives nil on success.

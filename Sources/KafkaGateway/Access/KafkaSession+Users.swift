@@ -6,7 +6,9 @@ import HoldfastKafkaWire
 /// Requests about SCRAM credentials of users (KIP-554). Clients send the salted password, never the password itself.
 extension KafkaSession {
     func describeUsers(_ request: DescribeUserScramCredentialsRequest) -> DescribeUserScramCredentialsResponse {
-        if let refusal = rights.refusal(.describe) { return .init(errorCode: refusal, results: []) }
+        if let error = rights.error(.describe) {
+            return .init(errorCode: error.code, errorMessage: error.message, results: [])
+        }
         var credentials: [String: [DescribeUserScramCredentialsResponse.Credential]] = [:]
         for entry in gateway.broker.users.entries {
             credentials[entry.name, default: []].append(.init(
@@ -36,6 +38,7 @@ extension KafkaSession {
         guard !gateway.hub.settings.access.isEnforced,
             gateway.broker.accounts[user]?.tags.contains("administrator") == true
         else { return }
+        rights.auditRefusal("alter", AclResourceType.user.label(user))
         let advice = "use the management API, or first remove the tag with 'holdfast user set-tags'"
         throw ApiError(.policyViolation, "the user is an administrator, and authorization is off; " + advice)
     }
@@ -52,7 +55,7 @@ extension KafkaSession {
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in
-                let unauthorized = rights.refusal(.alter).map(ApiError.init(unauthorized:))
+                let unauthorized = rights.error(.alter)
                 let plans = changes.map { change in
                     Result { () throws(ApiError) in
                         if let unauthorized { throw unauthorized }

@@ -18,20 +18,39 @@ extension Rights {
         refusal(operation, .cluster, AclResource.clusterName)
     }
 
+    /// Like `refusal`, with a message that names the missing right.
+    func error(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> ApiError? {
+        refusal(operation, type, name).map { ApiError($0, lack(of: "\(operation)", on: type.label(name))) }
+    }
+
+    func error(_ operation: AclOperation) -> ApiError? { error(operation, .cluster, AclResource.clusterName) }
+
+    /// Like `error`, but without the topic's name. Use it if the client may know only the topic's id, or if the
+    /// response repeats the message for each partition.
+    func error(_ operation: AclOperation, unnamedTopic name: String) -> ApiError? {
+        refusal(operation, .topic, name).map { ApiError($0, lack(of: "\(operation)", on: "the topic")) }
+    }
+
+    /// Error if the client may not describe all topics of a group.
+    func error(describingTopics names: [String]) -> ApiError? {
+        guard names.contains(where: { mustRefuse(.describe, .topic, $0) }) else { return nil }
+        return ApiError(.topicAuthorizationFailed, lack(of: "describe", on: "a topic of the group"))
+    }
+
     /// Error if the client may not perform `operation` on a resource's settings; otherwise nil. Topic and group
     /// settings need a right on the topic or group itself. Other settings need a right on the cluster.
-    func refusal(_ operation: AclOperation, ofConfigs type: Int8, _ name: String) -> KafkaErrorCode? {
+    func error(_ operation: AclOperation, ofConfigs type: Int8, _ name: String) -> ApiError? {
         switch type {
-        case ConfigResource.topic: refusal(operation, .topic, name)
-        case ConfigResource.group: refusal(operation, .group, name)
-        default: refusal(operation)
+        case ConfigResource.topic: error(operation, .topic, name)
+        case ConfigResource.group: error(operation, .group, name)
+        default: error(operation)
         }
     }
 
     /// Error if the client may not create the topic. The right can be for this topic or for the whole cluster.
-    func creationRefusal(_ topic: String) -> KafkaErrorCode? {
+    func creationError(_ topic: String) -> ApiError? {
         if allowCreating(topic: topic) { return nil }
-        return refusal(.create, .topic, topic)
+        return error(.create, .topic, topic)
     }
 
     /// Allowed operations among: create, alter, describe, cluster action, describe/alter configs, idempotent write.
@@ -51,8 +70,4 @@ extension Rights {
             return mask & bit != 0 && allow(operation, type, name) ? bits | bit : bits
         }
     }
-}
-
-extension ApiError {
-    init(unauthorized code: KafkaErrorCode) { self.init(code, "the ACLs do not allow this to the client") }
 }

@@ -7,8 +7,8 @@ import HoldfastNode
 extension KafkaSession {
     /// ElectLeaders (key 43). One node leads all partitions, so a single leadership transfer serves the whole request.
     func electLeaders(_ header: KafkaRequestHeader, _ request: ElectLeadersRequest, frame: ByteSlice) {
-        if let refusal = rights.refusal(.alter) {
-            return respond(header, LeaderElection.failing(request, ApiError(unauthorized: refusal)))
+        if let refusal = rights.error(.alter) {
+            return respond(header, LeaderElection.failing(request, refusal))
         }
         guard let type = LeaderElection.Kind(rawValue: request.electionType) else {
             return respond(header, LeaderElection.failing(request, ApiError(.invalidRequest, "type must be 0 or 1")))
@@ -37,6 +37,7 @@ extension KafkaSession {
                 + "or another transfer is in progress"
             return completion(ApiError(.preferredLeaderNotAvailable, message))
         }
+        rights.auditChange("transfer leadership", "node \(preferred)")
         gateway.add(LeaderTransferWait(call: call, target: preferred, completion: completion))
     }
 }

@@ -100,8 +100,8 @@ extension KafkaSession {
             if name == OffsetsPublisher.topic, gateway.settings.publishesOffsets { continue }
             // Another protocol creates this topic with its own settings. With the defaults, dead letters would expire.
             if gateway.hub.gateways.contains(where: { $0.owner(ofTopic: name) != nil }) { continue }
-            if let refusal = InternalTopics.contains(name) ? .invalidTopicException : rights.creationRefusal(name) {
-                refused[name] = refusal
+            if let code = InternalTopics.contains(name) ? .invalidTopicException : rights.creationError(name)?.code {
+                refused[name] = code
                 continue
             }
             missing.append(name)

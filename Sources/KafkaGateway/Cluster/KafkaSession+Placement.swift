@@ -8,10 +8,10 @@ import HoldfastPorts
 /// Requests about the placement of partitions. They never move data, because every voter has every partition.
 extension KafkaSession {
     func alterPartitionReassignments(_ header: KafkaRequestHeader, _ request: AlterPartitionReassignmentsRequest) {
-        if let refusal = rights.refusal(.alter) {
+        if let error = rights.error(.alter) {
             return respond(header, AlterPartitionReassignmentsResponse(
-                allowReplicationFactorChange: request.allowReplicationFactorChange, errorCode: refusal,
-                errorMessage: nil, responses: []))
+                allowReplicationFactorChange: request.allowReplicationFactorChange, errorCode: error.code,
+                errorMessage: error.message, responses: []))
         }
         var remaining = gateway.settings.maximumItemsPerRequest
         respond(header, AlterPartitionReassignmentsResponse(
@@ -43,8 +43,9 @@ extension KafkaSession {
     }
 
     func listPartitionReassignments(_ header: KafkaRequestHeader, _ request: ListPartitionReassignmentsRequest) {
-        let refusal = rights.refusal(.describe) ?? .none
-        respond(header, ListPartitionReassignmentsResponse(errorCode: refusal, errorMessage: nil, topics: []))
+        let error = rights.error(.describe)
+        respond(header, ListPartitionReassignmentsResponse(
+            errorCode: error?.code ?? .none, errorMessage: error?.message, topics: []))
     }
 
     func alterReplicaLogDirs(_ header: KafkaRequestHeader, _ request: AlterReplicaLogDirsRequest) {
@@ -74,8 +75,9 @@ extension KafkaSession {
 
     /// Describes the Raft group as if it were Kafka's metadata log, with log indexes as offsets.
     func describeQuorum(_ header: KafkaRequestHeader, _ request: DescribeQuorumRequest, frame: ByteSlice) {
-        if let refusal = rights.refusal(.describe) {
-            return respond(header, DescribeQuorumResponse(errorCode: refusal, topics: []))
+        if let error = rights.error(.describe) {
+            return respond(header, DescribeQuorumResponse(
+                errorCode: error.code, errorMessage: error.message, topics: []))
         }
         runOnLeader(
             header, frame: frame, timeoutMs: nil,

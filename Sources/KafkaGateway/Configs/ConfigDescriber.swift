@@ -11,9 +11,8 @@ struct ConfigDescriber {
     private var gateway: KafkaGateway { session.gateway }
 
     func describe(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
-        let refusal = session.rights.refusal(
-            .describeConfigs, ofConfigs: resource.resourceType, resource.resourceName)
-        if let refusal { return Self.refused(resource, ApiError(unauthorized: refusal)) }
+        let refusal = session.rights.error(.describeConfigs, ofConfigs: resource.resourceType, resource.resourceName)
+        if let refusal { return Self.refused(resource, refusal) }
         switch resource.resourceType {
         case ConfigResource.topic: return describeTopic(resource)
         case ConfigResource.broker: return describeBroker(resource)

@@ -41,8 +41,8 @@ extension KafkaSession {
         let plans = AdminItems(alterations, limit: gateway.settings.maximumItemsPerRequest) {
             alteration -> Result<Command, ApiError> in
             let resource = alteration.resource
-            if let refusal = rights.refusal(.alterConfigs, ofConfigs: resource.type, resource.name) {
-                return .failure(ApiError(unauthorized: refusal))
+            if let refusal = rights.error(.alterConfigs, ofConfigs: resource.type, resource.name) {
+                return .failure(refusal)
             }
             if repeated.contains(resource) { return .failure(.repeatedResource) }
             return Result { () throws(ApiError) in try alteration.plan(gateway) }

@@ -25,11 +25,10 @@ extension KafkaSession {
         _ header: KafkaRequestHeader, _ request: ConsumerGroupHeartbeatRequest,
         _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) {
-        if let refusal = rights.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal {
-            return reply(.failed(refusal))
-        }
-        if !(request.subscribedTopicNames ?? []).allSatisfy({ rights.allow(.describe, .topic, $0) }) {
-            return reply(.failed(.topicAuthorizationFailed))
+        if let error = rights.error(.read, .group, request.groupId) { return reply(.failed(error.code, error.message)) }
+        if let refusal = gateway.coordinator.refusal { return reply(.failed(refusal)) }
+        for topic in request.subscribedTopicNames ?? [] {
+            if let error = rights.error(.describe, .topic, topic) { return reply(.failed(error.code, error.message)) }
         }
         if let violation = request.violation(version: header.apiVersion) {
             return reply(.failed(violation.code, violation.message))
@@ -66,7 +65,9 @@ extension KafkaSession {
         _ names: [String], _ request: ConsumerGroupDescribeRequest, version: Int16
     ) -> ConsumerGroupDescribeResponse {
         ConsumerGroupDescribeResponse(groups: names.map { name in
-            if let refusal = rights.refusal(.describe, .group, name) { return .init(errorCode: refusal, groupId: name) }
+            if let error = rights.error(.describe, .group, name) {
+                return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
+            }
             if name.isEmpty { return .init(errorCode: .invalidGroupId, groupId: name) }
             guard let group = gateway.coordinator.findConsumerGroup(name) else {
                 return .init(
@@ -76,8 +77,8 @@ extension KafkaSession {
             let operations = request.includeAuthorizedOperations ? rights.groupOperations(name) : .min
             let description = group.description(version: version, operations: operations)
             let topics = description.members.flatMap { $0.assignment + $0.targetAssignment }.map(\.topicName)
-            if !topics.allSatisfy({ rights.allow(.describe, .topic, $0) }) {
-                return .init(errorCode: .topicAuthorizationFailed, groupId: name)
+            if let error = rights.error(describingTopics: topics) {
+                return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
             }
             return description
         })

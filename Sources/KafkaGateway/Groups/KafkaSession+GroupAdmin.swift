@@ -50,7 +50,11 @@ extension KafkaSession {
         _ names: [String], _ request: DescribeGroupsRequest, version: Int16
     ) -> DescribeGroupsResponse {
         DescribeGroupsResponse(groups: names.map { name in
-            if let refusal = rights.refusal(.describe, .group, name) { return .failed(name, refusal, state: "") }
+            if let error = rights.error(.describe, .group, name) {
+                var refused = DescribeGroupsResponse.Group.failed(name, error.code, state: "")
+                refused.errorMessage = error.message
+                return refused
+            }
             if name.isEmpty { return .failed(name, .invalidGroupId, state: "") }
             // Report a missing or non-classic group in the state "Dead". From version 6 on, also return an error.
             guard var group = gateway.coordinator.find(name)?.summary else {
@@ -84,6 +88,7 @@ extension KafkaSession {
             return gateway.hub.offsets.hasMembers(name) ? .nonEmptyGroup : .none
         }
         let deleted = zip(names, codes).filter { $0.1 == .none }.map(\.0)
+        for name in deleted { rights.auditChange("delete group", AclResourceType.group.label(name)) }
         gateway.hub.offsets.deleteEmptyGroups(deleted, deadline: call.deadline) { errors in
             let tried = Dictionary(uniqueKeysWithValues: zip(deleted, errors.map { $0?.coordinatorCode ?? .none }))
             let results = zip(names, codes).map { name, code in

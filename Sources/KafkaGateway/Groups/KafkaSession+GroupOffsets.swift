@@ -29,6 +29,13 @@ extension KafkaSession {
         }
         let code = refusal(of: request, offsets.map(\.key), version: header.apiVersion)
         if code != .none { return respond(header, request.response(items.map { _ in code })) }
+        // Tools reset offsets without being members. Consumers that assign their own partitions commit in the same
+        // way, and often. So a connection's repeated commits for one group are logged once.
+        if request.generationIdOrMemberEpoch < 0, !offsets.isEmpty, auditedGroup != request.groupId {
+            auditedGroup = request.groupId
+            let topics = offsets.map(\.key.topic).uniqued { $0 }.compactMap(gateway.broker.name(ofTopic:))
+            rights.auditOffsets("set offsets", of: request.groupId, in: topics)
+        }
         let ticket = reserve(holding: 0)
         gateway.hub.offsets.commit(offsets, group: request.groupId) { [weak self] result in
             let (committed, unknown): (KafkaErrorCode, Set<PartitionKey>) = switch result {
@@ -112,12 +119,13 @@ extension KafkaSession {
         else {
             return call.respond(OffsetDeleteResponse(errorCode: .nonEmptyGroup, topics: []))
         }
-        let unauthorized = Set(request.topics.map(\.name).filter { !rights.allow(.read, .topic, $0) })
+        let unauthorized = Set(request.topics.map(\.name).filter { rights.mustRefuse(.read, .topic, $0) })
         let deletable = request.topics.filter { !subscribed.contains($0.name) && !unauthorized.contains($0.name) }
         let keys = deletable.flatMap { topic in
             let number = gateway.broker.topicNumber(named: topic.name)
             return topic.partitions.compactMap { self.gateway.key(number, $0) }
         }
+        rights.auditOffsets("delete offsets", of: request.groupId, in: deletable.map(\.name))
         gateway.hub.offsets.delete(keys, group: request.groupId, deadline: call.deadline) { [gateway] error in
             let code = error?.coordinatorCode ?? .none
             let topics: [OffsetDeleteResponse.Topic] = code != .none ? [] : request.topics.map { topic in

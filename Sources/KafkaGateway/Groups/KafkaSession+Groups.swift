@@ -23,7 +23,7 @@ extension KafkaSession {
                     return .none(key, code, "the id must not be empty")
                 }
                 let type: AclResourceType = request.keyType == 0 ? .group : .transactionalID
-                if let refusal = rights.refusal(.describe, type, key) { return .none(key, refusal, nil) }
+                if let error = rights.error(.describe, type, key) { return .none(key, error.code, error.message) }
                 guard let leader else { return .none(key, .coordinatorNotAvailable, nil) }
                 return .init(key: key, nodeId: leader.id, host: leader.host, port: leader.port)
             default: return .none(key, .invalidRequest, "key type \(request.keyType) is not served")

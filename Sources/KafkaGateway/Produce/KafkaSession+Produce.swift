@@ -97,11 +97,13 @@ extension KafkaSession {
 
     /// Builds a response that fails every partition with `code`. `SequenceGaps` may substitute another code.
     private func failing(_ request: ProduceRequest, _ code: KafkaErrorCode) -> ProduceResponse {
+        let message = code == .transactionalIdAuthorizationFailed
+            ? rights.lack(of: "write", on: "the transactional id") : nil
         var response = ProduceResponse()
         for topic in request.topics {
             let partitions = request.partitions[topic.partitions].map { partition in
                 let origin = partition.records.flatMap { BatchOrigin($0) }
-                return failure(partition.index, recordGap(origin, topic, partition.index, code))
+                return failure(partition.index, recordGap(origin, topic, partition.index, code), message: message)
             }
             response.append(topic: topic.name, id: topic.id, partitions: partitions)
         }

@@ -85,8 +85,8 @@ struct ProduceTask {
     /// Reason to refuse a partition's batches that is known without reading their records; nil if there is none.
     private func refusal(of partition: ProduceRequest.Partition, _ topic: ByteSlice) -> ProduceResponse.Partition? {
         let rights = session.rights
-        if !rights.areUnlimited, let code = rights.refusal(.write, .topic, topic.text) {
-            return session.failure(partition.index, code)
+        if !rights.areUnlimited, let error = rights.error(.write, unnamedTopic: topic.text) {
+            return session.failure(partition.index, error.code, message: error.message)
         }
         if InternalTopics.contains(topic) {
             return session.failure(

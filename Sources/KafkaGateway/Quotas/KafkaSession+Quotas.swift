@@ -5,9 +5,9 @@ import HoldfastKafkaWire
 
 extension KafkaSession {
     func alterClientQuotas(_ header: KafkaRequestHeader, _ request: AlterClientQuotasRequest, frame: ByteSlice) {
-        if let refusal = rights.refusal(.alterConfigs) {
+        if let error = rights.error(.alterConfigs) {
             return respond(header, AlterClientQuotasResponse(entries: request.entries.map {
-                .init(errorCode: refusal, entity: $0.entity)
+                .init(errorCode: error.code, errorMessage: error.message, entity: $0.entity)
             }))
         }
         runOnLeader(
@@ -47,7 +47,9 @@ extension KafkaSession {
     }
 
     func describeClientQuotas(_ request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
-        if let refusal = rights.refusal(.describeConfigs) { return .init(errorCode: refusal, entries: nil) }
+        if let error = rights.error(.describeConfigs) {
+            return .init(errorCode: error.code, errorMessage: error.message, entries: nil)
+        }
         do {
             let filter = try QuotaFilter(request)
             let entries = gateway.broker.quotas.entries.filter { filter.accepts($0.entity) }.map { entry in

@@ -19,6 +19,7 @@ extension KafkaSession {
                 return fill(ticket, header, DeleteRecordsResponse(failing: request, .notLeaderOrFollower))
             }
             let deletion = RecordDeletion(request, gateway, rights)
+            deletion.commands.forEach(audit)
             gateway.hub.propose(deletion.commands, deadline: deadline) { [self] outcomes in
                 fill(ticket, header, deletion.response(outcomes))
             }

@@ -36,9 +36,7 @@ extension KafkaSession {
             let assignment = member.assignment ?? []
             room -= assignment.reduce(member.size) { $0 + 4 * $1.partitionCount }
             if room < 0 { throw Self.tooLarge }
-            if member.topics.contains(where: { rights.mustRefuse(.describe, .topic, $0) }) {
-                throw ApiError(unauthorized: .topicAuthorizationFailed)
-            }
+            if let error = rights.error(describingTopics: member.topics) { throw error }
             group.members.append(DescribedShareMember(
                 memberId: member.id, rackId: member.rack, memberEpoch: member.epoch, clientId: member.client.id,
                 clientHost: "/" + member.client.host, subscribedTopicNames: member.topics,
@@ -84,13 +82,13 @@ extension KafkaSession {
         room -= topics.reduce(0) { $0 + 1 + $1.partitions.count }
         if room < 0 { throw Self.tooLarge }
         return topics.filter { query.topics != nil || rights.allow(.describe, .topic, $0.name) }.map { topic in
-            let refusal = rights.refusal(.describe, .topic, topic.name)
+            let refusal = rights.error(.describe, unnamedTopic: topic.name)
             let number = refusal == nil ? broker.topicNumber(named: topic.name) : nil
             let subscription = number.flatMap { broker.subscriptions.find(group: query.groupId, topic: $0) }
             return NamedShareTopic(name: topic.name, topicId: id(number), partitions: topic.partitions.map { index in
                 guard let subscription, index >= 0,
                     let state = broker.partition(PartitionKey(topic: subscription.topic, partition: UInt32(index)))
-                else { return SharePartitionOffset(index: index, errorCode: refusal ?? .none) }
+                else { return .init(index: index, errorCode: refusal?.code ?? .none, errorMessage: refusal?.message) }
                 let position = subscription[UInt32(index)]
                 let waiting = max(state.endOffset - max(position.next, state.logStartOffset), 0)
                 return SharePartitionOffset(
@@ -120,7 +118,7 @@ extension KafkaSession {
 
     /// Number of a topic that the client may read, or else the error.
     private func readable(_ name: String) -> (number: UInt32?, error: ApiError?) {
-        if let code = rights.refusal(.read, .topic, name) { return (nil, ApiError(unauthorized: code)) }
+        if let error = rights.error(.read, unnamedTopic: name) { return (nil, error) }
         guard let number = gateway.broker.topicNumber(named: name) else { return (nil, .unknownTopic) }
         return shareRefusal(ofTopic: number).map { (nil, $0) } ?? (number, nil)
     }
@@ -172,6 +170,7 @@ extension KafkaSession {
         }
         guard let number, !offsets.isEmpty else { return finish(refusal) }
         let kind = gateway.broker.subscriptions.find(group: group, topic: number)?.kind ?? .kafka
+        rights.auditOffsets("reset offsets", of: group, in: [topic.name])
         manager.reset(group: group, topic: number, kind, to: .offsets(offsets)) { result in
             guard case .failure(let error) = result else { return finish(nil) }
             finish(ApiError(ofCoordinator: OperationError(error)))
@@ -196,6 +195,7 @@ extension KafkaSession {
                     name: $0, topicId: id($1.number), errorCode: $1.error?.code ?? .none,
                     errorMessage: $1.error?.message)
             }
+            rights.auditOffsets("delete offsets", of: group, in: zip(names, found).filter { $1.error == nil }.map(\.0))
             gateway.hub.propose([.subscriptions(.delete(group: group, topics: found.compactMap(\.number)))]) { [self] in
                 response.errorCode = $0[0].coordinatorCode
                 fill(ticket, header, response)

@@ -8,7 +8,7 @@ import HoldfastQueues
 extension KafkaSession {
     /// Checks the ids in a request about a share group, and the client's right on the group.
     func check(_ operation: AclOperation, shareGroup group: String, member: String? = nil) throws(ApiError) {
-        if let code = rights.refusal(operation, .group, group) { throw ApiError(unauthorized: code) }
+        if let error = rights.error(operation, .group, group) { throw error }
         guard 1...255 ~= group.utf8.count, 1...255 ~= member?.utf8.count ?? 1 else {
             throw ApiError(.invalidRequest, "the ids of a share group and of its members must have 1 to 255 bytes")
         }
@@ -23,8 +23,9 @@ extension KafkaSession {
     /// Error if the client may not read the topic through a share group; nil if it may.
     func shareRefusal(ofTopic number: UInt32) -> ApiError? {
         let name = gateway.broker.name(ofTopic: number) ?? ""
-        if gateway.mayFetch?(number, "") == false || rights.mustRefuse(.read, .topic, name) {
-            return ApiError(unauthorized: .topicAuthorizationFailed)
+        if let error = rights.error(.read, unnamedTopic: name) { return error }
+        if gateway.mayFetch?(number, "") == false {
+            return ApiError(.topicAuthorizationFailed, "this node lets no client read the topic")
         }
         guard gateway.broker.isQueue(topic: number) == true else { return nil }
         return ApiError(.policyViolation, "a share group cannot read a queue; use an AMQP consumer")
@@ -113,9 +114,7 @@ extension KafkaSession {
         guard let topics = request.subscribedTopicNames, topics.count <= ShareMember.maximumTopics else {
             throw ApiError(.invalidRequest, "a member needs a list of at most \(ShareMember.maximumTopics) topics")
         }
-        if topics.contains(where: { rights.mustRefuse(.describe, .topic, $0) }) {
-            throw ApiError(unauthorized: .topicAuthorizationFailed)
-        }
+        if let error = rights.error(describingTopics: topics) { throw error }
         try checkNoConsumerGroup(request.groupId)
         let member = ShareMember(
             group: request.groupId, id: request.memberId,

@@ -18,7 +18,7 @@ extension KafkaSession {
         let repeated = Self.repeated(request.topics.map(\.name))
         let plans = AdminItems(request.topics, limit: gateway.settings.maximumItemsPerRequest) {
             topic -> Result<TopicPlan, ApiError> in
-            if let refusal = rights.creationRefusal(topic.name) { return .failure(ApiError(unauthorized: refusal)) }
+            if let refusal = rights.creationError(topic.name) { return .failure(refusal) }
             return repeated.contains(topic.name) ? .failure(.repeatedTopic) : TopicPlan.make(topic, gateway)
         }
         proposeOrValidate(plans.commands(\.command), validateOnly: request.validateOnly, for: call) {
@@ -90,8 +90,9 @@ extension KafkaSession {
         else {
             return found
         }
-        guard let refusal = rights.refusal(.delete, .topic, name) else { return found }
-        return .failure(ApiError(unauthorized: refusal))
+        let error = requested.name == name
+            ? rights.error(.delete, .topic, name) : rights.error(.delete, unnamedTopic: name)
+        return error.map { .failure($0) } ?? found
     }
 
     private func find(_ requested: DeleteTopicsRequest.Topic) -> Result<TopicReference, ApiError> {
@@ -162,8 +163,8 @@ extension KafkaSession {
     }
 
     private func plan(_ requested: CreatePartitionsRequest.Topic) -> Result<Command, ApiError> {
-        if let refusal = rights.refusal(.alter, .topic, requested.name) {
-            return .failure(ApiError(unauthorized: refusal))
+        if let refusal = rights.error(.alter, .topic, requested.name) {
+            return .failure(refusal)
         }
         let command: Command
         do {

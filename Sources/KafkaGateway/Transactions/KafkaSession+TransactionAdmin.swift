@@ -72,12 +72,13 @@ extension KafkaSession {
         var left = gateway.settings.maximumItemsPerRequest
         let topics = request.topics.uniqued(by: \.name).map { topic -> DescribeProducersResponse.Topic in
             let number = gateway.broker.topicNumber(named: topic.name)
-            let unauthorized = rights.refusal(.read, .topic, topic.name)
+            let unauthorized = rights.error(.read, unnamedTopic: topic.name)
             return .init(name: topic.name, partitions: topic.partitions.uniqued { $0 }.map { index in
                 left -= 1
                 if left < 0 { return .init(partitionIndex: index, errorCode: .policyViolation, activeProducers: []) }
-                if let unauthorized {
-                    return .init(partitionIndex: index, errorCode: unauthorized, activeProducers: [])
+                if let error = unauthorized {
+                    return .init(
+                        partitionIndex: index, errorCode: error.code, errorMessage: error.message, activeProducers: [])
                 }
                 switch gateway.find(index, of: number, leaderEpoch: -1, ownCopy: true) {
                 case .failed(let code): return .init(partitionIndex: index, errorCode: code, activeProducers: [])

@@ -44,7 +44,7 @@ extension KafkaSession {
             }
         }
         let unauthorized = Set(request.topics.map(\.name).filter {
-            InternalTopics.contains($0) || !rights.allow(.write, .topic, $0)
+            InternalTopics.contains($0) || rights.mustRefuse(.write, .topic, $0)
         })
         if let refusal = transactionRefusal(request.transactionalId, producer) {
             return respond(header, request.response { _, _ in refusal })

@@ -40,6 +40,7 @@ final class Authenticator {
         }
         let reason = "guests may connect only on loopback, not from \(link.client.host); see rocketmq-remote-guests"
         request.fail(RocketMQError(.noPermission, reason))
+        link.auditRefusedLogin(of: nil, reason: reason)
         link.close(reason: reason)
         return false
     }
@@ -63,12 +64,8 @@ final class Authenticator {
                 paused[attempt] = []
                 pauseEnds.append((attempt, gateway.hub.now + Self.pause))
             }
-            // An unknown name is not logged: it may be a secret in the wrong place.
-            let user = secret == nil ? "unknown" : attempt.user
             let kind = headers?[.path] ?? "\(request.command.code) from \(request.command.language.name)"
-            gateway.onWarning?(
-                "a RocketMQ request has a wrong signature", [("host", attempt.host), ("user", user), ("request", kind)])
-            return refuse(request, "the access key or the signature is wrong")
+            return refuse(request, "the access key or the signature is wrong", of: attempt.user, kind: kind)
         }
         if !isProven { signers[session.number, default: (link, [:])].secrets[attempt.user] = secret }
         // The producers and consumers of one process share their connections, and each may have its own key.
@@ -103,10 +100,11 @@ final class Authenticator {
         }
     }
 
-    private func refuse(_ request: Request, _ remark: String) -> Bool {
+    private func refuse(_ request: Request, _ remark: String, of user: String? = nil, kind: String? = nil) -> Bool {
         let link = request.session.link
         if !link.isLoginRefused {
             gateway.metrics.refusedSignatures += 1
+            link.auditRefusedLogin(of: user, reason: remark + (kind.map { "; request \($0)" } ?? ""))
             link.refuseLogin()
         }
         request.fail(RocketMQError(.noPermission, remark))

@@ -89,6 +89,13 @@ struct AdminJob {
     /// Lets the leader make a change, and responds when this node has applied it.
     func change(_ call: AdminChangeCall) {
         let gateway = responder.session.gateway
+        let topic = AclResourceType.topic.label(call.name)
+        switch call.kind {
+        case .addPartitions: rights.auditChange("add partitions", topic, "partitions=\(call.partitionCount)")
+        case .deleteTopic: rights.auditChange("delete topic", topic)
+        case .deleteGroup: rights.auditChange("delete group", AclResourceType.group.label(call.name))
+        case .checkGroupIsEmpty: break
+        }
         gateway.hub.proxy.call(call, deadline: deadline) { result in
             if let error = result.error { return fail(RocketMQError(error)) }
             gateway.topics.catchUp(deadline: deadline, completion: end)

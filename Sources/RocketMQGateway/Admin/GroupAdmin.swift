@@ -39,6 +39,7 @@ final class GroupAdmin {
             throw .unsupported("changing \(name)", "every group has \(fixed.encoded)")
         }
         try queue.run(request) { [unowned gateway] job in
+            job.rights.auditChange("create group", AclResourceType.group.label(group))
             gateway.topics.create(RocketMQTopic(retriesOf: group), deadline: job.deadline) { job.end($0.error) }
         }
     }

@@ -100,6 +100,7 @@ final class OffsetResets {
     }
 
     private func send(_ reset: OffsetReset, _ job: AdminJob) {
+        job.rights.auditChange("reset offsets", AclResourceType.group.label(reset.group), "topics=\(reset.topic)")
         hub.proxy.call(reset, deadline: job.deadline) { result in
             switch result {
             case .success: job.respond(body: Self.table(of: reset).body)

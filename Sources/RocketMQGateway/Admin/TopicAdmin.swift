@@ -32,6 +32,7 @@ final class TopicAdmin {
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
             if hub.broker.topicNumber(named: topic.storedName) == nil {
                 if !mayCreate { try job.responder.require(.create, topic) }
+                job.rights.auditCreation(of: topic)
                 return gateway.topics.create(topic, partitions: count, deadline: job.deadline) { job.end($0.error) }
             }
             let found = try gateway.topics.readable(topic)

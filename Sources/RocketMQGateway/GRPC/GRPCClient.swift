@@ -32,6 +32,7 @@ struct GRPCClient {
             topics.create(topic, partitions: Self.newPartitions, deadline: call.leaderDeadline) { finish($0.error) }
         }
         try call.hold(message)
+        if creates { request.rights.auditCreation(of: topic) }
         if let spool = gateway.spool { spool.findTopic(topic.storedName, lookUp) } else { lookUp() }
     }
 

@@ -133,6 +133,7 @@ final class Sends {
         let deadline = hub.now + gateway.settings.sendTimeout
         guard creates else { return gateway.topics.catchUp(deadline: deadline, completion: resume) }
         let count = min(max(Int(header.defaultPartitionCount), 1), Routes.templatePartitions)
+        request.rights.auditCreation(of: topic)
         gateway.topics.create(topic, partitions: count, deadline: deadline) { resume($0.error) }
     }
 

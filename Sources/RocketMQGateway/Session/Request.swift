@@ -28,6 +28,12 @@ struct Request {
     }
 }
 
+extension Rights {
+    func auditCreation(of topic: RocketMQTopic) {
+        auditChange("create topic", AclResourceType.topic.label(topic.storedName))
+    }
+}
+
 extension Responder {
     var rights: Rights { heldRights ?? session.link.rights }
 
@@ -41,7 +47,7 @@ extension Responder {
     }
 
     private func refusal(_ operation: AclOperation, _ resource: String) -> RocketMQError {
-        RocketMQError(.noPermission, "\(rights.client.principal) lacks the right '\(operation)' on \(resource)")
+        RocketMQError(.noPermission, rights.lack(of: "\(operation)", on: resource))
     }
 }
 

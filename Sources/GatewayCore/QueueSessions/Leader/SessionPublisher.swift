@@ -53,5 +53,9 @@ final class SessionPublisher: Publisher {
 
     var payer: ByteString? { quota == nil ? nil : ByteString(rights.client.user) }
 
-    func mayWrite(to queue: QueueName) -> Bool { rights.allowForwarding(to: queue) }
+    func mayWrite(to queue: QueueName) -> Bool {
+        if rights.allowForwarding(to: queue) { return true }
+        rights.auditRefusal("write", queue.label())
+        return false
+    }
 }

@@ -1,0 +1,87 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// One entry of the audit trail. It never contains a password, a key or the content of a message.
+package struct AuditEvent {
+    package enum Kind: String, CaseIterable {
+        case refusedLogin = "login refused"
+        case refusedRight = "right refused"
+        /// A change that the user may make. It is logged before it is made, so it can still fail.
+        case change = "change requested"
+    }
+
+    package let kind: Kind
+    package let user: String
+    package let host: String
+    /// Name of the listener that the client uses.
+    package let listener: String
+    /// The change or the missing right. It comes from a fixed set of texts, because each has its own rate limit.
+    package let action: String
+    package let resource: String
+    package let details: String
+
+    package init(
+        _ kind: Kind, user: String, host: String, listener: String, action: String, resource: String, details: String
+    ) {
+        (self.kind, self.user, self.host, self.listener) = (kind, user, host, listener)
+        (self.action, self.resource, self.details) = (action, resource, details)
+    }
+}
+
+extension GatewayHub {
+    /// Logs a refused login. An unknown name is not logged: it may be a password in the wrong field.
+    package func auditRefusedLogin(of name: String?, host: String, listener: String, reason: String) {
+        let user = name.flatMap { broker.users.contains($0) ? $0 : nil } ?? "(unknown)"
+        onAudit?(AuditEvent(
+            .refusedLogin, user: user, host: host, listener: listener, action: "log in", resource: "the cluster",
+            details: reason))
+    }
+}
+
+extension ClientLink {
+    package func auditRefusedLogin(of name: String?, reason: String) {
+        hub.auditRefusedLogin(of: name, host: client.host, listener: client.listener.name, reason: reason)
+    }
+}
+
+extension Rights {
+    /// Logs a change that the client has the right to make.
+    package func auditChange(_ action: String, _ resource: String, _ details: String = "") {
+        audit(.change, action, resource, details)
+    }
+
+    /// Counts and logs a refusal.
+    package func auditRefusal(_ right: String, _ resource: String) {
+        hub.metrics.refusedForRights += 1
+        audit(.refusedRight, right, resource, "")
+    }
+
+    private func audit(_ kind: AuditEvent.Kind, _ action: String, _ resource: String, _ details: String) {
+        hub.onAudit?(AuditEvent(
+            kind, user: client.user, host: client.host, listener: client.listener.name, action: action,
+            resource: resource, details: details))
+    }
+
+    /// Text of a refusal for the client.
+    package func lack(of right: String, on resource: String) -> String {
+        "\(client.principal.clipped) lacks the right '\(right)' on \(resource)"
+    }
+}
+
+extension AclResourceType {
+    /// Name of a resource in refusals and in the audit trail.
+    package func label(_ name: String) -> String { self == .cluster ? "the cluster" : "\(self) '\(name.clipped)'" }
+}
+
+extension QueueName {
+    /// Name of a queue or an exchange in refusals and in the audit trail.
+    package func label(isExchange: Bool = false) -> String {
+        "\(isExchange ? "exchange" : "queue") '\(name.escaped)' in vhost '\(host.escaped)'"
+    }
+}
+
+extension String {
+    fileprivate var clipped: String {
+        utf8.count <= 255 ? self : String(decoding: utf8.prefix(255), as: UTF8.self) + "..."
+    }
+}
