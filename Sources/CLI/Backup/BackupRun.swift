@@ -50,7 +50,7 @@ struct BackupRun {
         }
     }
 
-    private mutating func onAnyNode<Value>(_ body: (inout Self, Address) throws -> Value) throws -> Value {
+    private mutating func onAnyNode<Value>(_ body: (inout Self, AdminAddress) throws -> Value) throws -> Value {
         nodes.restart()
         while true {
             var failures: [RetriableError] = []
