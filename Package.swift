@@ -57,7 +57,7 @@ let package = Package(
         .target(name: "Simulator", dependencies: ["SimulatedIO", "Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway", "AMQPWire", "AMQPGateway", "RocketMQWire", "RocketMQGateway"]),
         .target(name: "SpoolSimulator", dependencies: ["Simulator", "Spool"]),
         .target(name: "CLICore", dependencies: ["HoldfastClient", "KafkaWire", "SystemIO", "Ports", "Bytes"]),
-        .target(name: "CLI", dependencies: ["CLICore", "Server", "Spool", "HoldfastClient", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports"]),
+        .target(name: "CLI", dependencies: ["CLICore", "Compression", "Records", "Server", "Spool", "HoldfastClient", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports"]),
         .executableTarget(name: "holdfast", dependencies: ["CLI"]),
         .executableTarget(name: "holdfast-devtools", dependencies: ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"]),
         .target(name: "TestSupport", dependencies: ["Bytes", "Records"], path: "Tests/TestSupport"),

@@ -8,7 +8,7 @@ extension Command {
     /// All commands, in the order in which `holdfast help` lists them.
     static let all: [Command] =
         [format, serve] + clientCommands
-        + [completion, verify, spool, spoolStatus, backup, restore, recover, version, token, help]
+        + [completion, verify, spool, spoolStatus, backup, restore, restoreTopic, recover, version, token, help]
 }
 
 extension CommandLineTool {

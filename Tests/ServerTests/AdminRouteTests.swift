@@ -17,7 +17,7 @@ import Testing
     /// `AdminGuard` asks for the admin token only if the method is POST.
     @Test func changesAndBackupsUsePOST() {
         for (path, route) in AdminRoute.all {
-            let isProtected = route.target == .leaderThenApply
+            let isProtected = route.target == .leaderThenApply || path.hasPrefix("/restore/")
                 || path.hasPrefix("/backup/") || path.hasPrefix("/cluster/") || path.hasSuffix("/close")
             #expect((route.method == .post) == isProtected, "\(path)")
         }

@@ -57,7 +57,7 @@ enum Layers {
             "GatewayCore", "SimulatedIO", "Simulator", "Spool", "HoldfastClient", "SystemIO",
         ]),
         "CLICore": codecs.union(["HoldfastClient", "SystemIO", "Records", "Ports", "Bytes"]),
-        "CLI": cores.union(codecs).union(["CLICore", "Server", "Spool", "SystemIO", "HoldfastClient"]),
+        "CLI": cores.union(codecs).union(["CLICore", "Compression", "Server", "Spool", "SystemIO", "HoldfastClient"]),
         "holdfast": ["CLI", "CLICore"],
         "holdfast-devtools": ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"],
     ]

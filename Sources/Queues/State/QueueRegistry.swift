@@ -146,6 +146,8 @@ final class QueueRegistry {
         guard let state = context.broker.queue(ofTopic: queue.key.topic),
             let partition = context.broker.partition(queue.key)
         else { return }
+        // A restore sets this mark without the queue manager.
+        if state.marks.contains(.hasExpiry) { queue.marks.insert(.hasExpiry) }
         let end = queue.messages.end
         var deleted = queue.messages.update(state, partition)
         // The log start also moves past the gaps that repeats leave.

@@ -55,10 +55,11 @@ final class AdminAPI: AdminHandler {
         guard (route.method == .post) == (request.method == "POST") else {
             return respond(AdminError.wrongMethod(request.path, expected: route.method).response)
         }
-        // Requiring JSON prevents cross-site request forgery. A browser sends JSON to another site only after a
+        // Requiring these types prevents cross-site request forgery. A browser sends them to another site only after a
         // preflight request, and this port rejects preflights.
-        if route.method == .post, request.header("content-type")?.lowercased().hasPrefix("application/json") != true {
-            let message = "\(request.path) takes Content-Type: application/json"
+        let type = RestoreResource.binaryPaths.contains(path) ? "application/octet-stream" : "application/json"
+        if route.method == .post, request.header("content-type")?.lowercased().hasPrefix(type) != true {
+            let message = "\(request.path) takes Content-Type: \(type)"
             return respond(AdminError(415, "bad-request", message).response)
         }
         let body = route.method == .post ? request.body : request.queryAsJSON
@@ -138,7 +139,8 @@ final class AdminAPI: AdminHandler {
         _ route: AdminRoute, _ path: String, _ body: ByteSlice, access: Document, _ respond: @escaping Responder
     ) {
         respondToErrors(respond) { () throws(AdminError) in
-            var parameters = try Parameters(path: path, body: body, parses: path != DefinitionResource.importPath)
+            let parses = path != DefinitionResource.importPath && !RestoreResource.binaryPaths.contains(path)
+            var parameters = try Parameters(path: path, body: body, parses: parses)
             parameters.access = access
             if route.target == .leader || route.target == .leaderThenApply, !replica.isLeader {
                 throw .noLeader(localID)

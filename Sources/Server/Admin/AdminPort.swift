@@ -36,6 +36,9 @@ final class AdminPort {
         settings.adoptsConnections = context.configuration.trust.adminFiles != nil
         settings.pathLimits = [AdminAPI.prefix + "/message/send": 64 << 10]
         settings.uploadLimit = { head in
+            if RestoreResource.binaryPaths.contains(where: { head.path == AdminAPI.prefix + $0 }) {
+                return adminGuard.scope(of: head) == .admin ? RestoreResource.maximumBytes : nil
+            }
             let isImport = head.path == AdminAPI.prefix + DefinitionResource.importPath
             return isImport && adminGuard.scope(of: head) == .admin ? ImportOptions.maximumBytes : nil
         }

@@ -134,6 +134,10 @@ struct AdminRoute: Sendable {
         "/backup/entries": AdminRoute(.post, .local) { $0.backups.readEntries },
         "/backup/end": AdminRoute(.post, .local) { $0.backups.end },
         "/backup/done": AdminRoute(.post, .leaderThenApply) { $0.backups.recordCompletion },
+
+        "/restore/begin": AdminRoute(.post, .leaderThenApply) { $0.restores.begin },
+        "/restore/records": AdminRoute(.post, .leader) { $0.restores.append },
+        "/restore/end": AdminRoute(.post, .leaderThenApply) { $0.restores.end },
     ]
 
     /// The routes that HTTP callers can reach.
@@ -159,6 +163,7 @@ struct AdminResources {
     let definitions: DefinitionResource
     let cluster: ClusterResource
     let backups: BackupResource
+    let restores: RestoreResource
 
     init(_ context: AdminContext, _ status: StatusReporter, _ lags: GroupLagReader) {
         overview = OverviewResource(context, status)
@@ -178,5 +183,6 @@ struct AdminResources {
         definitions = DefinitionResource(context)
         cluster = ClusterResource(context)
         backups = BackupResource(context)
+        restores = RestoreResource(context)
     }
 }

@@ -24,6 +24,15 @@ package enum BlockingHTTP {
         return try request(connection, "POST", path, token, body: ByteSlice(utf8: json), maximum)
     }
 
+    /// Sends a POST request whose body has the content type `type`.
+    package static func post(
+        _ address: AdminAddress, path: String, body: ByteSlice, type: String, token: AdminToken?,
+        connectMilliseconds: Int, timeoutMilliseconds: Int
+    ) throws(BlockingError) -> Response {
+        let connection = try connect(address, connectMilliseconds, timeoutMilliseconds)
+        return try request(connection, "POST", path, token, body: body, type: type, 1 << 20)
+    }
+
     private static func connect(
         _ address: AdminAddress, _ connectMilliseconds: Int, _ timeoutMilliseconds: Int
     ) throws(BlockingError) -> BlockingConnection {
@@ -36,12 +45,12 @@ package enum BlockingHTTP {
 
     private static func request(
         _ connection: BlockingConnection, _ method: String, _ path: String, _ token: AdminToken?, body: ByteSlice?,
-        _ maximum: Int
+        type: String = "application/json", _ maximum: Int
     ) throws(BlockingError) -> Response {
         guard path.hasPrefix("/") && !path.contains(where: \.isWhitespace) else { fatalError("path \(path)") }
         var head = "\(method) \(path) HTTP/1.1\r\nHost: \(connection.target)\r\nConnection: close\r\n"
         if let token { head += "Authorization: Bearer \(token.text)\r\n" }
-        if let body { head += "Content-Type: application/json\r\nContent-Length: \(body.count)\r\n" }
+        if let body { head += "Content-Type: \(type)\r\nContent-Length: \(body.count)\r\n" }
         try connection.send([ByteSlice(utf8: head + "\r\n")] + (body.map { [$0] } ?? []))
         var bytes: [UInt8] = []
         while true {

@@ -110,7 +110,7 @@ final class OverviewResource: AdminHandler {
         return [
             "source": source, "status": status.nodeDocument, "since": roleSince, "followers": status.followersDocument,
             "counts": counts, "traffic": totalTraffic, "commits": commits(),
-            "backup": backupDocument, "backupAlarms": backupAlarms,
+            "backup": backupDocument, "backupAlarms": backupAlarms + RestoreProgress.alarms(in: broker),
             "queueAlarms": replica.leader?.queues?.alarmsDocument, "waiting": waitingDocument,
             "dedupAlarms": dedupAlarms, "incidents": replica.leader?.queues?.incidents(limit: 5) ?? [],
             "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(context.configuration.adminListen)",

@@ -1,0 +1,80 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCLICore
+import HoldfastNode
+import HoldfastRecords
+import HoldfastServer
+import HoldfastSystemIO
+
+extension Command {
+    static let restoreTopic = Command(
+        "restore-topic", "copy one topic or queue from a backup into a running cluster", operands: "NAME",
+        flags: [
+            Flag("from", "BACKUP", "directory that 'holdfast backup' has written", need: .required),
+            Flag("as", "NAME", "name of the new topic or queue [the old name]"),
+            Flag("vhost", "NAME", "virtual host of the queue", default: "/"),
+            Flag(switch: "keep-records", "set retention.ms of the topic to -1, so that old records stay"),
+            Flag("bytes-per-second", "N", "copy records at most this fast [no limit]"),
+        ] + Flag.adminCluster,
+        details: """
+            The command creates the topic or queue, and never overwrites one. A topic gets its settings and its
+            committed records, with new offsets. A queue gets its arguments and its unacknowledged messages.
+
+            No client may write to it until the command ends. If the command is interrupted, run it again with the same
+            backup: it stores no record twice.
+            """
+    ) { arguments throws(CommandError) in
+        guard arguments.operands.count == 1 else { throw .usage("name one topic or queue; see --help") }
+        let rate = arguments.has("bytes-per-second")
+            ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil
+        var run = RestoreRun(nodes: try AdminNodes(arguments), bytesPerSecond: rate)
+        let path = try BackupSeries.newest(in: try arguments.text("from"))
+        try namingErrors(with: path) {
+            Progress.show("checking \(path)")
+            let source = try findTopic(arguments, in: path)
+            let plan = try plan(for: source, arguments)
+            let count = try run.copy(source, as: plan)
+            Progress.show(nil)
+            let what = plan.queue == nil ? "records into topic" : "messages into queue"
+            try Output.printAll("restored \(count) \(what) \(plan.name) from \(path)\n")
+        }
+        return 0
+    }
+
+    private static func findTopic(_ arguments: Arguments, in path: String) throws -> BackupTopic {
+        let disk = try SystemDisk(root: path, creating: false, exclusive: false)
+        let backup = try BackupFiles(disk)
+        let image = try backup.image()
+        if let damage = image.damage.lines.first {
+            throw BackupError("\(damage). Use another backup, or 'holdfast restore' with --give-up-damaged")
+        }
+        let (name, host, state) = (arguments.operands[0], try arguments.text("vhost"), image.state)
+        let queue = QueueName(host: ByteString(escaped: host), name: ByteString(escaped: name))
+        guard let topic = state.topic(named: queue.topicName) ?? (host == "/" ? state.topic(named: name) : nil) else {
+            throw BackupError("the backup has no topic '\(name)', and no such queue in vhost '\(host)'")
+        }
+        if topic.queue == nil, !arguments.has("keep-records"),
+            state.retention(ofTopic: topic.number, at: SystemClock.wallMilliseconds)
+                != state.retention(ofTopic: topic.number, at: nil)
+        {
+            Console.error("warning: retention will delete old records of \(name); --keep-records prevents that")
+        }
+        return try BackupTopic(topic, on: disk, backup.manifest)
+    }
+
+    private static func plan(for source: BackupTopic, _ arguments: Arguments) throws(CommandError) -> RestorePlan {
+        // A run with --keep-records must not continue one without it: retention may have deleted records.
+        var plan = RestorePlan(source.topic, source: source.checksum ^ (arguments.has("keep-records") ? 1 : 0))
+        if let name = arguments.given("as") {
+            guard (1...255).contains(name.utf8.count) else { throw .usage("--as needs a name of 1 to 255 bytes") }
+            if let old = plan.queue?.name { plan.queue?.name = old.sibling(ByteString(escaped: name)) }
+            plan.name = plan.queue?.name.topicName ?? name
+        }
+        if arguments.has("keep-records") {
+            guard plan.queue == nil else { throw .usage("--keep-records is for topics; this is a queue") }
+            plan.settings.removeAll { $0.name == "retention.ms" }
+            plan.settings.append(ConfigEntry(name: "retention.ms", value: "-1"))
+        }
+        return plan
+    }
+}

@@ -1,0 +1,85 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCLICore
+import HoldfastRecords
+import HoldfastServer
+import HoldfastSystemIO
+
+/// Sends one topic or queue of a backup to a cluster, one chunk at a time.
+struct RestoreRun {
+    /// Maximum size of the batches in a chunk, unless it has only one. The chunk fits into the smallest log segment.
+    private static let chunkBytes = 768 << 10
+
+    var nodes: AdminNodes
+    let bytesPerSecond: Int?
+    /// Index of the node that has answered last. Asking it first saves a timeout for each chunk while a node is down.
+    private(set) var preferred = 0
+
+    /// Returns the number of restored records, including those of earlier runs.
+    mutating func copy(_ source: BackupTopic, as plan: RestorePlan) throws -> Int64 {
+        let start = try send("begin", plan)
+        if start.position > 0 { Console.error("continuing: \(start.position) records are restored already") }
+        var chunk = RestoreChunk(topic: start.topic, hasExpiry: source.topic.queue?.marks.contains(.hasExpiry) == true)
+        chunk.position = start.position
+        var (position, bytes) = (Int64(0), 0)
+        func flush() throws {
+            if chunk.batches.isEmpty { return }
+            guard try send("records", chunk).position == position else {
+                throw CommandError.failed("another command restores '\(plan.name)' at the same time")
+            }
+            Progress.show("restored \(position) records")
+            if let bytesPerSecond { SystemClock.sleep(for: .seconds(bytes) / bytesPerSecond) }
+            (chunk.position, chunk.batches, chunk.partitions, bytes) = (position, [], [], 0)
+        }
+        let limit = min(Self.chunkBytes, (bytesPerSecond ?? .max) / 4)
+        try source.forEachBatch { partition, batch in
+            if bytes + batch.count > limit || chunk.batches.count == RestoreChunk.maximumBatches { try flush() }
+            position += Int64(RecordBatchFields(batch).recordCount)
+            guard position > start.position else { return }
+            chunk.batches.append(batch)
+            chunk.partitions.append(partition)
+            bytes += batch.count
+        }
+        try flush()
+        _ = try post("end", ByteSlice(utf8: JSONValue.object([("name", .string(plan.name))]).encoded), type: "json")
+        return position
+    }
+
+    private mutating func send(
+        _ action: String, _ body: some BinaryCodable
+    ) throws -> (topic: UInt32, position: Int64) {
+        var writer = ByteWriter()
+        body.encode(into: &writer)
+        let answer = try JSONValue(parsing: try post(action, writer.finish(), type: "octet-stream").text)
+        guard let topic = answer["topic"]?.int, let position = answer["position"]?.int else {
+            throw CommandError.failed("--admin is not the admin port of a Holdfast node")
+        }
+        return (UInt32(clamping: topic), position)
+    }
+
+    /// Repeats the request until a node has carried it out or refused it.
+    private mutating func post(_ action: String, _ body: ByteSlice, type: String) throws -> ByteSlice {
+        nodes.restart()
+        while true {
+            var (reasons, isReached) = ([String](), false)
+            for _ in nodes.addresses {
+                let node = nodes.addresses[preferred]
+                do {
+                    let response = try BlockingHTTP.post(
+                        node, path: AdminNodes.apiPrefix + "/restore/\(action)", body: body,
+                        type: "application/\(type)", token: nodes.token,
+                        connectMilliseconds: nodes.connectMilliseconds, timeoutMilliseconds: 15_000)
+                    if response.status == 200 { return response.body }
+                    let message = AdminErrorResponse(response).message
+                    if response.status < 500 { throw CommandError.failed(message) }
+                    (reasons, isReached) = (reasons + [message], true)
+                } catch let error as BlockingError {
+                    (reasons, isReached) = (reasons + [error.description], isReached || error.wasConnected)
+                }
+                preferred = (preferred + 1) % nodes.addresses.count
+            }
+            let reason = (reasons + ["the same command continues this restore"]).joined(separator: "; ")
+            try nodes.pause(reason, isReached: isReached)
+        }
+    }
+}

@@ -1,0 +1,55 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Body of `/restore/begin`: the topic or queue to create.
+package struct RestorePlan: BinaryCodable {
+    /// Checksum that identifies the sequence of records. Only a plan with the same value continues a restore.
+    let source: UInt32
+    package var name: String
+    let partitionCount: UInt32
+    package var settings: [ConfigEntry]
+    package var queue: QueueDeclaration?
+
+    package init(_ topic: Topic, source: UInt32) {
+        (self.source, name, partitionCount) = (source, topic.name, UInt32(topic.partitions.count))
+        (settings, queue) = (topic.overrides, topic.queue?.declaration)
+    }
+
+    package func encode(into writer: inout ByteWriter) { writer.write(source, name, partitionCount, settings, queue) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (source, name, partitionCount) = (try reader.read(), try reader.read(), try reader.read())
+        (settings, queue) = (try reader.read(), try reader.read())
+    }
+}
+
+/// Body of `/restore/records`: the next record batches, which become one log entry.
+package struct RestoreChunk: BinaryCodable {
+    package static let maximumBatches = 2_000
+
+    let topic: UInt32
+    /// Whether messages of the queue may have their own time to live.
+    let hasExpiry: Bool
+    /// Number of records in all earlier chunks.
+    package var position: Int64 = 0
+    package var batches: [ByteSlice] = []
+    /// Partition of each batch.
+    package var partitions: [UInt32] = []
+
+    package init(topic: UInt32, hasExpiry: Bool) { (self.topic, self.hasExpiry) = (topic, hasExpiry) }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(topic, hasExpiry, position, UInt16(batches.count))
+        for (partition, batch) in zip(partitions, batches) { writer.write(partition, batch) }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (topic, hasExpiry, position) = (try reader.read(), try reader.read(), try reader.read())
+        let count = Int(try reader.uint16())
+        guard (1...Self.maximumBatches).contains(count) else { throw .badValue("number of batches", Int64(count)) }
+        for _ in 0..<count {
+            partitions.append(try reader.read())
+            batches.append(try reader.read())
+        }
+    }
+}

@@ -1,0 +1,163 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastSystemIO
+
+/// Requests of `holdfast restore-topic`. A caller may repeat each of them after an unknown outcome.
+///
+/// The batches bypass the checks for producers. Those would replace timestamps, and the exchanges and routing keys of
+/// messages. They would also refuse records that were stored under earlier settings.
+final class RestoreResource: AdminHandler {
+    /// Paths whose bodies are not JSON.
+    static let binaryPaths = ["/restore/begin", "/restore/records"]
+    /// Maximum size of a request, in bytes. It has room for the largest batch.
+    static let maximumBytes = 33 << 20
+
+    let context: AdminContext
+
+    init(_ context: AdminContext) { self.context = context }
+
+    /// Creates the topic or queue, or finds its unfinished restore.
+    func begin(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let plan: RestorePlan = try decode(parameters.body)
+        let name = plan.queue?.name.topicName ?? plan.name
+        try readQueues(parameters, respond) { [self] manager throws(AdminError) in
+            if let number = broker.topicNumber(named: name) {
+                guard progress(of: number)?.source == plan.source else {
+                    let message = "'\(name)' exists, and is never overwritten; delete it, or choose a name with --as"
+                    throw AdminError(409, "conflict", message)
+                }
+                return sendPosition(of: number, respond)
+            }
+            context.logger.info("restore begins", ["name": name])
+            let created: Responder = { [self] response in
+                guard response.status == 200 else { return respond(response) }
+                guard let number = broker.topicNumber(named: name) else {
+                    return respond(AdminError(.unknownTopic).response)
+                }
+                hub.propose([RestoreProgress(topic: number, source: plan.source).saving]) { [self] in
+                    if let error = OperationError($0[0]) { return respond(AdminError(error).response) }
+                    sendPosition(of: number, respond)
+                }
+            }
+            if let queue = plan.queue {
+                return manager.declare(queue, isExclusive: false, by: operatorClient, completion(created))
+            }
+            let configs = plan.settings.map { ConfigChange(name: $0.name, value: $0.value) }
+            hub.topics.create(
+                name, partitions: Int(plan.partitionCount), configs: configs, completion: acknowledge(created))
+        }
+    }
+
+    /// Stores a chunk if it is the next one.
+    func append(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let chunk: RestoreChunk = try decode(parameters.body)
+        guard parameters.body.count <= context.configuration.segmentBytes else {
+            throw .badRequest("a record batch of the backup is larger than segment-bytes")
+        }
+        if let error = Write.error(on: replica) { throw AdminError(error) }
+        var (progress, position) = try verifiedProgress(of: chunk.topic)
+        if chunk.position < position { return sendPosition(of: chunk.topic, respond) }
+        guard let leader = replica.leader, chunk.position == position,
+            recordCount(of: chunk.topic, { leader.admission.endOffset(of: $0, broker) }) == position
+        else { throw AdminError(503, "not-ready", "earlier records of the restore are not committed; ask again") }
+        let batches = try batches(of: chunk)
+        progress.before = position
+        progress.after = batches.reduce(position) { $0 + Int64(RecordBatchFields($1.bytes).recordCount) }
+        var step = QueueUpdate.Step(queue: chunk.topic)
+        step.marks = .hasExpiry
+        let steps = chunk.hasExpiry && broker.isQueue(topic: chunk.topic) == true ? [step] : []
+        let waiter = ChunkWaiter { [self] isApplied in
+            isApplied ? sendPosition(of: chunk.topic, respond) : respond(AdminError.outcomeUnknown.response)
+        }
+        guard case .appended = leader.propose(progress.saving, waiter: ChunkWaiter { _ in }, ticket: 0),
+            case .appended = leader.updateQueues(batches, steps, sessions: [], waiter: waiter)
+        else { throw .outcomeUnknown }
+    }
+
+    func end(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let name = try parameters.required("name")
+        try changeQueues(parameters, respond) { [self] _ throws(AdminError) in
+            hub.propose([RestoreProgress.removing(try topic(named: name).number, in: broker)]) { [self] in
+                acknowledge(respond)(OperationError($0[0]))
+            }
+        }
+    }
+
+    private func batches(of chunk: RestoreChunk) throws(AdminError) -> [QueueBatch] {
+        // Messages with their old arrival times would expire at once.
+        let arrival = mayExpire(chunk) ? replica.leader?.queueService?.arrivalTime : nil
+        return try zip(chunk.partitions, chunk.batches).map { partition, batch throws(AdminError) in
+            let key = PartitionKey(topic: chunk.topic, partition: partition)
+            let header: RecordBatchHeader
+            do { header = try RecordBatch.validate(batch) } catch { throw .badRequest("invalid batch: \(error)") }
+            guard broker.partition(key) != nil, !header.hasProducer, !header.isTransactional else {
+                throw .badRequest("a batch has a producer, or the topic has no partition \(partition)")
+            }
+            if let arrival { RecordBatch.stampAppendTime(arrival, in: batch) }
+            return QueueBatch(key, bytes: batch)
+        }
+    }
+
+    private func mayExpire(_ chunk: RestoreChunk) -> Bool {
+        guard let queue = broker.queue(ofTopic: chunk.topic)?.declaration else { return false }
+        let policy = replica.report(ofQueue: queue.name)?.policy
+        let settings = QueueSettings(policy?.merged(into: queue.arguments) ?? queue.arguments)
+        return chunk.hasExpiry || settings.messageLifetime != nil || settings.retentionMilliseconds != nil
+    }
+
+    private func progress(of topic: UInt32) -> RestoreProgress? {
+        RestoreProgress.all(in: broker).first { $0.topic == topic }
+    }
+
+    /// Returns the progress, and the number of restored records. Throws if the topic has other records, too.
+    private func verifiedProgress(of topic: UInt32) throws(AdminError) -> (RestoreProgress, position: Int64) {
+        guard let progress = progress(of: topic), let name = broker.name(ofTopic: topic) else {
+            throw AdminError(404, "not-found", "the restore has ended, or its topic or queue is deleted")
+        }
+        let position = recordCount(of: topic) { broker.partition($0)?.endOffset }
+        guard position == progress.before || position == progress.after else {
+            let message = "a client has written to '\(name)' during its restore; restore it again with --as NAME"
+            throw AdminError(409, "conflict", message)
+        }
+        return (progress, position)
+    }
+
+    private func recordCount(of topic: UInt32, _ endOffset: (PartitionKey) -> Int64?) -> Int64 {
+        (0..<UInt32(broker.partitionCount(ofTopic: topic) ?? 0)).reduce(0) {
+            $0 &+ (endOffset(PartitionKey(topic: topic, partition: $1)) ?? 0)
+        }
+    }
+
+    private func sendPosition(of topic: UInt32, _ respond: Responder) {
+        do {
+            respond((["topic": Int(topic), "position": try verifiedProgress(of: topic).position] as Document).response)
+        } catch {
+            respond(error.response)
+        }
+    }
+
+    private func decode<Value: BinaryCodable>(_ body: ByteSlice) throws(AdminError) -> Value {
+        do throws(DecodeError) {
+            var reader = ByteReader(body)
+            let value: Value = try reader.read()
+            try reader.requireEnd()
+            return value
+        } catch {
+            throw .badRequest("the body is no request of 'holdfast restore-topic': \(error)")
+        }
+    }
+}
+
+private final class ChunkWaiter: CommitWaiter {
+    private let completion: (_ isApplied: Bool) -> Void
+
+    init(_ completion: @escaping (Bool) -> Void) { self.completion = completion }
+
+    func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {
+        if case .applied = outcome { completion(true) } else { completion(false) }
+    }
+}

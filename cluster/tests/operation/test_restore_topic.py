@@ -1,0 +1,152 @@
+"""holdfast restore-topic."""
+
+import subprocess
+import uuid
+
+import pytest
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from amqp_client import Client, bodies
+from api_client import Api
+from commands import holdfast
+from keys import admin_token, keyed_environment
+from nodes import wait_until
+from test_backup import ports, read
+from wire import batch, create_topic, produce_to_leader
+
+pytestmark = pytest.mark.slow
+
+
+def records(cluster, topic, partitions=1):
+    """(partition, key, value, headers, timestamp) of all records, committed or not."""
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": uuid.uuid4().hex, "check.crcs": True,
+                         "enable.partition.eof": True, "isolation.level": "read_uncommitted", "fetch.wait.max.ms": 10,
+                         "enable.auto.commit": False})
+    consumer.assign([TopicPartition(topic, number, -2) for number in range(partitions)])
+    found = []
+    while partitions:
+        one = consumer.poll(30)
+        if one.error():
+            assert one.error().code() == KafkaError._PARTITION_EOF
+            partitions -= 1
+        else:
+            found.append((one.partition(), one.key(), one.value(), one.headers(), one.timestamp()))
+    consumer.close()
+    return sorted(found, key=lambda record: record[0])
+
+
+def restore(cluster, backup, name, *flags, code=0):
+    return holdfast(cluster, "restore-topic", name, "--from", backup, "--admin", cluster.admin, *flags, code=code)
+
+
+def test_a_topic_gets_its_committed_records_and_its_settings(new_cluster, scratch):
+    cluster = new_cluster(nodes=1, serve_options=("--rewrite-check-ms", "100"))
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    compact = {"cleanup.policy": "compact", "segment.ms": "1", "message.timestamp.type": "LogAppendTime"}
+    for done in admin.create_topics([NewTopic("t", 2, config={"retention.ms": "-1"}),
+                                     NewTopic("c", 1, config=compact)]).values():
+        done.result(30)
+    producers = [Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name, "linger.ms": 1000,
+                           "compression.type": "gzip"}) for name in "ab"]
+
+    def send(producer, topic, value, keys):
+        producer.begin_transaction()
+        for number, key in enumerate(keys):
+            producer.produce(topic, value * 50, key, partition=number % 2 * (topic == "t"), timestamp=1000 + number,
+                             headers=[("h", key), ("h", None)])
+        assert producer.flush(30) == 0
+        return producer
+
+    for producer in producers:
+        producer.list_topics(timeout=30)
+        producer.init_transactions(30)
+    send(producers[0], "c", b"compacted", "abbcc").commit_transaction(30)
+    send(producers[0], "t", b"kept", "abcdef").commit_transaction(30)
+    send(producers[0], "t", b"aborted", "ab").abort_transaction(30)
+    send(producers[1], "t", b"open", "ab")
+    send(producers[0], "t", b"kept", "gh").commit_transaction(30)
+    [deletion] = admin.delete_records([TopicPartition("t", 0, 1)]).values()
+    deletion.result(30)
+    wait_until(lambda: len(records(cluster, "c")) == 3, 60, "the compaction")
+    holdfast(cluster, "backup", "--to", scratch, "--keep", 1, "--admin", cluster.admin)
+
+    assert "never overwritten" in restore(cluster, scratch, "t", code=1)
+    assert "has no topic" in restore(cluster, scratch, "missing", code=1)
+    kept = [record for record in records(cluster, "t", 2) if record[2].startswith(b"kept")]
+    admin.delete_topics(["t"])["t"].result(30)
+    assert "restored 7 records" in restore(cluster, scratch, "t")
+    assert "never overwritten" in restore(cluster, scratch, "t", code=1)
+    assert records(cluster, "t", 2) == kept
+    assert "restored 3 records" in restore(cluster, scratch, "c", "--as", "copy", "--keep-records")
+    assert records(cluster, "copy") == records(cluster, "c")
+    assert Api(cluster.leader())("/topic", name="copy")["settings"] == compact | {"retention.ms": "-1"}
+
+
+def test_a_queue_gets_its_unacknowledged_messages(new_cluster, scratch):
+    cluster = new_cluster(nodes=1)
+    with Client(cluster.leader().amqp_port) as client:
+        # The queues share one copy of each large message.
+        queue, *_ = [client.bound_queue("amq.topic", "job.#") for _ in range(3)]
+        contents = [word * 2000 for word in (b"acked", b"held", b"acked too", b"ready")]
+        client.publish("job.new", *contents, exchange="amq.topic", headers={"a": 1})
+        assert produce_to_leader(ports(cluster), queue, 0, batch([b"acked of a batch", b"rest"]))[0] == 0
+        for message in [client.take(queue) for _ in range(5)][::2]:
+            client.channel.basic_ack(message.tag)
+        timed = client.queue()
+        client.publish(timed, b"head", expiration="3600000")
+        client.publish(timed, b"short", expiration="1")
+        holdfast(cluster, "backup", "--to", scratch, "--admin", cluster.admin)
+        assert "never overwritten" in restore(cluster, scratch, queue, code=1)
+        assert "restored 3 messages" in restore(cluster, scratch, queue, "--as", "copy")
+        assert records(cluster, "copy") == [one for one in records(cluster, queue) if b"acked" not in one[2]]
+        messages = client.drain("copy")
+        assert bodies(messages) == [*contents[1::2], b"rest"]
+        assert (messages[0].method.routing_key, messages[0].headers) == ("job.new", {"a": 1})
+
+        restore(cluster, scratch, timed, "--as", "timed")
+        assert records(cluster, "timed")[0][4] > records(cluster, timed)[0][4], "the time to live begins again"
+        assert client.take("timed").body == b"head"
+        client.wait_ready("timed", 0)
+
+
+def test_an_interrupted_restore_is_shown_and_continues_without_duplicates(new_cluster, scratch):
+    cluster = new_cluster()
+    create_topic(ports(cluster), "t", 1)
+    values = [b"%05d" % number * 1000 for number in range(100)]
+    for value in values:
+        assert produce_to_leader(ports(cluster), "t", 0, batch([value]))[0] == 0
+    holdfast(cluster, "backup", "--to", scratch, "--admin", cluster.admin)
+    api = Api(next(node for node in cluster.nodes if node is not cluster.leader()), admin_token(cluster))
+    api("/restore/begin", 415)
+    api("/restore/records", 415)
+    binary = {"Content-Type": "application/octet-stream"}
+    assert api.exchange("POST", "/api/v1/restore/records", b"\0" * 13 + b"\xff" * 100_000, **binary)[0] == 400
+
+    def unfinished(count):
+        api.until(lambda got: [one["code"] for one in got["alarms"]].count("restore-unfinished") == count, "/overview")
+
+    def await_more(name):
+        end = api("/messages", topic=name)["partitions"][0]["end"]
+        api.until(lambda found: found["partitions"][0]["end"] > end + 1, "/messages", topic=name)
+
+    def interrupt(name, meanwhile=lambda: None):
+        command = [cluster.binary, "restore-topic", "t", "--as", name, "--from", scratch, "--admin", cluster.admin]
+        with subprocess.Popen([*command, "--bytes-per-second", "10000"], env=keyed_environment(cluster)) as slow:
+            try:
+                unfinished(1)
+                meanwhile()
+                await_more(name)
+            finally:
+                slow.kill()
+
+    interrupt("copy", cluster.leader().kill)
+    assert "continuing" in restore(cluster, scratch, "t", "--as", "copy")
+    assert read(cluster, "copy") == values
+    unfinished(0)
+
+    interrupt("mixed")
+    api("/message/send", topic="mixed", value="of a client")
+    assert "a client has written" in restore(cluster, scratch, "t", "--as", "mixed", code=1)
+    api("/restore/end", name="mixed")
+    unfinished(0)
