@@ -1,6 +1,6 @@
 import HoldfastBytes
 import HoldfastCLICore
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastPorts
 import HoldfastServer
 import HoldfastSpool

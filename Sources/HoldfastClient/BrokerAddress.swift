@@ -1,4 +1,4 @@
-/// Host and port at which a broker accepts Kafka clients.
+/// Host and port at which a broker accepts clients.
 public struct BrokerAddress: Hashable, Sendable, CustomStringConvertible {
     public let host: String
     public let port: UInt16

@@ -1,26 +1,89 @@
-/// Settings that producers, consumers and admin clients share.
+/// Addresses, security, timeouts and hooks of a `Holdfast` client.
 public struct ClientSettings: Sendable {
-    /// Kafka's `client.id`: a name that quotas can refer to.
-    public var clientID = "holdfast-client"
+    /// Kafka ports of some brokers, as "host:port". The client learns the other brokers from them.
+    public var bootstrap: [String]
+    /// AMQP ports of the nodes, as "host:port". Only queues and exchanges need them.
+    public var amqp: [String]
     /// TLS settings; nil connects without TLS.
     public var tls: TLSSettings?
-    /// User and password, for ports that require a login (SASL). Nil connects without a login.
-    public var login: LoginSettings?
+    /// User and password; nil connects without a login.
+    public var login: Login?
+    /// Kafka's `client.id`: a name that logs and quotas refer to.
+    public var clientID = "holdfast-client"
+    /// Id of the cluster; nil takes that of the first broker. The client does not use brokers of another cluster.
+    public var clusterID: String?
     /// Maximum time to open a connection, including the TLS handshake and the login.
-    public var connectTimeoutMilliseconds = 3_000
-    /// Maximum wait for the response to a request. After that the client closes the connection and retries.
-    public var requestTimeoutMilliseconds = 10_000
-    /// Time after which a call that keeps failing throws `HoldfastError.timedOut`.
-    public var operationTimeoutMilliseconds = 30_000
-    /// Time after which a call throws `HoldfastError.unreachable` if it cannot connect to any broker. It does not apply
-    /// to `HoldfastConsumer.poll` and to the delivery of records.
-    public var reachTimeoutMilliseconds = 5_000
-    /// Called with the reason after each failed attempt that will be repeated, on the thread that uses the client.
-    public var onRetry: (@Sendable (_ reason: String) -> Void)?
-    /// Pause before the first retry. It doubles with every further retry, up to `maximumBackoffMilliseconds`.
-    public var backoffMilliseconds = 20
-    public var maximumBackoffMilliseconds = 500
+    public var connectTimeout = Duration.seconds(3)
+    /// Maximum wait for a response. After that the client closes the connection and retries.
+    public var requestTimeout = Duration.seconds(10)
+    /// Time after which a call that keeps failing throws `timedOut`. Records have `ProducerSettings.deliveryTimeout`.
+    public var operationTimeout = Duration.seconds(30)
+    /// Time after which a call of `Admin` throws `unreachable` if it cannot connect to any broker.
+    public var reachTimeout = Duration.seconds(5)
+    /// Pause before the first retry. It doubles with every further retry, up to `maximumBackoff`.
+    public var backoff = Duration.milliseconds(20)
+    public var maximumBackoff = Duration.milliseconds(500)
     public var maximumResponseBytes = 128 << 20
+    /// Receives events for logs and metrics. It runs on the client's thread, so it must not block.
+    public var observer: (@Sendable (ClientEvent) -> Void)?
+    /// Reads and writes headers, for traces.
+    public var interceptor: (any Interceptor)?
 
-    public init() {}
+    public init(bootstrap: [String], amqp: [String] = [], tls: TLSSettings? = nil, login: Login? = nil) {
+        (self.bootstrap, self.amqp, self.tls, self.login) = (bootstrap, amqp, tls, login)
+    }
+}
+
+/// Settings for TLS 1.2 or later. The files are in PEM format. New connections read them again after a minute.
+public struct TLSSettings: Hashable, Sendable {
+    /// Path of a file with the certificates of trusted authorities. Nil trusts the authorities of the operating system.
+    public var authorities: String?
+    /// Path of a file with the client's certificate chain, leaf first. Nil sends no certificate.
+    public var certificate: String?
+    /// Path of a file with the private key of `certificate`. Nil if the key is in the same file.
+    public var key: String?
+    /// Whether the brokers' certificates are verified. Use false only in tests.
+    public var verifiesBrokers = true
+
+    public init(authorities: String? = nil, certificate: String? = nil, key: String? = nil) {
+        (self.authorities, self.certificate, self.key) = (authorities, certificate, key)
+    }
+
+    /// Trusts the authorities of the operating system.
+    public static let system = Self()
+    /// Trusts only the authorities in `file`.
+    public static func authority(file: String) -> Self { Self(authorities: file) }
+}
+
+/// User and password for ports that require a login (SASL).
+public struct Login: Sendable {
+    public struct Mechanism: Hashable, Sendable, CaseIterable {
+        /// Name in SASL, such as "SCRAM-SHA-512".
+        public let name: String
+
+        /// Sends the password itself (RFC 4616). Use it only with TLS.
+        public static let plain = Self(name: "PLAIN")
+        /// Proves knowledge of the password without sending it. The broker must prove its identity (RFC 5802, 7677).
+        public static let scramSHA256 = Self(name: "SCRAM-SHA-256")
+        public static let scramSHA512 = Self(name: "SCRAM-SHA-512")
+        public static let allCases = [plain, scramSHA256, scramSHA512]
+    }
+
+    public var user: String
+    public var mechanism: Mechanism
+    /// Returns the password within `ClientSettings.requestTimeout`. Each new connection calls it, so it may change.
+    public var password: @Sendable () async throws -> String
+
+    public init(user: String, mechanism: Mechanism, password: @escaping @Sendable () async throws -> String) {
+        (self.user, self.mechanism, self.password) = (user, mechanism, password)
+    }
+
+    /// Logs in by SCRAM-SHA-512.
+    public static func scram(user: String, password: @escaping @Sendable () async throws -> String) -> Self {
+        Self(user: user, mechanism: .scramSHA512, password: password)
+    }
+
+    public static func plain(user: String, password: @escaping @Sendable () async throws -> String) -> Self {
+        Self(user: user, mechanism: .plain, password: password)
+    }
 }

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastSystemIO
 
 /// Gives one forwarder its clock, its connections and access to the event loop. `SystemHost` is the real

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastKafkaWire
 import HoldfastLogStore
 import HoldfastNode

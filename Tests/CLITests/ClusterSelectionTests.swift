@@ -1,4 +1,4 @@
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastServer
 import HoldfastSystemIO
 import Testing

@@ -47,17 +47,19 @@ enum Layers {
         "Server": cores.union(codecs).union(gateways).union([
             "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess", "NamePatterns", "HTTP2",
         ]),
-        "HoldfastClient": codecs.union(["SystemIO", "Digests", "Compression", "Bytes", "Records"]),
+        "CPosix": [],
+        "HoldfastClient": codecs.union(["CPosix", "COpenSSL", "Digests", "Compression", "Bytes", "Records"]),
+        "BlockingClient": codecs.union(["SystemIO", "Digests", "Compression", "Bytes", "Records"]),
         "Spool": cores.union(codecs).union(gateways).union([
-            "GatewayCore", "Compression", "SystemIO", "Server", "HoldfastClient",
+            "GatewayCore", "Compression", "SystemIO", "Server", "BlockingClient",
         ]),
         "SimulatedIO": ["Bytes", "Ports", "LogStore"],
         "Simulator": cores.union(codecs).union(gateways).union(["GatewayCore", "Compression", "SimulatedIO"]),
         "SpoolSimulator": cores.union(codecs).union(gateways).union([
-            "GatewayCore", "SimulatedIO", "Simulator", "Spool", "HoldfastClient", "SystemIO",
+            "GatewayCore", "SimulatedIO", "Simulator", "Spool", "BlockingClient", "SystemIO",
         ]),
-        "CLICore": codecs.union(["HoldfastClient", "SystemIO", "Records", "Ports", "Bytes"]),
-        "CLI": cores.union(codecs).union(["CLICore", "Compression", "Server", "Spool", "SystemIO", "HoldfastClient"]),
+        "CLICore": codecs.union(["BlockingClient", "SystemIO", "Records", "Ports", "Bytes"]),
+        "CLI": cores.union(codecs).union(["CLICore", "Compression", "Server", "Spool", "SystemIO", "BlockingClient"]),
         "holdfast": ["CLI", "CLICore"],
         "holdfast-devtools": ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"],
     ]

@@ -1,4 +1,4 @@
-import HoldfastClient
+import HoldfastBlockingClient
 
 struct BenchPlan {
     enum Mode: String, CaseIterable { case produce, consume, latency, pipeline }

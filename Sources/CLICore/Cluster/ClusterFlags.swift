@@ -1,4 +1,4 @@
-import HoldfastClient
+import HoldfastBlockingClient
 
 extension Flag {
     static let kafkaCluster = clusterFlags([

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastSystemIO
 
 /// Addresses, TLS and login for the cluster that a command uses. Each value comes from a flag, an environment variable,

@@ -1,4 +1,4 @@
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastSystemIO
 
 package struct KafkaCluster {

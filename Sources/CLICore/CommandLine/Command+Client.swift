@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 
 extension Command {
     /// Parses `NAME=VALUE`. The value may be empty.

@@ -1,4 +1,4 @@
-import HoldfastClient
+import HoldfastBlockingClient
 
 package enum CommandError: Error, Equatable {
     /// The arguments are wrong. Exit code 2; the message includes the usage line.

@@ -1,6 +1,6 @@
 import Glibc
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastSystemIO
 
 /// Runs the command that the arguments name and prints errors. Exit codes: 0 success, 1 failure, 2 wrong arguments.

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 
 /// Commands for contexts. A context is a cluster whose addresses and login are saved under a name.
 extension Command {

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 
 extension Command {
     private static let groupFlag = Flag("group", "NAME", "name of the group", need: .required, isOperand: true)

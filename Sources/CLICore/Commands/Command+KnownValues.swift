@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 
 extension Command {
     /// Looks up names of topics, groups, queues, exchanges or contexts for completion, with a timeout of one second.

@@ -1,6 +1,6 @@
 import Glibc
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 
 extension Command {
     static let produce = Command(

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 
 extension Command {
     private static let topicFlag = Flag(

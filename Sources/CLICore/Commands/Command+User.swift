@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 
 extension Command {
     static let userFlag = Flag("name", "NAME", "name of the user", need: .required, isOperand: true)

@@ -1,5 +1,5 @@
 import Glibc
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastRecords
 
 struct ConsumeRun {

@@ -65,7 +65,7 @@ extension AccessRule {
             permissionType: isDenial ? 2 : 3)
     }
 
-    fileprivate var filter: KafkaAclFilter {
+    var filter: KafkaAclFilter {
         let acl = acl
         return KafkaAclFilter(
             resourceType: acl.resourceType, resourceName: acl.resourceName, patternType: acl.patternType,
@@ -73,7 +73,7 @@ extension AccessRule {
     }
 
     /// Converts an ACL from a response. Returns nil if this client does not know its resource type or operation.
-    fileprivate init?(_ resource: DescribeAclsResponse.Resource, _ acl: DescribeAclsResponse.Acl) {
+    init?(_ resource: DescribeAclsResponse.Resource, _ acl: DescribeAclsResponse.Acl) {
         guard let type = Resource.allCases.first(where: { $0.number == resource.resourceType }),
             let operation = Operation.allCases.first(where: { $0.number == acl.operation })
         else { return nil }
@@ -85,44 +85,3 @@ extension AccessRule {
 }
 
 /// Requests about access rules. Holdfast refuses them (SECURITY_DISABLED) unless its setting `authorization` is true.
-extension HoldfastAdmin {
-    public func listAccessRules() throws(HoldfastError) -> [AccessRule] {
-        let all = KafkaAclFilter(
-            resourceType: 1, resourceName: nil, patternType: 1, principal: nil, host: nil, operation: 1,
-            permissionType: 1)
-        return try withController("listing the access rules") { () throws(RequestError) in
-            let response = try self.cluster.exchange(
-                DescribeAclsRequest(filter: all), DescribeAclsResponse.self, .controller)
-            if response.errorCode.isError {
-                throw ClusterClient.failure(response.errorCode, "the access rules", response.errorMessage)
-            }
-            return response.resources.flatMap { resource in resource.acls.compactMap { AccessRule(resource, $0) } }
-        }
-    }
-
-    /// Adds a rule. If the same rule exists already, the call succeeds and changes nothing.
-    public func addAccessRule(_ rule: AccessRule) throws(HoldfastError) {
-        var mayHaveExecuted = false
-        try cluster.retrying("adding an access rule") { attempt throws(RequestError) in
-            let response = try self.sendToController(
-                CreateAclsRequest(creations: [rule.acl]), CreateAclsResponse.self, attempt, &mayHaveExecuted)
-            guard let result = response.results.first else { throw .failed(.malformed("no outcome for the rule")) }
-            try Self.check(result.errorCode, "the access rule", result.errorMessage, &mayHaveExecuted)
-        }
-    }
-
-    /// Removes the rule that equals `rule`, and returns whether it existed. Also returns true if the response to an
-    /// earlier attempt was lost, because that attempt may have removed the rule.
-    public func removeAccessRule(_ rule: AccessRule) throws(HoldfastError) -> Bool {
-        var mayHaveExecuted = false
-        return try cluster.retrying("removing an access rule") { attempt throws(RequestError) in
-            let response = try self.sendToController(
-                DeleteAclsRequest(filters: [rule.filter]), DeleteAclsResponse.self, attempt, &mayHaveExecuted)
-            guard let result = response.filterResults.first else {
-                throw .failed(.malformed("no outcome for the rule"))
-            }
-            try Self.check(result.errorCode, "the access rule", result.errorMessage, &mayHaveExecuted)
-            return !result.matchingAcls.isEmpty || mayHaveExecuted
-        }
-    }
-}

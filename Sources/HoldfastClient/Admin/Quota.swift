@@ -29,42 +29,6 @@ public struct Quota: Equatable, Sendable {
     public let value: Double
 }
 
-extension HoldfastAdmin {
-    /// All quotas, sorted by owner and name.
-    public func listQuotas() throws(HoldfastError) -> [Quota] {
-        try withController("listing the quotas") { () throws(RequestError) in
-            let response = try self.cluster.exchange(
-                DescribeClientQuotasRequest(components: []), DescribeClientQuotasResponse.self, .controller)
-            if response.errorCode.isError {
-                throw ClusterClient.failure(response.errorCode, "the quotas", response.errorMessage)
-            }
-            return (response.entries ?? []).flatMap { entry in
-                let owner = QuotaOwner(entry.entity)
-                return entry.values.map { Quota(owner: owner, name: $0.key, value: Double(bitPattern: $0.valueBits)) }
-            }.sorted { ($0.owner.order, $0.name) < ($1.owner.order, $1.name) }
-        }
-    }
-
-    /// Changes the named quotas of one owner; other quotas keep their values. Either all changes succeed or none.
-    /// - Parameter changes: names and values, see `Quota.name`. A nil value removes the quota.
-    public func setQuotas(
-        of owner: QuotaOwner, _ changes: [(name: String, value: Double?)]
-    ) throws(HoldfastError) {
-        let request = AlterClientQuotasRequest(entries: [
-            .init(entity: owner.parts, operations: changes.map {
-                .init(key: $0.name, valueBits: ($0.value ?? 0).bitPattern, remove: $0.value == nil)
-            })
-        ])
-        // This flag is never read: the request is idempotent, so a retry after a lost response is harmless.
-        var mayHaveExecuted = false
-        try cluster.retrying("setting quotas") { attempt throws(RequestError) in
-            let response = try self.sendToController(request, AlterClientQuotasResponse.self, attempt, &mayHaveExecuted)
-            guard let result = response.entries.first else { throw .failed(.malformed("no outcome for the quotas")) }
-            try Self.check(result.errorCode, "the quotas", result.errorMessage, &mayHaveExecuted)
-        }
-    }
-}
-
 extension QuotaOwner {
     init(_ parts: [KafkaQuotaEntity]) {
         let name = { (type: String) -> Name? in

@@ -1,190 +1,199 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 
-/// A connection to one broker. `enqueue` buffers requests, `flush` sends them, `receive` returns responses in order.
-final class BrokerConnection {
-    struct Pending {
-        let correlationId: Int32
+/// A connection to one Kafka broker. Responses arrive in the order of the requests. It never reconnects.
+package final class BrokerConnection: StreamHandler {
+    private struct Pending {
         let key: ApiKey
-        let version: Int16
-        /// Time at which the request was enqueued.
-        let sentAt: Instant
+        let correlationId: Int32
+        /// Time that the broker may hold the request on purpose.
+        let extraWait: Duration
+        let completion: Completion<ByteSlice>
     }
 
-    let address: BrokerAddress
-    private let network: any ClientNetwork
-    private let settings: ClientSettings
-    private let stream: any ClientStream
+    package let address: BrokerAddress
+    let engine: ClientEngine
+    private var stream: (any ClientStream)?
+    private var assembler: FrameAssembler
     private let clientID: ByteSlice
-    /// Newest version that both the broker and this client support, by API key.
-    private var versions: [Int16: Int16] = [:]
-    private var output = ByteWriter(capacity: 0)
+    /// Versions that both the broker and this client support, by API key.
+    var versions: [Int16: ClosedRange<Int16>] = [ApiKey.apiVersions.rawValue: 0...0]
     private var nextCorrelationId: Int32 = 0
     private var pending = Deque<Pending>()
-    /// True once the broker has responded to a request after the handshake. If the broker closes the connection after
-    /// that, a missing login is not the cause.
-    var hasServed = false
+    /// Requests without a response that are not sent completely.
+    private var unconfirmed: [Completion<Void>] = []
+    private var waiters: [Completion<BrokerConnection>] = []
+    private var timer: ClientTimer?
+    private var cancelPassword: (() -> Void)?
+    /// Time since which the oldest request waits for bytes.
+    private var waitingSince = Instant.zero
+    private var throttledUntil = Instant.zero
+    /// Likely reason if the broker closes the connection in the present step of the handshake.
+    var hint = ""
+    /// Whether the handshake is complete and the connection has not failed.
+    package private(set) var isReady = false
+    package private(set) var failure: HoldfastError?
 
-    /// Connects, asks for the broker's API versions (KIP-511) and logs in, all within `timeoutMilliseconds`.
-    init(
-        _ network: any ClientNetwork, _ address: BrokerAddress, _ settings: ClientSettings, timeoutMilliseconds: Int
-    ) throws(RequestError) {
-        self.address = address
-        self.network = network
-        self.settings = settings
-        clientID = ByteSlice(utf8: settings.clientID)
-        let deadline = network.now + .milliseconds(max(timeoutMilliseconds, 1))
-        do throws(ConnectionError) {
-            stream = try network.connect(to: address, timeoutMilliseconds: timeoutMilliseconds)
-        } catch {
-            throw Self.connectError(error)
+    /// Starts to connect.
+    init(_ engine: ClientEngine, _ address: BrokerAddress) {
+        (self.engine, self.address) = (engine, address)
+        assembler = FrameAssembler(maximumFrame: max(engine.settings.maximumResponseBytes, 1))
+        clientID = ByteSlice(utf8: engine.settings.clientID)
+        guard let login = engine.settings.login else {
+            open(password: "")
+            return
         }
-        do throws(RequestError) {
-            try negotiateVersions(until: deadline)
-            if let login = settings.login { try logIn(login, until: deadline) }
-        } catch {
-            // The caller's request was not sent yet, so the error must not say that it may have been executed.
-            guard case .lost(let lost) = error else { throw error }
-            throw Self.connectError(versions.count > 1 ? lost : addingLikelyCause(lost))
-        }
+        cancelPassword = engine.password(of: login) { [self] in $0.then(onHandshake, open) }
     }
 
-    /// Adds the likely cause to the error of a connection that failed before the broker's first response.
-    private func addingLikelyCause(_ lost: ConnectionError) -> ConnectionError {
-        switch lost.kind {
-        case .broken: ConnectionError(lost.reason + "; it may be no Kafka port")
-        case .closed where settings.tls == nil: ConnectionError(lost.reason + "; it may want TLS, or is no Kafka port")
-        case .closed, .untrusted, .tlsMismatch, .notKafka: lost
+    private func open(password: String) {
+        stream = engine.network.connect(to: address, handler: self)
+        let limit = Duration(engine.settings.connectTimeout)
+        timer = engine.after(limit) { [self] in
+            onFailure(.unreachable("connecting to \(address) took longer than \(limit.wholeMilliseconds) ms"))
         }
+        shakeHands(password: password, onHandshake)
     }
 
-    private static func connectError(_ lost: ConnectionError) -> RequestError {
-        switch lost.kind {
-        case .broken, .closed, .notKafka: .unreachable(lost.reason)
-        case .untrusted: .failed(.untrusted(lost.reason))
-        case .tlsMismatch: .failed(.tlsMismatch(lost.reason))
-        }
+    private func onHandshake(_ result: Result<Void, HoldfastError>) {
+        if let error = result.error ?? failure { return onFailure(error) }
+        timer?.cancel()
+        isReady = true
+        engine.emit(.connected, "connected to \(address)", ["broker": address.description])
+        notifyWaiters()
     }
 
-    private func negotiateVersions(until deadline: Instant) throws(RequestError) {
-        // Every broker supports version 0 of ApiVersions.
-        versions[ApiKey.apiVersions.rawValue] = 0
-        let response = try exchange(
-            ApiVersionsRequest(), ApiVersionsResponse.self, timeoutMilliseconds: milliseconds(until: deadline))
-        if response.errorCode.isError {
-            throw .failed(.unsupported("\(address) refused to name its API versions: \(response.errorCode)"))
-        }
-        for theirs in response.apiKeys {
-            guard let key = ApiKey(rawValue: theirs.apiKey), key != .apiVersions else { continue }
-            let ours = SupportedApis[key]
-            let best = min(ours.maximum, theirs.maxVersion)
-            if best >= max(ours.minimumServed, theirs.minVersion) { versions[theirs.apiKey] = best }
-        }
+    /// Calls `completion` when the handshake has ended; at once if it has already.
+    func whenReady(_ completion: @escaping Completion<BrokerConnection>) {
+        waiters.append(completion)
+        if isReady || failure != nil { notifyWaiters() }
     }
 
-    /// Milliseconds until `deadline`; at least 1, so that a response that has already arrived is still read.
-    func milliseconds(until deadline: Instant) -> Int {
-        let now = network.now
-        return deadline > now ? Int((deadline - now).wholeMilliseconds) + 1 : 1
+    private func notifyWaiters() {
+        for waiter in exchange(&waiters, with: []) { waiter(failure.map { .failure($0) } ?? .success(self)) }
     }
 
-    /// Random nonce of 128 bits, in characters that SCRAM allows.
-    func newNonce() -> String { String(network.random(), radix: 36) + String(network.random(), radix: 36) }
+    /// Closes the connection. Its requests fail.
+    package func close() { onFailure(.lost("the client has closed the connection to \(address)")) }
 
-    var inFlight: Int { pending.count }
-    /// Time at which the oldest pending request was enqueued; nil if no request is pending.
-    var oldestSentAt: Instant? { pending.first?.sentAt }
-    var outputBytes: Int { output.count }
-    var hasOutput: Bool { output.count > 0 }
+    // MARK: Requests
 
-    func enqueue<Request: KafkaRequestBody>(
-        _ request: Request, expectsResponse: Bool = true
-    ) throws(RequestError) {
-        let version = min(try version(of: Request.apiKey), request.newestVersion)
+    /// Sends a request. `completion` never runs before this call returns.
+    /// - Parameters:
+    ///   - extraWait: time that the broker may hold the request, such as the wait of a fetch.
+    ///   - size: expected size of the request in bytes.
+    package func send<Request: KafkaRequestBody, Response: KafkaResponseBody>(
+        _ request: Request, _ type: Response.Type, extraWait: Duration = .zero, size: Int = 0,
+        _ completion: @escaping Completion<Response>
+    ) {
+        guard let version = write(request, size, completion) else { return }
+        let key = Request.apiKey
+        pending.append(Pending(key: key, correlationId: nextCorrelationId, extraWait: extraWait) { [self] result in
+            completion(result.flatMap { frame in
+                Result { try Response.decode(frame: frame, version: version).body }.mapError {
+                    .malformed("\(key) from \(address): \($0)").with(mayBeStored: true)
+                }
+            })
+        })
+        watch()
+    }
+
+    /// Sends a request that has no response. It is complete when the operating system has its bytes.
+    func sendUnconfirmed(_ request: some KafkaRequestBody, size: Int, _ completion: @escaping Completion<Void>) {
+        guard write(request, size, completion) != nil else { return }
+        unconfirmed.append(completion)
+        watch()
+    }
+
+    /// Returns the version of the request; nil if it has failed.
+    private func write<Request: KafkaRequestBody, Value>(
+        _ request: Request, _ size: Int, _ completion: @escaping Completion<Value>
+    ) -> Int16? {
+        let newest = request.newestVersion
+        guard let stream, let common = versions[Request.apiKey.rawValue], common.lowerBound <= newest else {
+            let problem = "\(address) and this client have no version of \(Request.apiKey) in common"
+            engine.after(.zero) { [failure] in completion(.failure(failure ?? HoldfastError(.unsupported, problem))) }
+            return nil
+        }
+        if pending.isEmpty && unconfirmed.isEmpty { waitingSince = engine.now }
         nextCorrelationId &+= 1
-        request.encodeFrame(
-            into: &output, version: version, correlationId: nextCorrelationId, clientId: clientID)
-        guard expectsResponse else { return }
-        pending.append(Pending(
-            correlationId: nextCorrelationId, key: Request.apiKey, version: version,
-            sentAt: network.now))
-    }
-
-    func flush() throws(RequestError) {
-        guard output.count > 0 else { return }
-        let bytes = output.finish()
-        do {
-            try stream.send(bytes, timeoutMilliseconds: settings.requestTimeoutMilliseconds)
-        } catch {
-            throw .lost(error)
-        }
-    }
-
-    /// Returns the response to the oldest pending request; nil if it does not arrive within the timeout.
-    func receive<Response: KafkaResponseBody>(
-        _ type: Response.Type, timeoutMilliseconds: Int
-    ) throws(RequestError) -> Response? {
-        let frame: ByteSlice
-        do {
-            guard let next = try stream.receiveFrame(
-                maximum: settings.maximumResponseBytes, timeoutMilliseconds: timeoutMilliseconds)
-            else { return nil }
-            frame = next
-        } catch {
-            throw .lost(error)
-        }
-        guard let expected = pending.popFirst() else {
-            throw .lost(ConnectionError("\(address) sent an answer without a request"))
-        }
-        guard expected.key == Response.apiKey else { fatalError("waiting for \(Response.apiKey), not \(expected.key)") }
-        do {
-            let (correlationId, body) = try Response.decode(frame: frame, version: expected.version)
-            guard correlationId == expected.correlationId else {
-                throw RequestError.lost(ConnectionError("\(address) answers out of order"))
-            }
-            return body
-        } catch let failure as RequestError {
-            throw failure
-        } catch {
-            throw .failed(.malformed("\(expected.key) from \(address): \(error)"))
-        }
-    }
-
-    /// Sends a request and waits for its response. Call it only while no other request waits for a response.
-    func exchange<Request: KafkaRequestBody, Response: KafkaResponseBody>(
-        _ request: Request, _ type: Response.Type, timeoutMilliseconds: Int
-    ) throws(RequestError) -> Response {
-        try enqueue(request)
-        return try awaitResponse(type, timeoutMilliseconds: timeoutMilliseconds)
-    }
-
-    /// Sends the buffered requests, and returns the response to the oldest pending request. Throws on timeout.
-    func awaitResponse<Response: KafkaResponseBody>(
-        _ type: Response.Type, timeoutMilliseconds: Int
-    ) throws(RequestError) -> Response {
-        try flush()
-        if let response = try receive(type, timeoutMilliseconds: timeoutMilliseconds) { return response }
-        throw .lost(ConnectionError("\(address) has not answered \(Response.apiKey) within \(timeoutMilliseconds) ms"))
-    }
-
-    private func version(of key: ApiKey) throws(RequestError) -> Int16 {
-        guard let version = versions[key.rawValue] else {
-            throw .failed(.unsupported("\(address) and this client have no version of \(key) in common"))
-        }
+        var writer = ByteWriter(capacity: size + 256)
+        let version = min(common.upperBound, newest)
+        request.encodeFrame(into: &writer, version: version, correlationId: nextCorrelationId, clientId: clientID)
+        stream.send(writer.finish())
         return version
     }
-}
 
-/// Reason why a request failed, and whether a retry can help.
-enum RequestError: Error {
-    /// No connection could be opened, so the request was not sent. A retry can succeed.
-    case unreachable(String)
-    /// The connection failed before the response arrived. The request may have been executed. A retry can succeed.
-    case lost(ConnectionError)
-    /// A broker returned a temporary error, or the leader is unknown. A retry can succeed.
-    case retriable(String)
-    /// The broker does not know the topic. A retry can succeed if the topic was created a moment ago.
-    case unknownTopic(String)
-    /// The error is permanent, so a retry would not help.
-    case failed(HoldfastError)
+    /// Notes the throttle time of a response. The broker reads no request for that long (KIP-219).
+    package func throttle(milliseconds: Int32) {
+        guard milliseconds > 0 else { return }
+        throttledUntil = engine.now + .milliseconds(milliseconds)
+        engine.emit(
+            .throttled, "\(address) throttles this client for \(milliseconds) ms",
+            ["broker": address.description, "milliseconds": "\(milliseconds)"])
+    }
+
+    /// Starts the timer for the oldest request. One timer serves many requests in turn.
+    private func watch() {
+        guard timer?.isPending != true, !pending.isEmpty || !unconfirmed.isEmpty else { return }
+        let limit = engine.requestTimeout + (pending.first?.extraWait ?? .zero)
+        let deadline = max(waitingSince, throttledUntil) + limit
+        let (since, throttled) = (waitingSince, throttledUntil)
+        timer = engine.after(deadline - engine.now) { [self] in
+            guard since == waitingSince, throttled == throttledUntil, !pending.isEmpty || !unconfirmed.isEmpty else {
+                return watch()
+            }
+            let key = pending.first?.key ?? .produce
+            onFailure(.lost("\(address) has not answered \(key) within \(limit.wholeMilliseconds) ms"))
+        }
+    }
+
+    // MARK: Stream
+
+    package func receiveBuffer() -> UnsafeMutableRawBufferPointer { assembler.writableBuffer() }
+
+    package func onReceived(_ count: Int) {
+        assembler.filled(count)
+        waitingSince = engine.now
+        do throws(FrameError) {
+            while failure == nil, let frame = try assembler.next() {
+                guard frame.count >= 4, Int32(bitPattern: frame.uint32(at: 0)) == pending.first?.correlationId else {
+                    return onFailure(.lost("\(address) answers out of order"))
+                }
+                pending.removeFirst().completion(.success(frame))
+            }
+        } catch {
+            onFailure(explained(error))
+        }
+    }
+
+    /// Names the protocol of a response that is not Kafka's. Its first four bytes were read as a length.
+    private func explained(_ error: FrameError) -> HoldfastError {
+        switch error {
+        case _ where isReady: .lost("\(address): \(error); see maximumResponseBytes")
+        case .badLength(0x4854_5450, _): .unreachable("\(address) speaks HTTP, so it is not a Kafka port")
+        case .badLength(0x414d_5150, _): .unreachable("\(address) speaks AMQP, so it is not a Kafka port")
+        // A TLS alert (RFC 8446, section 5.1): record type 21, then the version.
+        case .badLength(0x1503_0000...0x1503_ffff, _):
+            HoldfastError(.tlsMismatch, "\(address) requires TLS, and this client does not use it")
+        case .badLength: .unreachable("\(address) does not speak Kafka's protocol: \(error)")
+        }
+    }
+
+    package func onDrained() {
+        for completion in exchange(&unconfirmed, with: []) { completion(.success(())) }
+    }
+
+    package func onFailure(_ cause: HoldfastError) {
+        guard failure == nil else { return }
+        let error = !isReady && cause.code == .connectionLost ? .unreachable(cause.description + hint) : cause
+        if isReady { engine.emit(.disconnected, error.description, ["broker": address.description]) }
+        (failure, isReady) = (error.with(mayBeStored: false), false)
+        timer?.cancel()
+        cancelPassword.take()?()
+        stream.take()?.close()
+        for request in pending.takeAll() { request.completion(.failure(error.with(mayBeStored: true))) }
+        for completion in exchange(&unconfirmed, with: []) { completion(.failure(error.with(mayBeStored: true))) }
+        notifyWaiters()
+    }
 }

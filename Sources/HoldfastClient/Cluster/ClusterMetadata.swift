@@ -17,25 +17,36 @@ struct ClusterMetadata {
         var partitions: [Partition]
     }
 
-    private(set) var clusterID: String?
     private(set) var controller: Int32?
     private(set) var brokers: [Int32: BrokerAddress] = [:]
     private(set) var topics: [String: Topic] = [:]
-    /// Sorted names of the topics in the latest metadata response. `topics` also keeps topics from earlier responses.
-    private(set) var lastNames: [String] = []
 
-    mutating func update(_ response: MetadataResponse) {
+    /// Stores a response, and then throws the first error in it. A missing topic is retriable unless `isLastAttempt`.
+    mutating func update(_ response: MetadataResponse, isLastAttempt: Bool) throws(HoldfastError) {
+        if response.errorCode.isError { throw .temporary("metadata: \(response.errorCode)") }
         if !response.brokers.isEmpty { brokers = [:] }
         for broker in response.brokers { add(broker.nodeId, broker.host, broker.port) }
-        clusterID = response.clusterId ?? clusterID
         controller = response.controllerId >= 0 ? response.controllerId : nil
-        lastNames = response.topics.filter { !$0.errorCode.isError }.compactMap(\.name).sorted()
         for topic in response.topics {
             guard let name = topic.name else { continue }
             if topic.errorCode == .unknownTopicOrPartition { topics[name] = nil }
             if topic.errorCode.isError { continue }
             topics[name] = merged(topic, with: topics[name])
         }
+        for topic in response.topics {
+            let name = topic.name ?? "?"
+            if topic.errorCode == .unknownTopicOrPartition {
+                // A broker without a leader may have missed the topic's creation.
+                throw .unknownTopic(name, isRetriable: !isLastAttempt || controller == nil)
+            }
+            try topic.errorCode.check("topic '\(name)'")
+        }
+    }
+
+    /// Throws if the topic is known, but has no such partition.
+    func requirePartition(_ key: TopicPartition) throws(HoldfastError) {
+        guard let count = topics[key.topic]?.partitions.count, !(0..<count).contains(Int(key.partition)) else { return }
+        throw .init(.invalidArgument, "topic '\(key.topic)' has no partition \(key.partition), only 0 to \(count - 1)")
     }
 
     /// Converts a topic from a metadata response. Keeps a partition's known leader if the response has an older leader

@@ -1,13 +1,12 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// A closed batch: it takes no more records, and waits to be delivered.
+/// Records of one partition that are sent together. The batch takes records until it is closed.
 final class ProducerBatch {
-    /// Index in the producer's `partitions`.
-    let partition: Int
-    let bytes: ByteSlice
-    /// Ids that `HoldfastProducer.send` returned for the records, in order.
-    let tickets: [UInt64]
+    private var builder: RecordBatchBuilder?
+    /// The closed batch, without compression.
+    private(set) var bytes = ByteSlice.empty
+    private(set) var tokens: [SendToken] = []
     /// Time at which the first record was accepted.
     let createdAt: Instant
     /// Sequence number of the first record; nil until the first attempt. Retries keep the number.
@@ -15,30 +14,36 @@ final class ProducerBatch {
     var attempts = 0
     /// True if the outcome of an attempt is unknown: the records may be stored.
     var mayBeStored = false
+    /// Connection on which the batch is in flight.
+    var connection: BrokerConnection?
 
-    init(partition: Int, bytes: ByteSlice, tickets: [UInt64], createdAt: Instant) {
-        self.partition = partition
-        self.bytes = bytes
-        self.tickets = tickets
-        self.createdAt = createdAt
+    init(capacity: Int, createdAt: Instant) {
+        (builder, self.createdAt) = (RecordBatchBuilder(capacity: capacity), createdAt)
+    }
+
+    var isOpen: Bool { builder != nil }
+    var size: Int { builder?.byteCount ?? bytes.count }
+
+    func append(_ key: ByteSlice?, _ value: ByteSlice?, _ headers: [RecordHeader], _ time: Int64, _ token: SendToken) {
+        builder?.append(key: key, value: value, headers: headers, timestamp: time)
+        tokens.append(token)
+    }
+
+    func close() {
+        if var closing = builder.take() { bytes = closing.finish() }
     }
 
     /// Divides the batch into two. Every record keeps its sequence number.
-    func halves(_ identity: ProducerIdentity?) throws(RecordError) -> [ProducerBatch] {
+    func halves() throws(RecordError) -> [ProducerBatch] {
         let records = try RecordBatch.allRecords(of: bytes)
-        let middle = records.count / 2
-        return [0..<middle, middle..<records.count].map { range in
-            let sequence = baseSequence.map { ProducerPartition.sequence($0, after: range.lowerBound) }
-            var builder = RecordBatchBuilder(
-                producerId: identity?.id ?? -1, producerEpoch: identity?.epoch ?? -1, baseSequence: sequence ?? -1,
-                capacity: bytes.count / 2)
-            for record in records[range] {
-                builder.append(
-                    key: record.key, value: record.value, headers: record.headers, timestamp: record.timestamp)
+        return [0..<records.count / 2, records.count / 2..<records.count].map { range in
+            let part = ProducerBatch(capacity: bytes.count / 2, createdAt: createdAt)
+            for (record, token) in zip(records[range], tokens[range]) {
+                part.append(record.key, record.value, record.headers, record.timestamp, token)
             }
-            let part = ProducerBatch(
-                partition: partition, bytes: builder.finish(), tickets: Array(tickets[range]), createdAt: createdAt)
-            part.baseSequence = sequence
+            part.close()
+            part.attempts = attempts
+            part.baseSequence = baseSequence.map { ProducerPartition.sequence($0, after: range.lowerBound) }
             return part
         }
     }

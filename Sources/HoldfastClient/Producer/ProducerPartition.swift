@@ -1,74 +1,80 @@
 import HoldfastBytes
-import HoldfastRecords
 
-/// Pending records of one partition: in the open batch, in closed batches that wait, and in batches in flight.
-struct ProducerPartition {
-    /// The batch that takes new records.
-    struct Open {
-        var builder: RecordBatchBuilder
-        var tickets: [UInt64] = []
-        let createdAt: Instant
+/// A topic that a producer has sent to.
+final class ProducerTopic {
+    let name: String
+    var partitions: [ProducerPartition] = []
+    /// Number of partitions for new records; 0 until the topic is looked up.
+    var count = 0
+    /// Records that wait for the lookup.
+    var unplaced = Deque<(record: ProducerRecord, token: SendToken, time: Instant)>()
+    /// Partition for records without a key. It changes when a batch of that partition is closed (KIP-480).
+    var sticky = 0
+    /// `ProducerSettings.batchBytes`, or less after the brokers have refused a batch as too large.
+    var batchBytes: Int
+    var lookup: RetryLoop?
+    /// Time after which the next record starts a lookup, to find added partitions.
+    var staleAt = Instant.zero
+
+    init(_ name: String, batchBytes: Int) { (self.name, self.batchBytes) = (name, batchBytes) }
+}
+
+/// Pending batches of one partition, and their sequence numbers.
+final class ProducerPartition {
+    /// A batch that has failed may leave a gap in the sequence numbers. The broker refuses all batches after a gap.
+    enum Gap: Comparable {
+        case none
+        /// The broker has refused the batch, so nothing closes the gap.
+        case refused
+        /// A delayed request may still close the gap, and other delayed requests may follow it.
+        case uncertain
     }
 
-    /// Index in the producer's `topics`.
-    let topic: Int
-    let number: Int32
-    var open: Open?
-    /// Closed batches that are not in flight, in the order in which they must be stored.
-    var waiting = Deque<ProducerBatch>()
-    /// Sent batches without a response, in the order of sending.
-    var inFlight = Deque<ProducerBatch>()
+    unowned let topic: ProducerTopic
+    let key: TopicPartition
+    let topicBytes: ByteSlice
+    /// Batches without an outcome, in the order in which they must be stored. Only the last one can be open.
+    var batches = Deque<ProducerBatch>()
+    var inFlight = 0
+    /// Producer id under which the batches are numbered. After a gap, the partition starts again with a newer one.
+    var identity: ProducerIdentity?
     var nextSequence: Int32 = 0
-    /// After a failure, no batch is sent before this time.
-    var retryAt = Instant.zero
+    var gap = Gap.none
+    /// Whether the last response was a success. Otherwise only one batch is in flight: a broker that does not know
+    /// the producer id takes any sequence number, so a second batch could overtake the first.
+    var isHealthy = false
     /// Number of failed attempts since the last success.
     var failures = 0
-    /// True if a failed batch has left a gap in the sequence numbers. The broker refuses all batches after the gap.
-    var hasGap = false
+    var retryAt = Instant.zero
+    /// Size in bytes of the last batch. The next one reserves that much.
+    var lastSize = 0
+    var isActive = false
 
-    init(topic: Int, number: Int32) {
-        self.topic = topic
-        self.number = number
+    init(_ topic: ProducerTopic, _ number: Int) {
+        (self.topic, key) = (topic, TopicPartition(topic: topic.name, partition: Int32(number)))
+        topicBytes = ByteSlice(utf8: topic.name)
     }
 
-    /// Moves the open batch to `waiting`. `position` is the index of this partition in the producer's `partitions`.
-    mutating func closeOpen(position: Int) {
-        guard var closing = open else { return }
-        open = nil
-        waiting.append(ProducerBatch(
-            partition: position, bytes: closing.builder.finish(), tickets: closing.tickets,
-            createdAt: closing.createdAt))
+    /// The batch that may be sent next on `connection`. A retry travels alone, so that the broker still remembers it.
+    func next(on connection: BrokerConnection, limit: Int) -> ProducerBatch? {
+        if inFlight == 0 { return batches.first }
+        guard isHealthy, gap == .none, inFlight < min(limit, batches.count), batches[inFlight].attempts == 0,
+            batches.prefix(inFlight).allSatisfy({ $0.connection === connection && $0.attempts == 1 })
+        else { return nil }
+        return batches[inFlight]
     }
 
-    /// Removes a batch from `inFlight`, after its response has arrived or its connection has failed.
-    mutating func removeInFlight(of batch: ProducerBatch) {
-        if inFlight.first === batch {
-            _ = inFlight.popFirst()
-        } else {
-            inFlight.removeAll { $0 === batch }
-        }
+    func close(_ batch: ProducerBatch) {
+        guard batch.isOpen else { return }
+        batch.close()
+        lastSize = batch.size
+        if topic.sticky == key.partition { topic.sticky += 1 }
     }
 
-    /// Puts a batch back into `waiting`, before the batches with later records.
-    mutating func requeue(_ batch: ProducerBatch) {
-        let all = Array(waiting)
-        let index = all.firstIndex { $0.tickets[0] > batch.tickets[0] } ?? all.count
-        waiting = Deque(all[..<index] + [batch] + all[index...])
-    }
-
-    func isFirst(_ batch: ProducerBatch) -> Bool {
-        let isEarlier = { (other: ProducerBatch) in other.tickets[0] < batch.tickets[0] }
-        return !inFlight.contains(where: isEarlier) && !waiting.contains(where: isEarlier)
-    }
-
-    /// Removes and returns the first waiting batch whose earlier attempt had an unknown outcome; nil if there is none.
-    mutating func takeIndeterminate() -> ProducerBatch? {
-        guard waiting.contains(where: \.mayBeStored) else { return nil }
-        var all = Array(waiting)
-        guard let index = all.firstIndex(where: \.mayBeStored) else { return nil }
-        let taken = all.remove(at: index)
-        waiting = Deque(all)
-        return taken
+    /// Drops all sequence numbers. No batch may be in flight or have an unknown outcome.
+    func restart() {
+        (identity, nextSequence, gap, isHealthy) = (nil, 0, .none, false)
+        for batch in batches { batch.baseSequence = nil }
     }
 
     /// Returns the sequence number that is `count` records after `first`. Sequence numbers wrap to 0 after 2^31 - 1.

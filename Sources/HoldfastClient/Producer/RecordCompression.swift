@@ -2,32 +2,29 @@ import HoldfastBytes
 import HoldfastCompression
 import HoldfastRecords
 
-/// Compression of record batches, on the network and on the brokers' disks.
-public enum RecordCompression: String, CaseIterable, Sendable {
-    case none, gzip, snappy, lz4, zstd
+/// Compression of record batches, on the network and on the brokers' disks. Each codec has a package trait.
+public struct RecordCompression: Hashable, CaseIterable, Sendable {
+    /// Kafka's name of the codec.
+    public let name: String
+    private let codec: CompressionCodec
 
-    private var codec: CompressionCodec {
-        switch self {
-        case .none: .none
-        case .gzip: .gzip
-        case .snappy: .snappy
-        case .lz4: .lz4
-        case .zstd: .zstd
-        }
-    }
+    public static let none = Self(name: "none", codec: .none)
+    public static let gzip = Self(name: "gzip", codec: .gzip)
+    public static let snappy = Self(name: "snappy", codec: .snappy)
+    public static let lz4 = Self(name: "lz4", codec: .lz4)
+    public static let zstd = Self(name: "zstd", codec: .zstd)
+    public static let allCases = [none, gzip, snappy, lz4, zstd]
 
     /// Compresses a batch that is not yet compressed.
     func apply(to batch: ByteSlice) throws(HoldfastError) -> ByteSlice {
-        if self == .none { return batch }
-        let header: RecordBatchHeader
-        let body: ByteSlice
+        if codec == .none { return batch }
         do {
-            header = try RecordBatch.framedHeader(batch)
-            body = try Compression.compress(batch.dropFirst(RecordBatchHeader.size), codec)
+            let header = try RecordBatch.framedHeader(batch)
+            let body = try Compression.compress(batch.dropFirst(RecordBatchHeader.size), codec)
+            return RecordBatch.changing(
+                batch, body: body, codec, recordCount: header.recordCount, maxTimestamp: header.maxTimestamp)
         } catch {
-            throw .invalidArgument("a batch cannot be compressed with \(self): \(error)")
+            throw HoldfastError(.unsupported, "a batch cannot be compressed with \(name): \(error)")
         }
-        return RecordBatch.changing(
-            batch, body: body, codec, recordCount: header.recordCount, maxTimestamp: header.maxTimestamp)
     }
 }

@@ -1,6 +1,6 @@
 import HoldfastAMQPWire
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastRecords
 
 /// Blocking AMQP 0-9-1 client with one channel. The connection closes when the object is deallocated.

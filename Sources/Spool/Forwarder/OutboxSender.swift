@@ -2,7 +2,7 @@ import HoldfastAMQPGateway
 import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastRecords
 
 /// Delivers the outbox (the stored AMQP messages) of one virtual host, as an AMQP client of the cluster.

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastSystemIO
 
 /// Gives the thread of one forwarder the sockets and clocks of the operating system.

@@ -1,6 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastKafkaWire
 
 /// Synchronises the topics of the spool with those of the cluster.

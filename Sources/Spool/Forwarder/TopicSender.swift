@@ -1,6 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastClient
+import HoldfastBlockingClient
 import HoldfastKafkaWire
 import HoldfastRecords
 

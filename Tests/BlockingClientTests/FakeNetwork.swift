@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastTestSupport
 
-@testable import HoldfastClient
+@testable import HoldfastBlockingClient
 
 /// A simulated network to a `FakeCluster`. Its clock moves only when the client waits or a test moves it.
 final class FakeNetwork: ClientNetwork {

@@ -3,7 +3,7 @@ import HoldfastKafkaWire
 import HoldfastTestSupport
 import Testing
 
-@testable import HoldfastClient
+@testable import HoldfastBlockingClient
 
 struct ProducerRetryTests {
     @Test func aBatchIsSentAgainWithTheSameSequenceNumberAfterALostConnection() throws {

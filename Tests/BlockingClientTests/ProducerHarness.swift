@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-@testable import HoldfastClient
+@testable import HoldfastBlockingClient
 
 /// A producer on a simulated cluster, with the deliveries that it has reported.
 final class ProducerHarness {

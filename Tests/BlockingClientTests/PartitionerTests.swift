@@ -1,7 +1,7 @@
 import HoldfastBytes
 import Testing
 
-@testable import HoldfastClient
+@testable import HoldfastBlockingClient
 @testable import HoldfastRecords
 
 struct PartitionerTests {

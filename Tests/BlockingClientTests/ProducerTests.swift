@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import Testing
 
-@testable import HoldfastClient
+@testable import HoldfastBlockingClient
 
 struct ProducerTests {
     @Test func recordsAreStoredAndReportedWithTheirOffsets() throws {

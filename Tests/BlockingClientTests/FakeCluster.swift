@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastRecords
 
-@testable import HoldfastClient
+@testable import HoldfastBlockingClient
 
 /// Three brokers that share their topics and play back scripted faults. Requests and answers use the real codec.
 final class FakeCluster {

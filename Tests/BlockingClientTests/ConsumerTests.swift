@@ -3,7 +3,7 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import Testing
 
-@testable import HoldfastClient
+@testable import HoldfastBlockingClient
 
 struct ConsumerTests {
     /// Cluster with the records v0, v1, … in topic "t", in batches of three.

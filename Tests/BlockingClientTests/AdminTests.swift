@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import Testing
 
-@testable import HoldfastClient
+@testable import HoldfastBlockingClient
 
 struct AdminTests {
     private func admin(_ cluster: FakeCluster) throws -> HoldfastAdmin {

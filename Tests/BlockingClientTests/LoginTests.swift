@@ -3,7 +3,7 @@ import HoldfastDigests
 import HoldfastKafkaWire
 import Testing
 
-@testable import HoldfastClient
+@testable import HoldfastBlockingClient
 
 struct LoginTests {
     private let nonce = "rOprNGfwEbeRWgbNEkqO"

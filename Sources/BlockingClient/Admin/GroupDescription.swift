@@ -1,0 +1,99 @@
+import HoldfastBytes
+import HoldfastKafkaWire
+
+/// One consumer group in the result of `HoldfastAdmin.listGroups`.
+public struct GroupListing: Equatable, Sendable {
+    public let name: String
+    /// "consumer" for a group of consumers; empty for a group that has only committed offsets.
+    public let protocolType: String
+    /// Kafka's name of the state: Stable, Empty, PreparingRebalance, CompletingRebalance or Reconciling.
+    public let state: String
+}
+
+public struct GroupDescription: Equatable, Sendable {
+    public struct Member: Equatable, Sendable {
+        public let id: String
+        /// `group.instance.id` of a static member (KIP-345); nil for other members.
+        public let instance: String?
+        public let client: String
+        public let host: String
+        /// Partitions assigned to the member. Empty during a rebalance, and for members that are not Kafka consumers.
+        public let partitions: [TopicPartition]
+    }
+
+    /// Position of the group in one partition.
+    public struct Progress: Equatable, Sendable {
+        public let partition: TopicPartition
+        /// Committed offset: the offset of the next record to read. Nil if the group has committed none.
+        public let committed: Int64?
+        /// End offset of the partition (its high watermark).
+        public let end: Int64
+        /// Number of a share group's records that are not acknowledged; nil for other groups.
+        var unsettled: Int64?
+
+        /// Consumer lag: `end` minus `committed`. Nil if the group has committed no offset.
+        public var lag: Int64? { unsettled ?? committed.map { max(end - $0, 0) } }
+    }
+
+    public let name: String
+    public let state: String
+    public let protocolType: String
+    /// Name of the assignment strategy, such as "range". Empty during a rebalance.
+    public let assignor: String
+    public let members: [Member]
+    /// Positions in the partitions that are assigned or have a committed offset, sorted by topic and partition.
+    public let progress: [Progress]
+}
+
+/// One partition of a topic. Partitions are numbered from 0.
+public struct TopicPartition: Hashable, Comparable, Sendable {
+    public let topic: String
+    public let partition: Int32
+
+    public init(topic: String, partition: Int32) {
+        self.topic = topic
+        self.partition = partition
+    }
+
+    public static func < (left: TopicPartition, right: TopicPartition) -> Bool {
+        (left.topic, left.partition) < (right.topic, right.partition)
+    }
+}
+
+extension GroupDescription.Member {
+    init(_ member: DescribeGroupsResponse.Member) {
+        id = member.memberId
+        instance = member.groupInstanceId
+        client = member.clientId
+        host = member.clientHost
+        partitions = Self.partitions(of: member.memberAssignment)
+    }
+
+    init(_ member: ConsumerGroupDescribeResponse.Member) {
+        id = member.memberId
+        instance = member.instanceId
+        client = member.clientId
+        host = member.clientHost
+        partitions = member.assignment.flatMap { topic in
+            topic.partitions.map { TopicPartition(topic: topic.topicName, partition: $0) }
+        }.sorted()
+    }
+
+    /// Decodes Kafka's ConsumerProtocolAssignment. Returns [] for the formats of members that are not Kafka consumers.
+    private static func partitions(of assignment: ByteSlice) -> [TopicPartition] {
+        do throws(DecodeError) {
+            var reader = ByteReader(assignment)
+            _ = try reader.int16()
+            var found: [TopicPartition] = []
+            for _ in 0..<(try reader.kafkaCount(flexible: false, minimumSize: 6)) {
+                let topic = try reader.kafkaString(flexible: false)
+                for _ in 0..<(try reader.kafkaCount(flexible: false, minimumSize: 4)) {
+                    found.append(TopicPartition(topic: topic, partition: try reader.int32()))
+                }
+            }
+            return found.sorted()
+        } catch {
+            return []
+        }
+    }
+}

@@ -1,0 +1,130 @@
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastKafkaWire
+
+extension Admin {
+    // MARK: Users
+
+    /// Names of the users that log in with a password.
+    public func listUsers() async throws(HoldfastError) -> [String] { try await describeUsers().map(\.user) }
+
+    private func describeUsers() async throws(HoldfastError) -> [DescribeUserScramCredentialsResponse.Result] {
+        try await call("listing the users", DescribeUserScramCredentialsRequest(users: nil)) {
+            (response: DescribeUserScramCredentialsResponse, _) in
+            try response.errorCode.check("the users", response.errorMessage)
+            return response.results
+        }
+    }
+
+    #if TLS
+    /// Creates a user, or changes the user's password (KIP-554). Only salted hashes are sent, never the password.
+    public func setPassword(of user: String, to password: String) async throws(HoldfastError) {
+        typealias Upsertion = AlterUserScramCredentialsRequest.Upsertion
+        let upsertions: [Upsertion] = try await runtime.call { [engine = runtime.engine] call in
+            var writer = ByteWriter(capacity: 48)
+            for _ in 0..<6 { writer.uint64(engine.network.random()) }
+            let salts = writer.finish()
+            engine.network.compute {
+                [Digest.sha256, .sha512].enumerated().map { index, digest in
+                    // Brokers accept 4096 to 16384 iterations. They number the mechanisms from 1.
+                    let salt = salts.slice(index * 24, 24)
+                    return Upsertion(
+                        name: user, mechanism: Int8(index + 1), iterations: 8192, salt: salt,
+                        saltedPassword: digest.pbkdf2(ByteSlice(utf8: password), salt: salt, iterations: 8192))
+                }
+            } then: {
+                call.finish(.success($0))
+            }
+        }
+        try await alterUser("setting a password", .init(deletions: [], upsertions: upsertions))
+    }
+    #endif
+
+    /// Deletes a user. Open connections stay open. Throws `notFound` if there is no such user.
+    public func deleteUser(_ user: String) async throws(HoldfastError) {
+        // Delete only the SCRAM mechanisms that the user has: deleting a missing one would fail the request.
+        let known = try await describeUsers().first { $0.user == user }?.credentialInfos.map(\.mechanism) ?? [1, 2]
+        try await alterUser(
+            "deleting a user", .init(deletions: known.map { .init(name: user, mechanism: $0) }, upsertions: []))
+    }
+
+    private func alterUser(_ what: String, _ request: AlterUserScramCredentialsRequest) async throws(HoldfastError) {
+        do {
+            try await call(what, request) { (response: AlterUserScramCredentialsResponse, loop) in
+                let result = try response.results.first.required("the user")
+                if result.errorCode == .resourceNotFound, loop.mayHaveExecuted { return }
+                try result.errorCode.check("the user", result.errorMessage)
+            }
+        } catch {
+            // Apache Kafka changes only one mechanism of a user in each request.
+            guard error.kafkaCode == .duplicateResource, request.deletions.count + request.upsertions.count > 1 else {
+                throw error
+            }
+            for one in request.deletions { try await alterUser(what, .init(deletions: [one], upsertions: [])) }
+            for one in request.upsertions { try await alterUser(what, .init(deletions: [], upsertions: [one])) }
+        }
+    }
+
+    // MARK: Access rules
+
+    public func listAccessRules() async throws(HoldfastError) -> [AccessRule] {
+        let all = KafkaAclFilter(
+            resourceType: 1, resourceName: nil, patternType: 1, principal: nil, host: nil, operation: 1,
+            permissionType: 1)
+        return try await call("listing the access rules", DescribeAclsRequest(filter: all)) {
+            (response: DescribeAclsResponse, _) in
+            try response.errorCode.check("the access rules", response.errorMessage)
+            return response.resources.flatMap { resource in resource.acls.compactMap { AccessRule(resource, $0) } }
+        }
+    }
+
+    /// Adds a rule. If the same rule exists already, the call succeeds and changes nothing.
+    public func addAccessRule(_ rule: AccessRule) async throws(HoldfastError) {
+        try await call("adding an access rule", CreateAclsRequest(creations: [rule.acl])) {
+            (response: CreateAclsResponse, _) in
+            let result = try response.results.first.required("the rule")
+            try result.errorCode.check("the access rule", result.errorMessage)
+        }
+    }
+
+    /// Removes the rule that equals `rule`, and returns whether it existed. Also returns true if the response to an
+    /// earlier attempt was lost, because that attempt may have removed the rule.
+    public func removeAccessRule(_ rule: AccessRule) async throws(HoldfastError) -> Bool {
+        try await call("removing an access rule", DeleteAclsRequest(filters: [rule.filter])) {
+            (response: DeleteAclsResponse, loop) in
+            let result = try response.filterResults.first.required("the rule")
+            try result.errorCode.check("the access rule", result.errorMessage)
+            return !result.matchingAcls.isEmpty || loop.mayHaveExecuted
+        }
+    }
+
+    // MARK: Quotas
+
+    /// All quotas, sorted by owner and name.
+    public func listQuotas() async throws(HoldfastError) -> [Quota] {
+        try await call("listing the quotas", DescribeClientQuotasRequest(components: [])) {
+            (response: DescribeClientQuotasResponse, _) in
+            try response.errorCode.check("the quotas", response.errorMessage)
+            return (response.entries ?? []).flatMap { entry in
+                let owner = QuotaOwner(entry.entity)
+                return entry.values.map { Quota(owner: owner, name: $0.key, value: Double(bitPattern: $0.valueBits)) }
+            }.sorted { ($0.owner.order, $0.name) < ($1.owner.order, $1.name) }
+        }
+    }
+
+    /// Changes the named quotas of one owner; other quotas keep their values. Either all changes succeed or none.
+    /// - Parameter changes: names and values, see `Quota.name`. A nil value removes the quota.
+    public func setQuotas(
+        of owner: QuotaOwner, _ changes: [(name: String, value: Double?)]
+    ) async throws(HoldfastError) {
+        let request = AlterClientQuotasRequest(entries: [
+            .init(entity: owner.parts, operations: changes.map {
+                .init(key: $0.name, valueBits: ($0.value ?? 0).bitPattern, remove: $0.value == nil)
+            })
+        ])
+        try await call("setting quotas", request) { (response: AlterClientQuotasResponse, _) in
+            let result = try response.entries.first.required("the quotas")
+            try result.errorCode.check("the quotas", result.errorMessage)
+        }
+    }
+}

@@ -1,0 +1,189 @@
+import HoldfastKafkaWire
+
+extension Admin {
+    /// All groups, sorted by name.
+    public func listGroups() async throws(HoldfastError) -> [GroupListing] {
+        // In Holdfast the controller coordinates all groups. In Kafka the brokers share them, by way of this topic.
+        let topic = MetadataRequest(topics: [.init(name: "__consumer_offsets")], allowAutoTopicCreation: false)
+        let others = try await call("listing the groups", topic) { (response: MetadataResponse, _) -> [Int32] in
+            let isHidden = response.topics.first?.errorCode == .topicAuthorizationFailed
+            let all = isHidden ? response.brokers.map(\.nodeId) : response.topics.flatMap(\.partitions).map(\.leaderId)
+            return Set(all).subtracting([-1, response.controllerId]).sorted()
+        }
+        var groups: [String: GroupListing] = [:]
+        for target in others.map(KafkaClient.Target.broker) + [.controller] {
+            let found = try await call("listing the groups", ListGroupsRequest(), to: target) {
+                (response: ListGroupsResponse, _) in
+                try response.errorCode.check("the groups")
+                return response.groups
+            }
+            for group in found {
+                groups["\(group.groupId)\0\(group.protocolType)"] = GroupListing(
+                    name: group.groupId, protocolType: group.protocolType, state: group.groupState)
+            }
+        }
+        return groups.sorted { $0.key < $1.key }.map(\.value)
+    }
+
+    /// State, members and offsets of a consumer group. Throws `notFound` if there is no such group.
+    public func describeGroup(_ name: String) async throws(HoldfastError) -> GroupDescription {
+        let group = try await describeMembers(of: name)
+        let committed = try await committedOffsets(of: name)
+        var progress: [GroupDescription.Progress] = []
+        for key in Set(committed.keys).union(group.members.flatMap(\.partitions)).sorted() {
+            let end = try await offset(of: key, at: OffsetLookup.latest)
+            progress.append(.init(partition: key, committed: committed[key], end: end))
+        }
+        return GroupDescription(
+            name: name, state: group.state, protocolType: group.protocolType, assignor: group.assignor,
+            members: group.members, progress: progress)
+    }
+
+    private func describeMembers(of name: String) async throws(HoldfastError) -> GroupDescription {
+        let operation = "describing group '\(name)'"
+        let classic = try await call(operation, DescribeGroupsRequest(groups: [name]), to: .group(name)) {
+            (response: DescribeGroupsResponse, _) -> GroupDescription? in
+            let group = try response.groups.first.required("group '\(name)'")
+            // This request reports a group of the new consumer protocol (KIP-848) as missing or dead.
+            if group.errorCode == .groupIdNotFound { return nil }
+            try Self.check(group.errorCode, group: name, group.errorMessage)
+            if group.groupState == "Dead" { return nil }
+            return GroupDescription(
+                name: name, state: group.groupState, protocolType: group.protocolType, assignor: group.protocolData,
+                members: group.members.map(GroupDescription.Member.init), progress: [])
+        }
+        if let classic { return classic }
+        return try await call(operation, ConsumerGroupDescribeRequest(groupIds: [name]), to: .group(name)) {
+            (response: ConsumerGroupDescribeResponse, _) in
+            let group = try response.groups.first.required("group '\(name)'")
+            try Self.check(group.errorCode, group: name, group.errorMessage)
+            return GroupDescription(
+                name: name, state: group.groupState, protocolType: "consumer", assignor: group.assignorName,
+                members: group.members.map(GroupDescription.Member.init), progress: [])
+        }
+    }
+
+    /// Returns the group's committed offsets, by partition. A committed offset is that of the next record to read.
+    public func committedOffsets(of name: String) async throws(HoldfastError) -> [TopicPartition: Int64] {
+        let request = OffsetFetchRequest(groups: [.init(groupId: name, topics: nil)])
+        return try await call("reading the offsets of group '\(name)'", request, to: .group(name)) {
+            (response: OffsetFetchResponse, _) in
+            let group = try response.groups.first.required("group '\(name)'")
+            try Self.check(group.errorCode, group: name)
+            var offsets: [TopicPartition: Int64] = [:]
+            for topic in group.topics {
+                for entry in topic.partitions where entry.committedOffset >= 0 {
+                    offsets[TopicPartition(topic: topic.name, partition: entry.partitionIndex)] = entry.committedOffset
+                }
+            }
+            return offsets
+        }
+    }
+
+    /// Sets committed offsets of a group, and creates a missing group. Other partitions keep their offsets. Throws
+    /// `refused` (NON_EMPTY_GROUP) if the group has members.
+    public func commitOffsets(_ offsets: [TopicPartition: Int64], of name: String) async throws(HoldfastError) {
+        let request = OffsetCommitRequest(groupId: name, topics: offsets.byTopic.map { topic, offsets in
+            .init(name: topic, partitions: offsets.map { .init(partitionIndex: $0, committedOffset: $1) })
+        })
+        try await call("setting the offsets of group '\(name)'", request, to: .group(name)) {
+            (response: OffsetCommitResponse, _) in
+            for topic in response.topics {
+                for partition in topic.partitions {
+                    // The coordinator returns this code if the group has members, because only members may then commit.
+                    if partition.errorCode == .unknownMemberId { try Self.check(.nonEmptyGroup, group: name) }
+                    try partition.errorCode.check("group '\(name)', \(topic.name)-\(partition.partitionIndex)")
+                }
+            }
+        }
+    }
+
+    /// Deletes a group and its committed offsets. Throws `refused` (NON_EMPTY_GROUP) if the group has members. If the
+    /// response to an earlier attempt was lost, a missing group counts as success: that attempt may have deleted it.
+    public func deleteGroup(_ name: String) async throws(HoldfastError) {
+        try await call("deleting group '\(name)'", DeleteGroupsRequest(groupsNames: [name]), to: .group(name)) {
+            (response: DeleteGroupsResponse, loop) in
+            let code = try response.results.first.required("group '\(name)'").errorCode
+            if code != .groupIdNotFound || !loop.mayHaveExecuted { try Self.check(code, group: name) }
+        }
+    }
+
+    private static func check(_ code: KafkaErrorCode, group: String, _ message: String? = nil) throws(HoldfastError) {
+        switch code {
+        case .groupIdNotFound: try code.check("there is no group '\(group)'")
+        case .nonEmptyGroup: try code.check("group '\(group)' has members; stop them first")
+        default: try code.check("group '\(group)'", message)
+        }
+    }
+
+    // MARK: Consumer groups and share groups (KIP-932), for the command line
+
+    /// Describes a group of either kind. A consumer group with members comes first, if both have this name.
+    package func describeAnyGroup(_ name: String) async throws(HoldfastError) -> GroupDescription {
+        let shared = try await shareOffsets(of: name)
+        if shared.isEmpty { return try await describeGroup(name) }
+        var progress: [GroupDescription.Progress] = []
+        if try await !committedOffsets(of: name).isEmpty {
+            let group = try await describeGroup(name)
+            if !group.members.isEmpty { return group }
+            progress = group.progress.filter { shared[$0.partition] == nil }
+        }
+        for (key, offset) in shared {
+            let end = try await self.offset(of: key, at: OffsetLookup.latest)
+            let lag = offset.lag < 0 ? nil : offset.lag
+            progress.append(.init(partition: key, committed: offset.startOffset, end: end, unsettled: lag))
+        }
+        let request = ShareGroupDescribeRequest(groupIds: [name])
+        return try await call("describing group '\(name)'", request, to: .group(name)) {
+            [progress] (response: ShareGroupDescribeResponse, _) in
+            let group = try response.groups.first.required("group '\(name)'")
+            try Self.check(group.errorCode, group: name)
+            return GroupDescription(
+                name: name, state: group.groupState, protocolType: "share", assignor: "",
+                members: group.members.map {
+                    .init(id: $0.memberId, instance: nil, client: $0.clientId, host: $0.clientHost, partitions: [])
+                }, progress: progress.sorted { $0.partition < $1.partition })
+        }
+    }
+
+    /// Sets offsets in one topic for a group without members: of a share group, a consumer group, or both.
+    package func resetOffsets(
+        _ offsets: [TopicPartition: Int64], in topic: String, of name: String
+    ) async throws(HoldfastError) {
+        let shared = try await shareOffsets(of: name).keys.map(\.topic)
+        if shared.isEmpty { return try await commitOffsets(offsets, of: name) }
+        let committed = try await committedOffsets(of: name).keys.map(\.topic)
+        guard shared.contains(topic) || committed.isEmpty else { return try await commitOffsets(offsets, of: name) }
+        let starts = offsets.map { ShareStartOffset(index: $0.key.partition, startOffset: $0.value) }
+        let request = AlterShareGroupOffsetsRequest(groupId: name, topics: [.init(name: topic, partitions: starts)])
+        try await call("setting the offsets of group '\(name)'", request, to: .group(name)) {
+            (response: AlterShareGroupOffsetsResponse, _) in
+            try Self.check(response.errorCode, group: name)
+            for partition in response.topics.flatMap(\.partitions) { try Self.check(partition.errorCode, group: name) }
+        }
+        if committed.contains(topic) { try await commitOffsets(offsets, of: name) }
+    }
+
+    /// Offsets of a share group; empty if there is none, also because the cluster or the name does not allow one.
+    private func shareOffsets(of name: String) async throws(HoldfastError) -> [TopicPartition: SharePartitionOffset] {
+        let request = DescribeShareGroupOffsetsRequest(groups: [.init(groupId: name)])
+        do {
+            return try await call("reading the offsets of group '\(name)'", request, to: .group(name)) {
+                (response: DescribeShareGroupOffsetsResponse, _) in
+                let group = try response.groups.first.required("group '\(name)'")
+                try Self.check(group.errorCode, group: name, group.errorMessage)
+                var offsets: [TopicPartition: SharePartitionOffset] = [:]
+                for topic in group.topics {
+                    for offset in topic.partitions where offset.startOffset >= 0 {
+                        offsets[TopicPartition(topic: topic.name, partition: offset.index)] = offset
+                    }
+                }
+                return offsets
+            }
+        } catch {
+            let harmless: [KafkaErrorCode] = [.groupIdNotFound, .unsupportedVersion, .invalidRequest]
+            guard error.code == .unsupported || harmless.contains(error.kafkaCode) else { throw error }
+            return [:]
+        }
+    }
+}

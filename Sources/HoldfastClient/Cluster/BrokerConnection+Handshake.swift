@@ -1,0 +1,94 @@
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastKafkaWire
+
+extension BrokerConnection {
+    /// Asks for the broker's API versions (KIP-511), logs in, and checks the id of its cluster.
+    func shakeHands(password: String, _ done: @escaping Completion<Void>) {
+        hint = engine.settings.tls == nil ? "; it may want TLS, or is no Kafka port" : ""
+        send(ApiVersionsRequest(), ApiVersionsResponse.self) { [self] result in
+            result.then(done) { response in
+                try response.errorCode.check("\(address) refused to name its API versions")
+                for theirs in response.apiKeys {
+                    guard let ours = ApiKey(rawValue: theirs.apiKey).map({ SupportedApis[$0] }) else { continue }
+                    let (low, high) = (max(ours.minimumServed, theirs.minVersion), min(ours.maximum, theirs.maxVersion))
+                    if low <= high { versions[theirs.apiKey] = low...high }
+                }
+                hint = ""
+                guard let login = engine.settings.login else { return checkCluster(done) }
+                logIn(login, password) { $0.then(done) { self.checkCluster(done) } }
+            }
+        }
+    }
+
+    /// An address can pass to another cluster. Producer ids and offsets would have another meaning there.
+    private func checkCluster(_ done: @escaping Completion<Void>) {
+        hint = engine.settings.login == nil && engine.counters.connectionsOpened == 0
+            ? " at the first request; it may want a login" : "; it may have no connection to a leader"
+        send(MetadataRequest(topics: []), MetadataResponse.self) { [self] result in
+            result.then(done) { response in
+                if let known = engine.clusterID, let found = response.clusterId, known != found {
+                    throw HoldfastError.unreachable("\(address) belongs to the cluster \(found), not to \(known)")
+                }
+                engine.clusterID = engine.clusterID ?? response.clusterId
+                done(.success(()))
+            }
+        }
+    }
+
+    /// Logs in by SASL (KIP-43, KIP-152).
+    private func logIn(_ login: Login, _ password: String, _ done: @escaping Completion<Void>) {
+        let name = login.mechanism.name
+        send(SaslHandshakeRequest(mechanism: name), SaslHandshakeResponse.self) { [self] result in
+            result.then(done) { choice in
+                let offered = choice.mechanisms.joined(separator: ", ")
+                let problem =
+                    switch choice.errorCode {
+                    case .illegalSaslState: "takes no logins on this port"
+                    case .unsupportedSaslMechanism: "does not take \(name), only \(offered)"
+                    default: "refuses a login by \(name)"
+                    }
+                try choice.errorCode.check("\(address) \(problem)")
+                guard login.mechanism == .plain else { return logInByScram(login, password, done) }
+                authenticate(ByteSlice(utf8: "\0\(login.user)\0\(password)"), login, done) { _ in done(.success(())) }
+            }
+        }
+    }
+
+    private func logInByScram(_ login: Login, _ password: String, _ done: @escaping Completion<Void>) {
+        #if TLS
+        let nonce = String(engine.network.random(), radix: 36) + String(engine.network.random(), radix: 36)
+        let digest: Digest = login.mechanism == .scramSHA256 ? .sha256 : .sha512
+        let opening = ScramClient(digest, user: login.user, password: password, nonce: nonce)
+        let distrust = { [address] (error: any Error) in
+            HoldfastError(.untrusted, "\(address) cannot be trusted with a login: \(error)")
+        }
+        authenticate(opening.firstMessage, login, done) { [self] challenge in
+            engine.network.compute {
+                var client = opening
+                return Result { (try client.finalMessage(for: challenge), client) }
+            } then: { result in
+                result.mapError(distrust).then(done) { proof, client in
+                    self.authenticate(proof, login, done) { signature in
+                        done(Result { try client.verify(signature) }.mapError(distrust))
+                    }
+                }
+            }
+        }
+        #else
+        done(.failure(HoldfastError(.unsupported, "a login by SCRAM needs the package trait TLS")))
+        #endif
+    }
+
+    /// Sends one message of the SASL mechanism, and passes the broker's message to `next`.
+    private func authenticate(
+        _ message: ByteSlice, _ login: Login, _ done: @escaping Completion<Void>, next: @escaping (ByteSlice) -> Void
+    ) {
+        send(SaslAuthenticateRequest(authBytes: message), SaslAuthenticateResponse.self) { [address] result in
+            result.then(done) { response in
+                try response.errorCode.check("\(address) does not let '\(login.user)' in", response.errorMessage)
+                next(response.authBytes)
+            }
+        }
+    }
+}

@@ -1,0 +1,50 @@
+/// Something that the client has done or met, for `ClientSettings.observer`.
+public struct ClientEvent: Sendable, CustomStringConvertible {
+    /// Kind of an event. Later versions may add kinds.
+    public struct Kind: Hashable, Sendable, CustomStringConvertible {
+        public let description: String
+
+        public static let connected = Self(description: "connected")
+        public static let disconnected = Self(description: "disconnected")
+        /// An attempt has failed, and will be repeated.
+        public static let retry = Self(description: "retry")
+        /// A consumer has gained or lost partitions.
+        public static let rebalance = Self(description: "rebalance")
+        /// A broker slows the client down.
+        public static let throttled = Self(description: "throttled")
+    }
+
+    public let kind: Kind
+    /// Text for a log line.
+    public let description: String
+    /// Details by name, such as `broker`, `topic` or `group`.
+    public let fields: [String: String]
+}
+
+/// Counters since the start of a client, and its present load.
+public struct Statistics: Sendable {
+    /// Records and messages that were delivered to a broker, and their size in bytes before compression.
+    public internal(set) var recordsSent = 0, bytesSent = 0
+    /// Records and messages that could not be delivered.
+    public internal(set) var recordsFailed = 0
+    /// Records and messages that were received from a broker, and their size in bytes.
+    public internal(set) var recordsReceived = 0, bytesReceived = 0
+    public internal(set) var connectionsOpened = 0, retries = 0, rebalances = 0
+    /// Present size of the buffers of all producers and consumers, in bytes.
+    public internal(set) var bufferedBytes = 0
+    /// Number of offsets that the slowest loop of this client has yet to read, by partition.
+    public internal(set) var lag: [TopicPartition: Int64] = [:]
+}
+
+/// Reads and writes headers. Its methods run in the task that sends or receives, so they see task-local values.
+public protocol Interceptor: Sendable {
+    /// Runs before a record or message is buffered. `destination` is a topic, a queue or an exchange.
+    func willSend(headers: inout [Header], to destination: String)
+    /// Runs before a loop gets a record or message. `source` is a topic or a queue.
+    func didReceive(headers: [Header], from source: String)
+}
+
+extension Interceptor {
+    public func willSend(headers: inout [Header], to destination: String) {}
+    public func didReceive(headers: [Header], from source: String) {}
+}

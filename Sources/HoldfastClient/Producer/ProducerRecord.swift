@@ -1,0 +1,60 @@
+/// A record to send.
+public struct ProducerRecord: Sendable {
+    public var topic: String
+    /// Nil chooses by the hash of the key, like Kafka's Java client. Without a key, batches go to all partitions.
+    public var partition: Int32?
+    public var key: Payload?
+    /// Nil makes a tombstone, which deletes the key in a compacted topic.
+    public var value: Payload?
+    public var headers: [Header]
+    /// Milliseconds since 1970; nil takes the current time.
+    public var timestamp: Int64?
+
+    public init(
+        topic: String, partition: Int32? = nil, key: Payload? = nil, value: Payload?, headers: [Header] = [],
+        timestamp: Int64? = nil
+    ) {
+        (self.topic, self.partition, self.key) = (topic, partition, key)
+        (self.value, self.headers, self.timestamp) = (value, headers, timestamp)
+    }
+
+    /// Upper bound of the size in a batch: a record has at most 31 bytes of overhead, plus 10 for each header.
+    var size: Int {
+        var size = 31 + (key?.count ?? 0) + (value?.count ?? 0)
+        for header in headers { size += 10 + header.name.utf8.count + (header.value?.count ?? 0) }
+        return size
+    }
+}
+
+/// Place of a delivered record.
+public struct RecordPosition: Hashable, Sendable {
+    public let partition: Int32
+    /// Offset of the record. It is -1 with `Acknowledgement.none`, and for a duplicate whose offset the broker lacks.
+    public let offset: Int64
+}
+
+/// Identity of one record from its acceptance to its outcome. The lock of its `SendBuffer` protects the variables.
+package final class SendToken: @unchecked Sendable {
+    /// Position in the order of sending.
+    package internal(set) var number: Int
+    /// Bytes that the record takes of the buffer.
+    var cost = 0
+    /// Outcome of the record's batch, and the record's index in it.
+    var outcome: (batch: BatchOutcome, index: Int)?
+    var waiters: [Call<RecordPosition>] = []
+
+    package init(number: Int = 0) { self.number = number }
+
+    var result: Result<RecordPosition, HoldfastError>? { outcome.map { $0.batch[$0.index] } }
+}
+
+/// Outcome of the records of one batch.
+package final class BatchOutcome: Sendable {
+    let first: Result<RecordPosition, HoldfastError>
+
+    init(_ first: Result<RecordPosition, HoldfastError>) { self.first = first }
+
+    package subscript(index: Int) -> Result<RecordPosition, HoldfastError> {
+        first.map { RecordPosition(partition: $0.partition, offset: $0.offset < 0 ? -1 : $0.offset &+ Int64(index)) }
+    }
+}
