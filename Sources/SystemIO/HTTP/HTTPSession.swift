@@ -10,6 +10,8 @@ final class HTTPSession: ConnectionHandler {
     private let route: (HTTPRequest, HTTPReply) -> Void
     /// Received bytes that are not parsed yet.
     private var buffer: [UInt8] = []
+    /// Size of the arriving upload with its head; 0 if there is none. It saves parsing the head after each read.
+    private var uploadBytes = 0
     private var request: HTTPRequest?
     private var deadline: TimerID?
     /// Whether the body of `request` is not read yet. A response then ends the connection.
@@ -76,6 +78,7 @@ final class HTTPSession: ConnectionHandler {
 
     private func serveNext() {
         guard isIdle else { return }
+        if buffer.count < uploadBytes { return awaitRequest(within: settings.requestTimeout) }
         do throws(HTTPRequestError) {
             guard let end = headEnd() else {
                 if buffer.count <= settings.requestLimit { return }
@@ -92,6 +95,7 @@ final class HTTPSession: ConnectionHandler {
                 throw HTTPRequestError(status: 413, reason: "request longer than \(limit) bytes")
             }
             let next = bodyStart + length
+            uploadBytes = upload != nil && buffer.count < next ? next : 0
             if buffer.count < next { return }
             parsed.body = ByteSlice(Array(buffer[bodyStart..<next]))
             buffer.removeFirst(next)
