@@ -13,7 +13,6 @@ extension Command {
             Flag("from", "BACKUP", "directory that 'holdfast backup' has written", need: .required),
             Flag("as", "NAME", "name of the new topic or queue [the old name]"),
             Flag("vhost", "NAME", "virtual host of the queue", default: "/"),
-            Flag(switch: "keep-records", "set retention.ms of the topic to -1, so that old records stay"),
             Flag("bytes-per-second", "N", "copy records at most this fast [no limit]"),
         ] + Flag.adminCluster,
         details: """
@@ -53,27 +52,15 @@ extension Command {
         guard let topic = state.topic(named: queue.topicName) ?? (host == "/" ? state.topic(named: name) : nil) else {
             throw BackupError("the backup has no topic '\(name)', and no such queue in vhost '\(host)'")
         }
-        if topic.queue == nil, !arguments.has("keep-records"),
-            state.retention(ofTopic: topic.number, at: SystemClock.wallMilliseconds)
-                != state.retention(ofTopic: topic.number, at: nil)
-        {
-            Console.error("warning: retention will delete old records of \(name); --keep-records prevents that")
-        }
         return try BackupTopic(topic, on: disk, backup.manifest)
     }
 
     private static func plan(for source: BackupTopic, _ arguments: Arguments) throws(CommandError) -> RestorePlan {
-        // A run with --keep-records must not continue one without it: retention may have deleted records.
-        var plan = RestorePlan(source.topic, source: source.checksum ^ (arguments.has("keep-records") ? 1 : 0))
+        var plan = RestorePlan(source.topic, source: source.checksum)
         if let name = arguments.given("as") {
             guard (1...255).contains(name.utf8.count) else { throw .usage("--as needs a name of 1 to 255 bytes") }
             if let old = plan.queue?.name { plan.queue?.name = old.sibling(ByteString(escaped: name)) }
             plan.name = plan.queue?.name.topicName ?? name
-        }
-        if arguments.has("keep-records") {
-            guard plan.queue == nil else { throw .usage("--keep-records is for topics; this is a queue") }
-            plan.settings.removeAll { $0.name == "retention.ms" }
-            plan.settings.append(ConfigEntry(name: "retention.ms", value: "-1"))
         }
         return plan
     }

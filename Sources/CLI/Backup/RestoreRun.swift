@@ -14,6 +14,8 @@ struct RestoreRun {
     let bytesPerSecond: Int?
     /// Index of the node that has answered last. Asking it first saves a timeout for each chunk while a node is down.
     private(set) var preferred = 0
+    /// Whether that node has checked the caller. It accepts a large body only from a caller that it knows.
+    private(set) var isKnown = false
 
     /// Returns the number of restored records, including those of earlier runs.
     mutating func copy(_ source: BackupTopic, as plan: RestorePlan) throws -> Int64 {
@@ -65,6 +67,12 @@ struct RestoreRun {
             for _ in nodes.addresses {
                 let node = nodes.addresses[preferred]
                 do {
+                    if !isKnown {
+                        _ = try BlockingHTTP.get(
+                            node, path: AdminNodes.apiPrefix + "/access", token: nodes.token,
+                            connectMilliseconds: nodes.connectMilliseconds)
+                        isKnown = true
+                    }
                     let response = try BlockingHTTP.post(
                         node, path: AdminNodes.apiPrefix + "/restore/\(action)", body: body,
                         type: "application/\(type)", token: nodes.token,
@@ -76,7 +84,7 @@ struct RestoreRun {
                 } catch let error as BlockingError {
                     (reasons, isReached) = (reasons + [error.description], isReached || error.wasConnected)
                 }
-                preferred = (preferred + 1) % nodes.addresses.count
+                (preferred, isKnown) = ((preferred + 1) % nodes.addresses.count, false)
             }
             let reason = (reasons + ["the same command continues this restore"]).joined(separator: "; ")
             try nodes.pause(reason, isReached: isReached)

@@ -7,7 +7,7 @@ package struct RestorePlan: BinaryCodable {
     let source: UInt32
     package var name: String
     let partitionCount: UInt32
-    package var settings: [ConfigEntry]
+    let settings: [ConfigEntry]
     package var queue: QueueDeclaration?
 
     package init(_ topic: Topic, source: UInt32) {

@@ -136,6 +136,12 @@ def test_each_view_shows_real_data_and_fits_a_phone(cluster, tab):
             tab.page.set_viewport_size(size)
 
 
+def test_the_overview_shows_the_age_of_the_last_backup(cluster, tab):
+    Api(cluster.leader(), admin_token(cluster))("/backup/done", milliseconds=5 * 3_600_000)
+    tab.open(cluster.leader())
+    tab.sees(".verdict", "The last backup is 5 h")
+
+
 def test_rates_and_the_time_to_catch_up_come_from_counters(cluster, tab):
     create_topic(kafka_ports(cluster), "backlog", 1)
     produce(cluster, "backlog", *[{"value": "old", "timestamp": 1000 * BEGINNING}] * 1000)

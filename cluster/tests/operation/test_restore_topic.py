@@ -44,8 +44,7 @@ def test_a_topic_gets_its_committed_records_and_its_settings(new_cluster, scratc
     cluster = new_cluster(nodes=1, serve_options=("--rewrite-check-ms", "100"))
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     compact = {"cleanup.policy": "compact", "segment.ms": "1", "message.timestamp.type": "LogAppendTime"}
-    for done in admin.create_topics([NewTopic("t", 2, config={"retention.ms": "-1"}),
-                                     NewTopic("c", 1, config=compact)]).values():
+    for done in admin.create_topics([NewTopic("t", 2), NewTopic("c", 1, config=compact)]).values():
         done.result(30)
     producers = [Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name, "linger.ms": 1000,
                            "compression.type": "gzip"}) for name in "ab"]
@@ -78,9 +77,9 @@ def test_a_topic_gets_its_committed_records_and_its_settings(new_cluster, scratc
     assert "restored 7 records" in restore(cluster, scratch, "t")
     assert "never overwritten" in restore(cluster, scratch, "t", code=1)
     assert records(cluster, "t", 2) == kept
-    assert "restored 3 records" in restore(cluster, scratch, "c", "--as", "copy", "--keep-records")
+    assert "restored 3 records" in restore(cluster, scratch, "c", "--as", "copy")
     assert records(cluster, "copy") == records(cluster, "c")
-    assert Api(cluster.leader())("/topic", name="copy")["settings"] == compact | {"retention.ms": "-1"}
+    assert Api(cluster.leader())("/topic", name="copy")["settings"] == compact
 
 
 def test_a_queue_gets_its_unacknowledged_messages(new_cluster, scratch):
