@@ -1,4 +1,5 @@
 # Build from the top of the repository:  docker build -f docker/Dockerfile -t holdfast .
+# One node for tests:  docker run --rm -p 127.0.0.1:9092:9092 -p 127.0.0.1:8081:8081 holdfast dev
 #
 # Dockerfile.dockerignore keeps build folders and local clusters out of the build context.
 #

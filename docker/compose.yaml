@@ -8,7 +8,9 @@
 #
 # format1 creates the cluster key in its volume. The other two copy it from there.
 # A node refuses to start on an empty volume, so a lost volume is noticed. `format` refuses a volume with data.
-# Clients on this machine connect to 127.0.0.1:9092, :9093 and :9094, the addresses that the nodes advertise.
+#
+# Containers in the network holdfast_default connect to node1, node2 and node3, at the ports 9092, 5672 and 9876.
+# On this machine, Kafka clients connect to 127.0.0.1:9092, :9093 and :9094.
 # RabbitMQ clients connect to 127.0.0.1:5672, :5673 or :5674.
 # RocketMQ clients use 127.0.0.1:9876, :9877 and :9878 as their name servers.
 
@@ -80,30 +82,39 @@ services:
     environment:
       <<: *environment
       HOLDFAST_NODE_ID: "1"
-      HOLDFAST_KAFKA_ADVERTISE: "127.0.0.1:9092"
-      HOLDFAST_ROCKETMQ_ADVERTISE: "127.0.0.1:9876"
+      HOLDFAST_KAFKA_ADVERTISE: "node1:9092"
+      HOLDFAST_ROCKETMQ_ADVERTISE: "node1:9876"
+      HOLDFAST_LISTENERS: >-
+        kafka:outside=0.0.0.0:19092 advertise=127.0.0.1:9092,
+        rocketmq:outside=0.0.0.0:19876 advertise=127.0.0.1:9876
     volumes: ["data1:/data"]
-    ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672", "127.0.0.1:9876:9876", "127.0.0.1:8081:8081"]
+    ports: ["127.0.0.1:9092:19092", "127.0.0.1:5672:5672", "127.0.0.1:9876:19876", "127.0.0.1:8081:8081"]
 
   node2:
     <<: *node
     environment:
       <<: *environment
       HOLDFAST_NODE_ID: "2"
-      HOLDFAST_KAFKA_ADVERTISE: "127.0.0.1:9093"
-      HOLDFAST_ROCKETMQ_ADVERTISE: "127.0.0.1:9877"
+      HOLDFAST_KAFKA_ADVERTISE: "node2:9092"
+      HOLDFAST_ROCKETMQ_ADVERTISE: "node2:9876"
+      HOLDFAST_LISTENERS: >-
+        kafka:outside=0.0.0.0:19092 advertise=127.0.0.1:9093,
+        rocketmq:outside=0.0.0.0:19876 advertise=127.0.0.1:9877
     volumes: ["data2:/data"]
-    ports: ["127.0.0.1:9093:9092", "127.0.0.1:5673:5672", "127.0.0.1:9877:9876", "127.0.0.1:8082:8081"]
+    ports: ["127.0.0.1:9093:19092", "127.0.0.1:5673:5672", "127.0.0.1:9877:19876", "127.0.0.1:8082:8081"]
 
   node3:
     <<: *node
     environment:
       <<: *environment
       HOLDFAST_NODE_ID: "3"
-      HOLDFAST_KAFKA_ADVERTISE: "127.0.0.1:9094"
-      HOLDFAST_ROCKETMQ_ADVERTISE: "127.0.0.1:9878"
+      HOLDFAST_KAFKA_ADVERTISE: "node3:9092"
+      HOLDFAST_ROCKETMQ_ADVERTISE: "node3:9876"
+      HOLDFAST_LISTENERS: >-
+        kafka:outside=0.0.0.0:19092 advertise=127.0.0.1:9094,
+        rocketmq:outside=0.0.0.0:19876 advertise=127.0.0.1:9878
     volumes: ["data3:/data"]
-    ports: ["127.0.0.1:9094:9092", "127.0.0.1:5674:5672", "127.0.0.1:9878:9876", "127.0.0.1:8083:8081"]
+    ports: ["127.0.0.1:9094:19092", "127.0.0.1:5674:5672", "127.0.0.1:9878:19876", "127.0.0.1:8083:8081"]
 
 volumes:
   data1:

@@ -7,7 +7,7 @@ typealias Command = HoldfastCLICore.Command
 extension Command {
     /// All commands, in the order in which `holdfast help` lists them.
     static let all: [Command] =
-        [format, serve] + clientCommands
+        [dev, format, serve] + clientCommands
         + [completion, verify, spool, spoolStatus, backup, restore, restoreTopic, recover, version, token, help]
 }
 

@@ -38,7 +38,7 @@ extension Command {
     }
 
     /// Environment without the variables of the other commands. A node would refuse them as unknown settings.
-    private static var nodeEnvironment: [String: String] {
+    static var nodeEnvironment: [String: String] {
         let others = ClusterSelection.variables
         return Environment.variables.filter { !others.contains($0.key) }
     }

@@ -28,6 +28,9 @@ package final class HoldfastServer {
     private let listeners: ClientListeners
     private let admin: AdminPort
     private let shutdown: GracefulShutdown
+    private lazy var serviceManager = ServiceManager(logger)
+    /// Called once, when the node first is ready for clients.
+    package var onReady: (() -> Void)?
 
     /// Recovers the node from its data directory and opens its ports. Blocking.
     package init(_ configuration: Configuration) throws(ServerError) {
@@ -82,7 +85,9 @@ package final class HoldfastServer {
         try Self.system { [shutdown] () throws(SystemError) in
             try loop.handleSignals(Self.stopSignals) { _ in shutdown.begin() }
             context.credentials = try Credentials(context)
-            try loop.handleSignals([Self.reloadSignal]) { _ in context.credentials?.reloader.reloadAll() }
+            try loop.handleSignals([Self.reloadSignal]) { _ in
+                if configuration.stopsAtHangup { shutdown.begin() } else { context.credentials?.reloader.reloadAll() }
+            }
         }
     }
 
@@ -124,6 +129,8 @@ package final class HoldfastServer {
         loop.schedule(after: .milliseconds(runtime.node.settings.tickMilliseconds)) { [unowned self] in
             runtime.tick()
             shutdown.tick()
+            serviceManager?.report(runtime.node.status, isStopping: shutdown.hasBegun, now: loop.now)
+            if onReady != nil, runtime.node.status.isReady { onReady.take()?() }
             logger.reportSuppressed()
             scheduleTick()
         }

@@ -66,13 +66,16 @@ final class PeerDirectory {
     private func logSharedAddresses() {
         let others = replica.membership.configuration.records.filter { $0.id != configuration.node.rawValue }
         for client in configuration.access.protocols {
-            guard let name = type(of: client).advertisedListener, let main = client.listeners.first,
-                let own = main.advertised
-            else { continue }
-            for record in others where record.advertisement.endpoint(of: main.listener.name) == own.endpoint {
-                logger.error("another node tells clients the same address; set \(name)-advertise on one of them", [
-                    "node": record.id, "address": own,
-                ])
+            guard let name = type(of: client).advertisedListener else { continue }
+            for (index, port) in client.listeners.enumerated() {
+                let isNamed = port.setting == NamedListener.setting.name
+                guard index == 0 || isNamed, let own = port.advertised else { continue }
+                let setting = isNamed ? "advertise= in listeners" : "\(name)-advertise"
+                for record in others where record.advertisement.endpoint(of: port.listener.name) == own.endpoint {
+                    logger.error("another node tells clients the same address; set \(setting) on one of them", [
+                        "node": record.id, "address": own,
+                    ])
+                }
             }
         }
     }

@@ -18,7 +18,10 @@ struct ForwardedRequest {
         let principal = try reader.text(Int(try reader.uint32()))
         let host = try reader.text(Int(try reader.uint32()))
         let name = try reader.text(Int(try reader.uint32()))
-        guard let listener = listeners.first(where: { $0.name == name }) else { throw .badValue("listener", 0) }
+        // A named listener is called "KIND:NAME". This node need not have it.
+        let kindName = name.prefix { $0 != ":" }
+        guard let kind = listeners.first(where: { $0.name == kindName }) else { throw .badValue("listener", 0) }
+        let listener = ClientListener(name: name, usesTLS: kind.usesTLS, needsLogin: kind.needsLogin)
         client = ClientIdentity(principal: principal, host: host, listener: listener)
         frame = try reader.bytes(reader.remaining)
     }

@@ -24,10 +24,17 @@ package enum KafkaListener: String, CaseIterable, Sendable {
         }
     }
 
+    /// Kafka's name of a listener: "SSL" for "kafka-ssl", "OUTSIDE" for "kafka-ssl:outside"; nil for other protocols.
+    static func kafkaName(of listener: String) -> String? {
+        let parts = listener.split(separator: ":")
+        guard let kind = KafkaListener(rawValue: String(parts.first ?? "")) else { return nil }
+        return parts.count > 1 ? parts[1].uppercased() : kind.securityProtocol
+    }
+
     /// Value of Kafka's setting `listeners`: "PLAINTEXT://HOST:PORT,SSL://HOST:PORT".
     static func text(of listeners: [ListenerAddress]) -> String {
         listeners.compactMap { address in
-            KafkaListener(rawValue: address.listener).map { "\($0.securityProtocol)://\(address.endpoint)" }
+            kafkaName(of: address.listener).map { "\($0)://\(address.endpoint)" }
         }.joined(separator: ",")
     }
 }

@@ -93,11 +93,12 @@ extension KafkaSession {
                         return gateway.quorum
                     })
                 }
-                let security = KafkaListener(rawValue: call.link.client.listener.name) ?? .plain
-                let brokers = gateway.brokers(by: security.listener)
+                let listener = call.link.client.listener
+                let name = KafkaListener.kafkaName(of: listener.name) ?? listener.name
+                let brokers = gateway.brokers(by: listener)
                 call.respond(DescribeQuorumResponse(topics: topics, nodes: brokers.map {
                     .init(nodeId: $0.id, listeners: [
-                        .init(name: security.securityProtocol, host: $0.host, port: UInt16(clamping: $0.port))
+                        .init(name: name, host: $0.host, port: UInt16(clamping: $0.port))
                     ])
                 }))
             },

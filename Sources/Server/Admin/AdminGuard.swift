@@ -22,6 +22,7 @@ struct AdminGuard {
     init(keys: KeyRing?, _ configuration: Configuration) {
         let own = [configuration.adminListen, configuration.peers[configuration.node]].compactMap { $0?.host }
         let advertised = configuration.access.protocols.compactMap { $0.advertisedHost }
+            + configuration.access.listeners.compactMap { $0.advertised?.host }
         self.init(
             keys: keys, names: own + advertised + configuration.trust.adminHosts,
             hasOpenReads: configuration.trust.hasOpenReads)

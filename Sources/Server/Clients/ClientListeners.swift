@@ -46,7 +46,7 @@ final class ClientListeners {
         for (client, gateway) in zip(configuration.access.protocols, gateways) {
             for port in client.listeners {
                 do throws(ServerError) {
-                    ports.append(try open(port, for: gateway, configuration.access.tlsFiles))
+                    ports.append(try open(port, for: gateway, port.tlsFiles ?? configuration.access.tlsFiles))
                 } catch {
                     guard port.isOptional else { throw error }
                     let advice = "set \(port.setting) to a free address, or to off"
@@ -193,6 +193,17 @@ final class ClientListeners {
     /// The gateway's open ports.
     func configurations(of gateway: any Gateway) -> [ListenerConfiguration] {
         ports.filter { $0.gateway === gateway }.map(\.configuration)
+    }
+
+    /// The open ports, for the admin API.
+    var documents: [Document] {
+        ports.map { port in
+            let (own, listener) = (port.configuration, port.configuration.listener)
+            return [
+                "name": listener.name, "protocol": port.gateway.descriptor.name, "address": own.address.description,
+                "advertised": own.advertised?.description, "tls": listener.usesTLS, "login": listener.needsLogin,
+            ]
+        }
     }
 
     func metrics(of gateway: any Gateway) -> ListenerMetrics {

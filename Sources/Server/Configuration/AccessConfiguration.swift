@@ -5,7 +5,7 @@ import HoldfastSystemIO
 struct AccessConfiguration: Sendable {
     /// Settings of each protocol, in the order of `Protocols.all`.
     let protocols: [any ProtocolConfiguration]
-    /// Certificate and key files; nil if no listener uses TLS.
+    /// Certificate and key files; nil if only named listeners use TLS, or none.
     let tlsFiles: TLSFiles?
     let settings: AccessSettings
     /// Whether clients are authenticated or authorised on any listener.
@@ -17,17 +17,20 @@ struct AccessConfiguration: Sendable {
         settings = try Self.settings(values)
         definitionsFile = try values.optionalText("definitions-file")
         var protocols: [any ProtocolConfiguration] = []
-        var checksClients = settings.isEnforced
+        let named = try NamedListener.all(in: values)
+        var checksClients = settings.isEnforced || named.contains { $0.needsLogin == true }
         for type in Protocols.all {
-            let configuration = try type.init(values, checksClients: checksClients)
+            let own = named.filter { $0.protocolName == type.name }
+            let configuration = try type.init(values, named: own, checksClients: checksClients)
             checksClients = checksClients || configuration.checksClients
             protocols.append(configuration)
         }
-        let usesTLS = protocols.contains { $0.listeners.contains { $0.listener.usesTLS } }
+        let usesTLS = protocols.contains { $0.listeners.contains { $0.listener.usesTLS && $0.tlsFiles == nil } }
         let tlsFiles = try usesTLS ? Self.tlsFiles(values) : nil
         self.protocols = protocols
         self.tlsFiles = tlsFiles
         self.checksClients = checksClients || tlsFiles?.clientAuthorities != nil
+            || named.contains { $0.tlsFiles?.clientAuthorities != nil }
     }
 
     /// Listeners of all protocols.

@@ -47,6 +47,8 @@ package struct Configuration: Sendable {
     var spoolBytes: Int?
     /// Whether a spool may discard damaged records that it has not delivered yet (`--give-up-damaged`).
     package var givesUpDamage = false
+    /// Whether SIGHUP stops the node, so that it ends with its terminal. Otherwise it reloads the certificates.
+    var stopsAtHangup = false
     var access: AccessConfiguration
     var management: ManagementConfiguration
 

@@ -6,6 +6,8 @@ import HoldfastSystemIO
 
 /// Settings of one client protocol, and the factory of its gateway. `Protocols.all` lists the conforming types.
 protocol ProtocolConfiguration: Sendable {
+    /// Name of the protocol in the setting `listeners`.
+    static var name: String { get }
     /// Settings that `--help` lists first, such as the addresses of the listeners.
     static var listenerSettings: [Setting] { get }
     /// Settings that `--help` lists after those of the admin port.
@@ -20,9 +22,9 @@ protocol ProtocolConfiguration: Sendable {
     /// Finds the place that a message id encodes; nil if the id names no offset that a visible topic has had.
     static func place(ofMessageID id: String, in broker: Broker) -> (key: PartitionKey, offset: Int64)?
 
-    /// Reads the protocol's settings. `checksClients` is true if ACLs are enforced, or if an earlier protocol in
-    /// `Protocols.all` authenticates its clients.
-    init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError)
+    /// Reads the protocol's settings. `checksClients` is true if ACLs are enforced, or if a named listener or an
+    /// earlier protocol in `Protocols.all` authenticates its clients. `named` has this protocol's further listeners.
+    init(_ values: SettingValues, named: [NamedListener], checksClients: Bool) throws(ConfigurationError)
 
     /// Ports of the protocol. The main listener comes first.
     var listeners: [ListenerConfiguration] { get }
@@ -53,7 +55,7 @@ struct ListenerConfiguration: Sendable {
     let setting: String
     let listener: ClientListener
     let address: Address
-    /// Whether this is the protocol's main port without TLS. All such ports share one limit on connections.
+    /// Whether the port shares one limit on connections with the main ports without TLS.
     let sharesConnectionLimit: Bool
     /// Address at which clients are told to connect; nil if the protocol does not advertise addresses.
     var advertised: Address?
@@ -61,4 +63,6 @@ struct ListenerConfiguration: Sendable {
     var isOptional = false
     /// Certificate for clients that choose TLS on a port that does not require it; nil if the node must make one.
     var optionalTLSFiles: TLSFiles?
+    /// Certificate of a named listener with TLS; nil for the other listeners, which use that of the node.
+    var tlsFiles: TLSFiles?
 }

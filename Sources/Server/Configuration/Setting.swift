@@ -15,7 +15,7 @@ package struct Setting: Sendable {
 
     /// All settings, in the order of `--help`.
     package static let all: [Setting] = [
-        identity, Protocols.all.flatMap { $0.listenerSettings }, securityAndAdmin,
+        identity, Protocols.all.flatMap { $0.listenerSettings }, [NamedListener.setting], securityAndAdmin,
         Protocols.all.flatMap { $0.featureSettings }, tuning,
     ].flatMap { $0 }
 

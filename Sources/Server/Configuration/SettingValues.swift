@@ -20,6 +20,13 @@ package struct SettingValues: Sendable {
         for (name, value) in flags { values[name] = value }
     }
 
+    init(_ values: [String: String]) { self.values = values }
+
+    /// These values, and those of `defaults` for the settings that are not given.
+    func withDefaults(_ defaults: [String: String]) -> SettingValues {
+        SettingValues(values.merging(defaults) { given, _ in given })
+    }
+
     private static func parse(
         _ arguments: [String], into flags: inout [String: String]
     ) throws(ConfigurationError) {

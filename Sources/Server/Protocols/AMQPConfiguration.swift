@@ -6,6 +6,7 @@ import HoldfastSystemIO
 
 /// Settings for RabbitMQ clients.
 struct AMQPConfiguration: ProtocolConfiguration {
+    static let name = "amqp"
     static let listenerSettings = [
         Setting("amqp-listen", "HOST:PORT|off", "address for RabbitMQ clients", "127.0.0.1:5672"),
         Setting("amqp-tls-listen", "HOST:PORT|off", "address for RabbitMQ clients with TLS", "off"),
@@ -26,7 +27,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
 
     /// Reads the AMQP settings. If other ports check their clients, AMQP requires logins by default, so that clients
     /// cannot bypass those checks.
-    init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError) {
+    init(_ values: SettingValues, named: [NamedListener], checksClients: Bool) throws(ConfigurationError) {
         let needsLogin = values.isGiven("amqp-login") ? try values.boolean("amqp-login") : checksClients
         maximumMessageBytes = try values.integer("amqp-max-message-bytes", in: 1024...(32 << 20))
         hungConsumerMilliseconds = try values.integer("amqp-hung-consumer-ms", in: 1...Int(Int32.max))
@@ -36,7 +37,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
         if hosts.utf8.count > 1 << 16 || virtualHosts?.contains(where: { $0.count > 255 }) == true {
             throw ConfigurationError("amqp-vhosts may have 255 bytes in a name, and 65536 in all")
         }
-        if needsLogin, settings.allowsRemoteGuests {
+        if needsLogin, settings.allowsRemoteGuests, !named.contains(where: { $0.needsLogin == false }) {
             throw ConfigurationError(
                 "amqp-remote-guests is true, but AMQP clients must log in; remove it, or set amqp-login to false")
         }
@@ -46,6 +47,10 @@ struct AMQPConfiguration: ProtocolConfiguration {
             listeners.append(ListenerConfiguration(
                 setting: setting, listener: kind.listener(needsLogin: needsLogin), address: try values.address(setting),
                 sharesConnectionLimit: kind == .plain, isOptional: !values.isGiven(setting)))
+        }
+        for one in named {
+            let kind: AMQPListener = one.usesTLS ? .tls : .plain
+            listeners.append(one.port(like: kind.listener(needsLogin: one.needsLogin ?? needsLogin)))
         }
     }
 

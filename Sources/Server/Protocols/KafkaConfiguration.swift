@@ -6,6 +6,7 @@ import HoldfastSystemIO
 
 /// Settings for Kafka clients.
 struct KafkaConfiguration: ProtocolConfiguration {
+    static let name = "kafka"
     static let listenerSettings = [
         Setting("kafka-listen", "HOST:PORT", "address for Kafka clients", "127.0.0.1:9092"),
         Setting("kafka-advertise", "HOST:PORT", "address that Kafka clients are told (default: kafka-listen)"),
@@ -45,20 +46,25 @@ struct KafkaConfiguration: ProtocolConfiguration {
     private(set) var settings = KafkaSettings()
     let advertisedHost: String?
 
-    init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError) {
+    init(_ values: SettingValues, named: [NamedListener], checksClients: Bool) throws(ConfigurationError) {
         let (listen, advertised) = (try values.address("kafka-listen"), try values.optionalAddress("kafka-advertise"))
-        let plainAddress = try Self.reachable(advertised ?? listen)
-        advertisedHost = plainAddress.host
+        advertisedHost = (advertised ?? listen).host
         if try values.boolean("plain-listener") {
             listeners.append(ListenerConfiguration(
                 setting: "kafka-listen", listener: KafkaListener.plain.listener, address: listen,
-                sharesConnectionLimit: true, advertised: plainAddress))
+                sharesConnectionLimit: true, advertised: try Self.reachable(advertised ?? listen)))
         }
         listeners += try Self.secureListeners(values, listen: listen, advertised: advertised)
+        // A further port must not bypass the checks of the others, unless the operator says so.
+        let loginDefault = checksClients || self.checksClients
+        for one in named {
+            let kinds: [KafkaListener] = one.needsLogin ?? loginDefault ? [.sasl, .saslSSL] : [.plain, .ssl]
+            listeners.append(one.port(like: kinds[one.usesTLS ? 1 : 0].listener))
+        }
         guard !listeners.isEmpty else {
             throw ConfigurationError(
                 "plain-listener is false, so clients have no port: set ssl-port-offset, sasl-port-offset or "
-                    + "sasl-ssl-port-offset")
+                    + "sasl-ssl-port-offset, or name one in listeners")
         }
         settings.autoCreateTopics = try values.boolean("auto-create-topics")
         settings.maximumSessionPartitions = try values.integer("fetch-session-partitions", in: 0...10_000_000)
@@ -71,7 +77,7 @@ struct KafkaConfiguration: ProtocolConfiguration {
     }
 
     var checksClients: Bool {
-        !listeners.contains { $0.listener.isPlain } || listeners.contains { $0.listener.needsLogin }
+        listeners.first?.listener != KafkaListener.plain.listener || listeners.contains { $0.listener.needsLogin }
     }
 
     func makeGateway(_ hub: GatewayHub, _ common: Configuration, _ logger: LineLogger) -> any Gateway {

@@ -7,6 +7,7 @@ import HoldfastSystemIO
 
 /// Settings for RocketMQ clients.
 struct RocketMQConfiguration: ProtocolConfiguration {
+    static let name = "rocketmq"
     static let listenerSettings = [
         Setting("rocketmq-listen", "HOST:PORT|off", "name server and broker for RocketMQ clients", "127.0.0.1:9876"),
         Setting("rocketmq-advertise", "HOST:PORT", "address that RocketMQ clients are told (default: rocketmq-listen)"),
@@ -36,11 +37,11 @@ struct RocketMQConfiguration: ProtocolConfiguration {
 
     /// Reads the RocketMQ settings. If other ports check their clients, RocketMQ requires signatures by default, so
     /// that clients cannot bypass those checks.
-    init(_ values: SettingValues, checksClients: Bool) throws(ConfigurationError) {
+    init(_ values: SettingValues, named: [NamedListener], checksClients: Bool) throws(ConfigurationError) {
         let needsLogin = values.isGiven("rocketmq-login") ? try values.boolean("rocketmq-login") : checksClients
         settings.autoCreateTopics = try values.boolean("auto-create-topics")
         settings.allowsRemoteGuests = try values.boolean("rocketmq-remote-guests")
-        if needsLogin, settings.allowsRemoteGuests {
+        if needsLogin, settings.allowsRemoteGuests, !named.contains(where: { $0.needsLogin == false }) {
             throw ConfigurationError(
                 "rocketmq-remote-guests is true, but RocketMQ clients must log in; remove it, or set rocketmq-login "
                     + "to false")
@@ -69,6 +70,13 @@ struct RocketMQConfiguration: ProtocolConfiguration {
                 setting: setting, listener: kind.listener(needsLogin: needsLogin), address: address,
                 sharesConnectionLimit: kind == .plain, advertised: isDefault ? nil : advertised, isOptional: isDefault,
                 optionalTLSFiles: files))
+        }
+        for one in named {
+            let kind: RocketMQListener = one.usesTLS ? .tls : .plain
+            var port = one.port(like: kind.listener(needsLogin: one.needsLogin ?? needsLogin))
+            port.optionalTLSFiles = files
+            listeners.append(port)
+            addresses.append(port.advertised ?? port.address)
         }
     }
 
@@ -115,7 +123,7 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             if ipv4 == nil {
                 logger.warning(
                     "the address for RocketMQ clients has no IPv4 address; C++ and Python consumers may fail to return "
-                        + "messages, so set \(port.listener.name)-advertise to one", ["address": address])
+                        + "messages, so advertise one", ["listener": port.listener.name, "address": address])
             }
             settings.ownAddresses[port.listener.name] = .init(address.endpoint, ipv4: ipv4 ?? "")
         }

@@ -451,7 +451,7 @@ def test_bad_requests_are_refused_with_a_reason(api, topic):
 
 def test_content_needs_a_token_unless_the_caller_could_read_it_as_a_client(cluster, topic):
     name, api = topic(), Api(cluster.leader())
-    assert api("/access") == {"token": "none", "messages": True}
+    assert api("/access") == {"token": "none", "messages": True, "listeners": cluster.leader().status()["listeners"]}
     api("/messages", topic=name)
     assert api.exchange("GET", f"/api/v1/messages?topic={name}", **{"X-Forwarded-For": "192.0.2.1"})[0] == 401
 

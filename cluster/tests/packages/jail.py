@@ -18,6 +18,7 @@ import threading
 import time
 from pathlib import Path
 
+import wire
 from remoting import Connection
 
 PLAN = json.load(sys.stdin)
@@ -81,9 +82,8 @@ class Container:
         for setting in SETTINGS:
             port = self.environment[f"HOLDFAST_{setting}"].rpartition(":")[2]
             self.environment[f"HOLDFAST_{setting}"] = f"{address(name)}:{port}"
-        # Clients run in the same namespaces and reach the nodes by name.
-        self.environment["HOLDFAST_KAFKA_ADVERTISE"] = f"{name}:9092"
-        self.environment["HOLDFAST_ROCKETMQ_ADVERTISE"] = f"{name}:9876"
+        if listeners := self.environment.get("HOLDFAST_LISTENERS"):
+            self.environment["HOLDFAST_LISTENERS"] = listeners.replace("0.0.0.0", address(name))
         self.health = [word.replace("127.0.0.1", address(name)) for word in PLAN["health"]]
 
     def start(self, words, **options):
@@ -136,9 +136,22 @@ def first_start(containers):
         subprocess.run(["umount", container.root / "first"], check=True)
 
 
+def run_dev():
+    """`docker run IMAGE dev`, with a client that does not come from loopback."""
+    subprocess.run(["ip", "address", "add", "192.0.2.1/32", "dev", "lo"], check=True)
+    container = Container("node9", {"environment": {}})
+    container.process = container.start([*PLAN["entrypoint"], "dev"], env=PLAN["environment"], stderr=None)
+    check("is ready" in container.process.stdout.readline() and container.is_healthy(), "dev")
+    with Connection(9876, "192.0.2.1") as rocketmq:
+        rocketmq.send("jail", b"hello").ok()
+    code, output, errors = container.run([*PLAN["entrypoint"], "consume", "jail"])
+    check((code, output, container.stop()) == (0, "hello\n", 0), "dev", code, output, errors)
+
+
 def main():
     bring_up_loopback()
     serve_names()
+    run_dev()
     containers = [Container(name, plan) for name, plan in PLAN["nodes"].items()]
     first_start(containers)
     for container in containers:
@@ -163,6 +176,9 @@ def main():
     with Connection(9876, address("node2")) as rocketmq:
         brokers, first = rocketmq.brokers("jail"), rocketmq.pull("jail").messages()[0]
     check(brokers["holdfast-0"] == "node2:9876" and first.body == b"record 0", "a RocketMQ client", brokers, first)
+    with wire.Connection(19092, address("node2")) as kafka, Connection(19876, address("node2")) as rocketmq:
+        told = kafka.metadata()["addresses"][1], rocketmq.brokers("jail")["holdfast-0"]
+    check(told == ("127.0.0.1:9092", "127.0.0.1:9877"), "clients outside the network", told)
     codes = [container.stop() for container in containers]
     check(codes == [0, 0, 0], "exit codes at SIGTERM", codes)
     owners = {path.lstat().st_uid for container in containers for path in (container.root / "data").rglob("*")}

@@ -86,10 +86,13 @@ def test_compose_and_image_agree():
         assert f"--peers={node['environment']['HOLDFAST_PEERS']}" in form["command"]
         assert {"read_only": True, "cap_drop": ["ALL"]}.items() <= node.items()
         published = [port.rpartition(":")[2] for port in node["ports"]]
-        assert set(published) <= set(stated["EXPOSE"].split())
+        outside = {protocol.upper(): rest for protocol, *rest in re.findall(
+            r"(\w+):outside=0.0.0.0:(\d+) advertise=([\d.:]+)", node["environment"]["HOLDFAST_LISTENERS"])}
+        assert set(published) <= {*stated["EXPOSE"].split(), *(port for port, _ in outside.values())}
         for protocol in ("KAFKA", "ROCKETMQ"):
             port = stated["ENV"][f"HOLDFAST_{protocol}_LISTEN"].removeprefix("0.0.0.0:")
-            assert f"{node['environment'][f'HOLDFAST_{protocol}_ADVERTISE']}:{port}" in node["ports"]
+            assert node["environment"][f"HOLDFAST_{protocol}_ADVERTISE"] == f"{name}:{port}"
+            assert ":".join(reversed(outside[protocol])) in node["ports"]
     assert set(compose()["volumes"]) == {"data1", "data2", "data3"}
     assert compose()["x-cluster-id"] != compose()["x-cluster-id"], "the file has no constant cluster id"
 

@@ -1,4 +1,4 @@
-"""Sections of cluster/bench that measure what state costs: groups and partitions.
+"""Sections of cluster/bench that measure what state costs: groups and partitions, and a start without any state.
 
 Memory is the resident memory of the largest node. A restart is measured after `kill -9` of all nodes, from their start
 until all are ready.
@@ -7,11 +7,15 @@ until all are ready.
 import json
 import os
 import struct
+import subprocess
 import time
 
-from nodes import ClusterError
+import remoting
+from nodes import ClusterError, default_root
+from ports import free_ports
+from processes import session
 from wire import (NO_ERROR, PRODUCE, Connection, WireError, batch, commit, committed, create_topic, create_topics,
-                  leader_port, string)
+                  leader_port, produce_to_leader, string)
 
 # Partitions of each topic in the section partitions.
 PARTITIONS = 100
@@ -140,3 +144,28 @@ class Costs:
                     self.row(f"{which['partitions']:,} partitions, {kind} in {which['took_s']:.2f} s",
                              f"{which['resident_mb']:.0f} MB, idle {which['idle_percent']:.1f} % of a core, all ready "
                              f"in {which['restart_s']:.2f} s")
+
+    def section_dev(self):
+        for _ in range(self.arguments.runs):
+            ports = free_ports(self.arguments.port_offset)
+            port = {kind: ports.of(kind, 1) for kind in ("kafka", "amqp", "rocketmq", "admin")}
+            command = [self.binary, "dev", *(f"--{kind}-listen=127.0.0.1:{number}" for kind, number in port.items())]
+            began = time.monotonic()
+            with session(command, stdout=subprocess.PIPE, env={"TMPDIR": default_root()}) as node:
+                if b"is ready" not in node.stdout.readline():
+                    raise ClusterError("holdfast dev did not start")
+                ready = time.monotonic() - began
+                create_topic([port["kafka"]], "first", 1)
+                if produce_to_leader([port["kafka"]], "first", 0, batch([b"hello"]))[0] != NO_ERROR:
+                    raise ClusterError("holdfast dev refused a Kafka record")
+                self.run("queues", "declare", port["amqp"], "second", 1, 10_000)
+                self.run("queues", "publish", port["amqp"], "second-1", 1, 10_000, 100, 1)
+                with remoting.Connection(port["rocketmq"]) as connection:
+                    connection.send("third", b"hello").ok()
+                self.raw.setdefault("dev", []).append({"ready_s": ready, "stored_s": time.monotonic() - began})
+
+    def row_dev(self):
+        seen = self.median("dev", "stored_s")
+        self.row("from the start to a message of each protocol", f"{seen['stored_s']:.2f} s", "≤ 1 s",
+                 seen["stored_s"] <= 1)
+        self.row("    until it prints its addresses", f"{seen['ready_s']:.2f} s")

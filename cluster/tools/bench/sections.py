@@ -102,6 +102,7 @@ SECTIONS = {
     "dedup": Section(
         "rates with and without deduplication by message id, in all three protocols; memory of a million ids",
         lambda arguments: stored(one_run(arguments, 0.35))),
+    "dev": Section("from the start of `holdfast dev` to a message of each protocol", lambda _: stored(nodes=1)),
     "fan-out": Section(
         "AMQP messages of 10 KB to 1, 10 and 100 queues: rate, and bytes written",
         lambda arguments: stored(one_run(arguments, 2 if arguments.beside else 0.45)),

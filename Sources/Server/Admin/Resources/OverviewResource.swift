@@ -35,7 +35,7 @@ final class OverviewResource: AdminHandler {
     func onRoleChange() { roleSince = context.loop.wallMilliseconds }
 
     func access(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        respond(parameters.access.response)
+        respond((parameters.access + ["listeners": context.listeners.documents]).response)
     }
 
     /// Responds with the index of the last applied entry and two hashes: one of the log up to that entry, and one of

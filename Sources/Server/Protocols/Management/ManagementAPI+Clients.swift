@@ -80,8 +80,8 @@ extension ManagementAPI {
     // MARK: On the node of the connection
 
     private func port(of connection: AMQPConnectionView) -> UInt16 {
-        let name = connection.link.client.listener.usesTLS ? "amqp/ssl" : "amqp"
-        return listeners.first { $0.name == name }?.address.port ?? 0
+        let name = connection.link.client.listener.name
+        return context.configuration.access.listeners.first { $0.listener.name == name }?.address.port ?? 0
     }
 
     private var ownHost: String { context.configuration.peers[localID]?.host ?? "" }

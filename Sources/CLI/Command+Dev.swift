@@ -1,0 +1,123 @@
+import Glibc
+import HoldfastCLICore
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastServer
+import HoldfastSystemIO
+
+extension Command {
+    private static let devFlags = [
+        Flag("host", "NAME", "also serve other machines or containers, which know this one as NAME"),
+        Flag("data", "DIR", "keep the messages in this directory (default: a temporary one, deleted at the end)"),
+        Flag("kafka-listen", "HOST:PORT", "address for Kafka clients", default: "127.0.0.1:9092"),
+        Flag("amqp-listen", "HOST:PORT|off", "address for RabbitMQ clients", default: "127.0.0.1:5672"),
+        Flag("rocketmq-listen", "HOST:PORT|off", "address for RocketMQ clients", default: "127.0.0.1:9876"),
+        Flag("admin-listen", "HOST:PORT", "address for the web page", default: "127.0.0.1:8081"),
+        Flag("config", "FILE", "file with further settings of 'holdfast serve'"),
+    ]
+
+    static let dev = Command(
+        "dev", "run a single node for development and tests, without any preparation",
+        flags: devFlags,
+        details: """
+            The node serves all protocols and the web page until it receives SIGTERM or SIGINT (Ctrl-C). It prints its
+            addresses when it is ready. It has only one copy of each message, and asks for no login.
+
+            The settings of 'holdfast serve' work as environment variables, such as HOLDFAST_DEFAULT_PARTITIONS=3.
+            """
+    ) { arguments throws(CommandError) in
+        let parent = Environment.variables["TMPDIR"].flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
+        let temporary = "\(parent)/holdfast-dev-\(String(SystemEntropy().next(), radix: 36))"
+        let words = (Setting.all.map(\.name) + ["config"]).compactMap { name in
+            arguments.given(name).map { "--\(name)=\($0)" }
+        }
+        let host = arguments.given("host")
+        if let host, Address("\(host):1")?.isReachable != true || host.contains(":") {
+            throw .usage("--host '\(host)' is not a host name or an IPv4 address that clients can connect to")
+        }
+        let configuration: Configuration
+        do throws(ConfigurationError) {
+            let values = try SettingValues(arguments: words, environment: nodeEnvironment, readFile: readConfiguration)
+            configuration = try .dev(values, data: temporary, host: host)
+        } catch {
+            throw .usage(error.description)
+        }
+        do {
+            return try DevNode(configuration: configuration, isTemporary: configuration.data == temporary).run()
+        } catch {
+            guard case ServerError.system = error else { throw error as? CommandError ?? .failed("\(error)") }
+            throw .failed("\(error)\n'holdfast help dev' lists the flags that choose other ports.")
+        }
+    }
+}
+
+/// The node of `holdfast dev`, with its data directory.
+private struct DevNode {
+    /// File that marks a directory of `holdfast dev`. The data of a real node must not be served without its logins.
+    private static let marker = "dev"
+
+    let configuration: Configuration
+    let isTemporary: Bool
+
+    func run() throws -> Int32 {
+        if isTemporary, mkdir(configuration.data, 0o700) != 0 {
+            throw SystemError("creating \(configuration.data)", errno: errno)
+        }
+        defer { if isTemporary { deleteDirectory() } }
+        let key = try prepareDirectory()
+        let server = try HoldfastServer(configuration)
+        try server.loadDefinitions(Command.readDefinitions)
+        server.onReady = {
+            do throws(CommandError) { try Output.printAll(greeting(key)) } catch { Console.error(error.reason) }
+        }
+        return server.run()
+    }
+
+    /// Formats the directory if it is new. Returns the cluster key.
+    private func prepareDirectory() throws -> ClusterKey? {
+        let disk = try SystemDisk(root: configuration.data)
+        let files = try disk.list("").filter { $0.name != "lost+found" }
+        if files.isEmpty {
+            try disk.replace(Self.marker, with: [], directory: "")
+        } else if !files.contains(where: { $0.name == Self.marker && !$0.isDirectory }) {
+            throw CommandError.failed("\(disk.root) has files that 'holdfast dev' did not make; use an empty directory")
+        }
+        if !files.contains(where: { NodeIdentity.fileNames.contains($0.name) }) {
+            let (entropy, node) = (SystemEntropy(), configuration.node)
+            let cluster = ClusterID(high: entropy.next(), low: entropy.next())
+            let identity = NodeIdentity(cluster: cluster, node: node, membership: Membership(voters: [node.rawValue]))
+            try ClusterKey.random().write(to: disk)
+            // A small first log file keeps the start short.
+            let settings = LogStoreSettings(segmentBytes: 4 << 20)
+            try Node.format(disk, identity: identity, settings: settings, entropy: entropy)
+        }
+        return try ClusterKey.read(inDirectory: disk.root)
+    }
+
+    private func greeting(_ key: ClusterKey?) -> String {
+        var rows = configuration.publicAddresses
+        if let key, !configuration.checksClients { rows.append(("admin token", AdminToken(.admin, key: key).text)) }
+        rows.append(("data", configuration.data + (isTemporary ? " (deleted at the end; --data DIR keeps it)" : "")))
+        let width = (rows.map(\.name.count).max() ?? 0) + 2
+        return "Holdfast \(Version.text) is ready. Ctrl-C stops it.\n"
+            + rows.map { "  \($0)\(String(repeating: " ", count: width - $0.count))\($1)\n" }.joined()
+            + "This single node has only one copy of each message. Use it for development and tests.\n"
+    }
+
+    private func deleteDirectory() {
+        func delete(_ path: String, on disk: SystemDisk) throws(DiskError) {
+            for entry in try disk.list(path) {
+                let inner = "\(path)/\(entry.name)"
+                try entry.isDirectory ? delete(inner, on: disk) : disk.remove(inner)
+            }
+            try disk.remove(path)
+        }
+        do throws(DiskError) {
+            try delete("", on: try SystemDisk(root: configuration.data, creating: false, exclusive: false))
+        } catch {
+            Console.error("warning: \(configuration.data) was not deleted: \(error)")
+        }
+    }
+}

@@ -1,0 +1,101 @@
+"""`holdfast dev`, and what nodes and spools tell systemd."""
+
+import os
+import signal
+import socket
+import subprocess
+from contextlib import contextmanager
+from urllib.request import urlopen
+
+import pytest
+
+import remoting
+from amqp_client import Client
+from commands import run
+from nodes import require_binary
+from port_blocks import next_offset
+from ports import free_ports
+from processes import session
+from wire import NO_ERROR, Connection, batch
+
+
+@pytest.fixture
+def port():
+    ports = free_ports(next_offset())
+    return {kind: ports.of(kind, 1) for kind in ("kafka", "amqp", "rocketmq", "admin")}
+
+
+def flags(port, host="127.0.0.1"):
+    return [f"--{kind}-listen={host}:{number}" for kind, number in port.items()]
+
+
+@contextmanager
+def dev(scratch, *words, stop=signal.SIGINT):
+    """Runs `holdfast dev`, and yields what it prints when it is ready."""
+    with session([require_binary(), "dev", *words], stdout=subprocess.PIPE, text=True, env={"TMPDIR": scratch}) as node:
+        greeting = ""
+        while "only one copy" not in greeting:
+            greeting += next(node.stdout)
+        yield greeting
+        node.send_signal(stop)
+        assert node.wait(30) == 0
+
+
+def test_dev_serves_all_protocols_and_leaves_nothing(scratch, port):
+    with dev(scratch, *flags(port, "0.0.0.0"), stop=signal.SIGHUP) as greeting:
+        assert all(f"127.0.0.1:{number}" in greeting for number in port.values())
+        with Connection(port["kafka"]) as kafka, remoting.Connection(port["rocketmq"]) as rocketmq:
+            assert rocketmq.send("orders", b"one").ok().number("queueOffset") == 0
+            assert kafka.produce("orders", 0, batch([b"two"])) == (NO_ERROR, 1)
+        with Client(port["amqp"]) as amqp:
+            amqp.channel.queue_declare("jobs")
+            amqp.channel.basic_publish("", "jobs", b"three", mandatory=True)
+        with urlopen(f"http://127.0.0.1:{port['admin']}/", timeout=30) as page:
+            assert b"Holdfast" in page.read()
+        code, _, errors = run("dev", *flags(port), TMPDIR=str(scratch))
+        assert code == 1 and "other ports" in errors
+        assert len(list(scratch.iterdir())) == 1
+    assert not list(scratch.iterdir())
+
+
+def test_dev_keeps_a_named_directory_and_refuses_a_foreign_one(scratch, port):
+    for offset in (0, 1):
+        with dev(scratch, *flags(port, "0.0.0.0"), f"--data={scratch}/kept", "--host=localhost"):
+            with Connection(port["kafka"]) as kafka, remoting.Connection(port["rocketmq"]) as rocketmq:
+                assert rocketmq.send("orders", b"one").ok().number("queueOffset") == offset
+                assert rocketmq.brokers("orders") == {"holdfast-0": f"localhost:{port['rocketmq']}"}
+                assert kafka.metadata()["addresses"] == {1: f"localhost:{port['kafka']}"}
+    (scratch / "kept" / "dev").unlink()
+    code, _, errors = run("dev", *flags(port), f"--data={scratch}/kept")
+    assert code == 1 and "did not make" in errors
+
+
+@pytest.fixture
+def systemd():
+    """The variable NOTIFY_SOCKET, and a function that waits for the next message with a given line."""
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(f"\0holdfast-test-{os.getpid()}")
+        manager.settimeout(60)
+        yield ({"NOTIFY_SOCKET": f"@holdfast-test-{os.getpid()}"},
+               lambda line: next(text for text in iter(lambda: manager.recv(999).decode(), "") if line in text.split()))
+
+
+@pytest.mark.slow
+def test_a_node_tells_systemd_whether_it_is_ready(new_cluster, systemd):
+    (variables, wait_for), cluster = systemd, new_cluster()
+    cluster.kill_all()
+    with session(cluster.node(1).serve_command(), env=variables) as node:
+        assert "not ready: waiting for a leader" in wait_for("READY=1")
+        cluster.node(2).start()
+        assert "STATUS=ready" in wait_for("READY=1")
+        node.terminate()
+        wait_for("STOPPING=1")
+
+
+def test_a_spool_is_ready_without_its_cluster(scratch, port, systemd):
+    variables, wait_for = systemd
+    with session([require_binary(), "spool", f"--data={scratch}", "--to=127.0.0.1:1",
+                  f"--listen=127.0.0.1:{port['kafka']}", f"--admin-listen=127.0.0.1:{port['admin']}"], env=variables):
+        assert "STATUS=ready" in wait_for("READY=1")
+        with Connection(port["kafka"]) as kafka:
+            assert kafka.metadata()["controller"] == 1
