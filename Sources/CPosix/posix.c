@@ -1,3 +1,4 @@
+#define _GNU_SOURCE
 #include "holdfast_posix.h"
 
 #include <fcntl.h>
@@ -112,6 +113,14 @@ int holdfast_posix_start_thread(void *(*body)(void *), void *argument) {
     int error = pthread_create(&thread, NULL, body, argument);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return error ? -error : -pthread_detach(thread);
+}
+
+void holdfast_posix_name_thread(const char *name) {
+#ifdef __APPLE__
+    pthread_setname_np(name);
+#else
+    pthread_setname_np(pthread_self(), name);
+#endif
 }
 
 struct holdfast_posix_mutex {

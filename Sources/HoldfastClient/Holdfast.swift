@@ -7,8 +7,12 @@ public final class Holdfast: Sendable {
     public let admin: Admin
 
     /// Checks the settings and reads the files that they name. Throws `invalidArgument` if one is unusable.
-    public init(_ settings: ClientSettings) throws(HoldfastError) {
-        runtime = try ClientRuntime(settings)
+    public convenience init(_ settings: ClientSettings) throws(HoldfastError) {
+        self.init(try ClientRuntime(settings, network: SocketNetwork(tls: settings.tls)))
+    }
+
+    init(_ runtime: ClientRuntime) {
+        self.runtime = runtime
         admin = Admin(runtime)
     }
 

@@ -15,6 +15,29 @@ enum ImportRule {
         }
     }
 
+    /// Headers that both Linux and macOS have, and those of the client's C modules and libraries.
+    private static let portableHeaders = Set("""
+        arm_acle checksum errno fcntl holdfast_posix immintrin lz4 lz4frame netdb netinet/in netinet/tcp poll pthread \
+        signal snappy-c stdbool stddef stdint stdlib string sys/random sys/socket sys/stat time unistd zlib zstd
+        """.split(separator: " ").map { "\($0).h" })
+
+    private static func modules(usedBy module: String) -> Set<String> {
+        Layers.own[module, default: []].reduce([module]) { $0.union(modules(usedBy: $1)) }
+    }
+
+    private static let clientModules = modules(usedBy: "HoldfastClient")
+
+    /// The client and all modules below it use nothing that only Linux has.
+    static func checkPortable(_ file: SourceFile) -> [Violation] {
+        guard let module = file.module, clientModules.contains(module) else { return [] }
+        var found = imports(in: file).map(\.text).filter { !$0.hasPrefix("Holdfast") && $0 != "Synchronization" }
+        for line in file.lines where line.hasPrefix("#include ") {
+            let header = String(line.dropFirst("#include <".count).dropLast())
+            if !portableHeaders.contains(header), !header.hasPrefix("openssl/") { found.append(header) }
+        }
+        return found.map { file.violation(0, "portable", "the client depends on \($0), which macOS may lack") }
+    }
+
     /// The imported modules' names.
     static func imports(in file: SourceFile) -> [Token] {
         let tokens = file.tokens

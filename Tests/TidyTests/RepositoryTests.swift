@@ -6,6 +6,7 @@ import Testing
 
     @Test func modulesImportOnlyWhatIsBelowThem() {
         expectNone(repository.files.flatMap(ImportRule.check))
+        expectNone(repository.files.flatMap(ImportRule.checkPortable))
     }
 
     @Test func pureModulesAreDeterministic() {

@@ -36,6 +36,11 @@ import Testing
         #expect(ImportRule.check(file(text, path)).isEmpty)
     }
 
+    @Test(arguments: [("Sources/CChecksum/a.c", "#include <sys/epoll.h>"), ("Sources/Bytes/A.swift", "import Glibc")])
+    func linuxIsRejectedBelowTheClient(path: String, text: String) {
+        #expect(ImportRule.checkPortable(file(text, path)).count == 1)
+    }
+
     @Test(arguments: [
         "let now = ContinuousClock.now", "let x = UInt64.random(in: 0..<9)", "list.shuffle()", "var hasher = Hasher()",
         "func f() async {}", "print(1)", "let share: Double = 0", "let t = time(nil)", "let m = Mutex(1)",

@@ -41,6 +41,8 @@ uint64_t holdfast_posix_random(void);
 
 /// Starts a detached thread that receives no asynchronous signals.
 int holdfast_posix_start_thread(void *(*body)(void *), void *argument);
+/// Names the calling thread, for debuggers and profilers.
+void holdfast_posix_name_thread(const char *name);
 
 struct holdfast_posix_mutex;
 struct holdfast_posix_mutex *holdfast_posix_new_mutex(void);

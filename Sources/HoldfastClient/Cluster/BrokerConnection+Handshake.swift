@@ -23,14 +23,17 @@ extension BrokerConnection {
 
     /// An address can pass to another cluster. Producer ids and offsets would have another meaning there.
     private func checkCluster(_ done: @escaping Completion<Void>) {
+        let cutOff = "; it may have no connection to a leader"
         hint = engine.settings.login == nil && engine.counters.connectionsOpened == 0
-            ? " at the first request; it may want a login" : "; it may have no connection to a leader"
+            ? " at the first request; it may want a login" : cutOff
         send(MetadataRequest(topics: []), MetadataResponse.self) { [self] result in
             result.then(done) { response in
                 if let known = engine.clusterID, let found = response.clusterId, known != found {
                     throw HoldfastError.unreachable("\(address) belongs to the cluster \(found), not to \(known)")
                 }
                 engine.clusterID = engine.clusterID ?? response.clusterId
+                greeting = response
+                hint = response.controllerId < 0 ? "; \(HoldfastError.noLeader)" : cutOff
                 done(.success(()))
             }
         }

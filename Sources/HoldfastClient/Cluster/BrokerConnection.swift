@@ -28,8 +28,10 @@ package final class BrokerConnection: StreamHandler {
     /// Time since which the oldest request waits for bytes.
     private var waitingSince = Instant.zero
     private var throttledUntil = Instant.zero
-    /// Likely reason if the broker closes the connection in the present step of the handshake.
+    /// Likely reason if the broker closes the connection in the handshake, or at a metadata request.
     var hint = ""
+    /// Metadata from the handshake, while it is fresh. A node without a leader would not answer a second request.
+    var greeting: MetadataResponse?
     /// Whether the handshake is complete and the connection has not failed.
     package private(set) var isReady = false
     package private(set) var failure: HoldfastError?
@@ -61,6 +63,7 @@ package final class BrokerConnection: StreamHandler {
         isReady = true
         engine.emit(.connected, "connected to \(address)", ["broker": address.description])
         notifyWaiters()
+        greeting = nil
     }
 
     /// Calls `completion` when the handshake has ended; at once if it has already.
@@ -86,6 +89,10 @@ package final class BrokerConnection: StreamHandler {
         _ request: Request, _ type: Response.Type, extraWait: Duration = .zero, size: Int = 0,
         _ completion: @escaping Completion<Response>
     ) {
+        if let greeting, (request as? MetadataRequest)?.topics == [], let response = greeting as? Response {
+            engine.after(.zero) { completion(.success(response)) }
+            return
+        }
         guard let version = write(request, size, completion) else { return }
         let key = Request.apiKey
         pending.append(Pending(key: key, correlationId: nextCorrelationId, extraWait: extraWait) { [self] result in
@@ -186,7 +193,11 @@ package final class BrokerConnection: StreamHandler {
 
     package func onFailure(_ cause: HoldfastError) {
         guard failure == nil else { return }
-        let error = !isReady && cause.code == .connectionLost ? .unreachable(cause.description + hint) : cause
+        var error = cause
+        if cause.code == .connectionLost {
+            if !isReady { error.code = .unreachable }
+            if !isReady || pending.first?.key == .metadata { error.description += hint }
+        }
         if isReady { engine.emit(.disconnected, error.description, ["broker": address.description]) }
         (failure, isReady) = (error.with(mayBeStored: false), false)
         timer?.cancel()

@@ -3,6 +3,7 @@ import HoldfastBytes
 /// Connections, time and random numbers for the state machines. `SocketNetwork` is the real one. No method blocks, and
 /// none calls a handler or a completion before it returns.
 package protocol ClientNetwork: AnyObject {
+    /// Monotonic time. Any thread may read it.
     var now: Instant { get }
     /// Milliseconds since 1970.
     var wallMilliseconds: Int64 { get }

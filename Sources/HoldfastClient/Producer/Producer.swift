@@ -30,7 +30,7 @@ extension RecordSender {
 /// Sends records in batches. Many tasks may share a producer. A released producer still delivers its records.
 public final class Producer: RecordSender {
     private let runtime: ClientRuntime
-    private let buffer: SendBuffer
+    let buffer: SendBuffer
 
     init(_ runtime: ClientRuntime, _ settings: ProducerSettings) {
         self.runtime = runtime

@@ -72,7 +72,7 @@ final class SendBuffer: @unchecked Sendable {
     nonisolated(nonsending) private func waitForSpace(_ entry: Entry) async throws(HoldfastError) {
         let result = await calls.suspend { (call: Call<Void>) in
             let refusal = state.withLock { state in
-                if state.refusal == nil { state.waiting.append((entry, call, SocketNetwork.now)) }
+                if state.refusal == nil { state.waiting.append((entry, call, machine.engine.now)) }
                 return state.refusal
             }
             if let refusal { call.finish(.failure(refusal)) } else { jobs.post(takeRecords) }
@@ -135,7 +135,8 @@ final class SendBuffer: @unchecked Sendable {
         takeRecords()
     }
 
-    var hasWaitingCallers: Bool { state.withLock { !$0.waiting.isEmpty } }
+    /// Number of callers that wait for space.
+    var waitingCount: Int { state.withLock { $0.waiting.count } }
 
     func flush(_ call: Call<Void>) {
         takeRecords()

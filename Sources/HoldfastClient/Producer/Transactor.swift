@@ -91,7 +91,7 @@ final class TransactionService: ClientService, @unchecked Sendable {
     }
 
     func end(commits: Bool, _ completion: @escaping Completion<Void>) {
-        if current?.hasWaitingCallers == true {
+        if let current, current.waitingCount > 0 {
             machine.fail(HoldfastError(.invalidArgument, "the transaction has ended while a task was sending"))
         }
         current?.refuse(TransactionMachine.ended)

@@ -1,5 +1,12 @@
 import HoldfastBytes
 
+/// A network that the client's thread can run.
+protocol ClientDriver: ClientNetwork, Sendable {
+    var jobs: JobQueue { get }
+    func run(_ engine: ClientEngine, until isDone: () -> Bool)
+    func close()
+}
+
 /// Connects tasks with the client's thread. The public types keep it, and the client shuts down with the last of them.
 package final class ClientRuntime: Sendable {
     package let engine: ClientEngine
@@ -7,16 +14,15 @@ package final class ClientRuntime: Sendable {
     let jobs: JobQueue
     /// Calls that wait for the end of the thread.
     private let endCalls: CallTable
-    private let state = Locked((deadline: Instant?.none, lastStatistics: Statistics()))
+    private let state = Locked((isShuttingDown: false, isOverdue: false, lastStatistics: Statistics()))
 
-    init(_ settings: ClientSettings) throws(HoldfastError) {
-        let network = try SocketNetwork(tls: settings.tls)
+    init(_ settings: ClientSettings, network: any ClientDriver) throws(HoldfastError) {
         engine = try ClientEngine(settings, network: network)
         (jobs, calls, endCalls) = (network.jobs, CallTable(network.jobs), CallTable(network.jobs))
         let result = startThread { [engine, calls, endCalls, state] in
             network.run(engine) {
-                guard engine.isShuttingDown, let deadline = state.withLock({ $0.deadline }) else { return false }
-                return engine.now >= deadline || engine.services.isEmpty && calls.count == 0
+                guard engine.isShuttingDown else { return false }
+                return state.withLock { $0.isOverdue } || engine.services.isEmpty && calls.count == 0
             }
             network.jobs.run(closing: true)
             engine.stop()
@@ -33,7 +39,7 @@ package final class ClientRuntime: Sendable {
     deinit { beginShutdown(within: engine.settings.operationTimeout) }
 
     /// Whether a shutdown has begun. Any thread may ask.
-    var isShuttingDown: Bool { state.withLock { $0.deadline != nil } }
+    var isShuttingDown: Bool { state.withLock { $0.isShuttingDown } }
 
     /// Runs `job` on the client's thread, unless that has ended. Jobs and calls keep their order.
     package func post(_ job: @escaping @Sendable () -> Void) { jobs.post(job) }
@@ -57,12 +63,10 @@ package final class ClientRuntime: Sendable {
     }
 
     func beginShutdown(within limit: Swift.Duration) {
-        let deadline = SocketNetwork.now + Duration(limit)
-        state.withLock { $0.deadline = min($0.deadline ?? deadline, deadline) }
-        jobs.post { [engine] in
+        state.withLock { $0.isShuttingDown = true }
+        jobs.post { [engine, state] in
             engine.beginShutdown()
-            // The timer only wakes the thread.
-            engine.after(deadline - engine.now) {}
+            engine.after(Duration(limit)) { state.withLock { $0.isOverdue = true } }
         }
     }
 

@@ -77,6 +77,7 @@ func startThread(_ body: @escaping Job) -> Int32 {
     let box = Unmanaged.passRetained(Locked(body))
     let result = holdfast_posix_start_thread(
         { pointer in
+            holdfast_posix_name_thread("holdfast-client")
             if let pointer { Unmanaged<Locked<Job>>.fromOpaque(pointer).takeRetainedValue().withLock { $0 }() }
             return nil
         }, box.toOpaque())

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastCPosix
 
 /// TCP connections with optional TLS, driven by poll(2). It belongs to the thread that calls `run`.
-package final class SocketNetwork: ClientNetwork, @unchecked Sendable {
+package final class SocketNetwork: ClientDriver, @unchecked Sendable {
     private typealias Addresses = Result<[holdfast_posix_address], HoldfastError>
 
     let jobs: JobQueue

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastRecords
 
-@testable import HoldfastBlockingClient
+@testable import HoldfastClient
 
 /// Three brokers that share their topics and play back scripted faults. Requests and answers use the real codec.
 final class FakeCluster {
@@ -56,6 +56,7 @@ final class FakeCluster {
     /// Broker id; -1 while there is no leader.
     var leader: Int32 = 1
     var epoch: Int32 = 1
+    var id = "fake"
     /// Brokers that metadata leaves out, like Holdfast nodes that lack the port by which the client came.
     var unlisted: Set<Int32> = []
     /// Largest batch that is accepted, in bytes.
@@ -83,7 +84,7 @@ final class FakeCluster {
 
     static let nodes: [Int32] = [1, 2, 3]
     static func address(_ node: Int32) -> BrokerAddress { BrokerAddress(host: "node\(node)", port: 9092) }
-    static var bootstrap: [BrokerAddress] { nodes.map { address($0) } }
+    static var bootstrap: [String] { nodes.map { address($0).description } }
 
     init(topic: String? = "t", partitions: Int = 1) {
         if let topic { topics[topic] = [Partition](repeating: Partition(), count: partitions) }
@@ -145,7 +146,7 @@ final class FakeCluster {
         var writer = ByteWriter()
         body.encodeFrame(
             into: &writer, version: request.header.apiVersion, correlationId: request.header.correlationId)
-        return .frame(writer.finish().dropFirst(4))
+        return .frame(writer.finish())
     }
 
     private func metadata(_ request: MetadataRequest) -> MetadataResponse {
@@ -155,7 +156,7 @@ final class FakeCluster {
             brokers: Self.nodes.filter { !unlisted.contains($0) }.map {
                 .init(nodeId: $0, host: "node\($0)", port: 9092)
             },
-            clusterId: "fake", controllerId: leader,
+            clusterId: id, controllerId: leader,
             topics: names.map { name in
                 guard let partitions = topics[name] else {
                     return .init(errorCode: .unknownTopicOrPartition, name: name, partitions: [])
@@ -171,34 +172,42 @@ final class FakeCluster {
     // MARK: Producing
 
     private func produce(_ request: ProduceRequest, _ frame: KafkaRequest, _ node: Int32) -> Reply {
-        let topic = request.topics[0].nameText
-        let part = request.partitions[0]
-        guard let records = part.records, let header = Self.header(records) else {
-            return produced(topic, .init(index: part.index, errorCode: .corruptMessage, baseOffset: -1), frame)
+        let fault = faults.isEmpty ? Fault.none : faults.removeFirst()
+        var response = ProduceResponse()
+        for topic in request.topics {
+            response.append(topic: topic.name, partitions: request.partitions[topic.partitions].map {
+                produce($0, topic.nameText, acks: request.acks, node, fault)
+            })
         }
+        switch fault {
+        case .hangUpBefore, .hangUpAfter: return .hangUp
+        case .silenceAfter: return .silence
+        default: return request.acks == 0 ? .silence : encode(response, frame)
+        }
+    }
+
+    private func produce(
+        _ part: ProduceRequest.Partition, _ topic: String, acks: Int16, _ node: Int32, _ fault: Fault
+    ) -> ProduceResponse.Partition {
+        func refusal(_ code: KafkaErrorCode, hint: Bool = false) -> ProduceResponse.Partition {
+            let known = hint ? KafkaLeader(leaderId: leader, leaderEpoch: epoch) : nil
+            return .init(index: part.index, errorCode: code, baseOffset: -1, currentLeader: known)
+        }
+        guard let records = part.records, let header = Self.header(records) else { return refusal(.corruptMessage) }
         seen.append(SeenProduce(
             node: node, partition: part.index, producer: header.producerId, sequence: header.baseSequence,
-            count: header.recordCount, acks: request.acks))
-        let fault = faults.isEmpty ? Fault.none : faults.removeFirst()
+            count: header.recordCount, acks: acks))
         switch fault {
-        case .hangUpBefore: return .hangUp
-        case .code(let code):
-            return produced(topic, .init(index: part.index, errorCode: code, baseOffset: -1), frame)
-        case .notLeader(let hint): return notLeader(topic, part.index, frame, hint: hint)
+        case .hangUpBefore: return refusal(.networkException)
+        case .code(let code): return refusal(code)
+        case .notLeader(let hint): return refusal(.notLeaderOrFollower, hint: hint)
         case .none, .hangUpAfter, .silenceAfter, .codeAfter: break
         }
-        if node != leader { return notLeader(topic, part.index, frame, hint: false) }
-        if records.count > maximumBatchBytes {
-            return produced(topic, .init(index: part.index, errorCode: .messageTooLarge, baseOffset: -1), frame)
-        }
+        if node != leader { return refusal(.notLeaderOrFollower) }
+        if records.count > maximumBatchBytes { return refusal(.messageTooLarge) }
         let result = store(records, header, topic, part.index)
-        switch fault {
-        case .hangUpAfter: return .hangUp
-        case .silenceAfter: return .silence
-        case .codeAfter(let code):
-            return produced(topic, .init(index: part.index, errorCode: code, baseOffset: -1), frame)
-        default: return request.acks == 0 ? .silence : produced(topic, result, frame)
-        }
+        if case .codeAfter(let code) = fault { return refusal(code) }
+        return result
     }
 
     private static func header(_ records: ByteSlice) -> RecordBatchHeader? {
@@ -207,19 +216,6 @@ final class FakeCluster {
         } catch {
             return nil
         }
-    }
-
-    private func notLeader(_ topic: String, _ index: Int32, _ frame: KafkaRequest, hint: Bool) -> Reply {
-        let known = hint ? KafkaLeader(leaderId: leader, leaderEpoch: epoch) : nil
-        return produced(
-            topic,
-            .init(index: index, errorCode: .notLeaderOrFollower, baseOffset: -1, currentLeader: known), frame)
-    }
-
-    private func produced(_ topic: String, _ result: ProduceResponse.Partition, _ request: KafkaRequest) -> Reply {
-        var response = ProduceResponse()
-        response.append(topic: ByteSlice(utf8: topic), partitions: [result])
-        return encode(response, request)
     }
 
     /// Checks sequence numbers by Kafka's rules, in the simplest way: it looks at all batches ever stored.
@@ -237,7 +233,7 @@ final class FakeCluster {
             if let known = own.suffix(5).first(where: { $0.header.baseSequence == header.baseSequence }) {
                 return .init(index: index, baseOffset: known.baseOffset)
             }
-            let expected = own.last.map { $0.header.baseSequence + $0.header.recordCount } ?? 0
+            let expected = own.last.map { $0.header.baseSequence + $0.header.recordCount } ?? header.baseSequence
             if header.baseSequence != expected {
                 return .init(index: index, errorCode: .outOfOrderSequenceNumber, baseOffset: -1)
             }

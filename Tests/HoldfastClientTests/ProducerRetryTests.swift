@@ -3,17 +3,17 @@ import HoldfastKafkaWire
 import HoldfastTestSupport
 import Testing
 
-@testable import HoldfastBlockingClient
+@testable import HoldfastClient
 
 struct ProducerRetryTests {
     @Test func aBatchIsSentAgainWithTheSameSequenceNumberAfterALostConnection() throws {
         for fault in [FakeCluster.Fault.hangUpBefore, .hangUpAfter] {
             let harness = try ProducerHarness()
             harness.cluster.faults = [fault]
-            try harness.send("once")
-            harness.producer.flush()
-            try harness.send("more")
-            harness.producer.flush()
+            harness.send("once")
+            harness.flush()
+            harness.send("more")
+            harness.flush()
             #expect(try harness.cluster.values() == ["once", "more"], "after \(fault)")
             #expect(harness.cluster.seen.map(\.sequence) == [0, 0, 1])
             #expect(Set(harness.cluster.seen.map(\.producer)).count == 1)
@@ -24,37 +24,39 @@ struct ProducerRetryTests {
 
     @Test func allBatchesInFlightAreSentAgainInOrder() throws {
         let harness = try ProducerHarness { $0.batchRecords = 1 }
+        harness.warmUp()
         harness.network.holdsAnswers = true
         harness.cluster.faults = [.none, .none, .hangUpAfter]
-        for number in 0..<5 { try harness.send("v\(number)") }
+        for number in 1..<5 { harness.send("v\(number)") }
         harness.network.holdsAnswers = false
-        harness.producer.flush()
+        harness.flush()
         #expect(try harness.cluster.values() == (0..<5).map { "v\($0)" })
         #expect(harness.outcomes.count == 5)
     }
 
     @Test func theLeaderNamedInARefusalIsUsedAtOnce() throws {
         let harness = try ProducerHarness()
-        try harness.send("first")
-        harness.producer.flush()
+        harness.send("first")
+        harness.flush()
         let asked = harness.cluster.requests.count { $0 == .metadata }
         harness.cluster.moveLeader(to: 3)
         harness.cluster.faults = [.notLeader(hint: true)]
-        try harness.send("second")
-        harness.producer.flush()
+        harness.send("second")
+        harness.flush()
         #expect(harness.cluster.seen.map(\.node) == [1, 1, 3])
         #expect(harness.cluster.seen.map(\.sequence) == [0, 1, 1])
-        #expect(harness.cluster.requests.count { $0 == .metadata } == asked)
+        // The new connection checks the id of the cluster.
+        #expect(harness.cluster.requests.count { $0 == .metadata } == asked + 1)
         #expect(try harness.cluster.values() == ["first", "second"])
     }
 
     @Test func theLeaderIsLookedUpIfARefusalNamesNone() throws {
         let harness = try ProducerHarness()
-        try harness.send("first")
-        harness.producer.flush()
+        harness.send("first")
+        harness.flush()
         harness.cluster.moveLeader(to: 2)
-        try harness.send("second")
-        harness.producer.flush()
+        harness.send("second")
+        harness.flush()
         #expect(harness.cluster.seen.map(\.node) == [1, 1, 2])
         #expect(try harness.cluster.values() == ["first", "second"])
     }
@@ -62,32 +64,32 @@ struct ProducerRetryTests {
     @Test func aLeaderOfAnOlderEpochIsIgnored() throws {
         let harness = try ProducerHarness()
         harness.cluster.epoch = 5
-        try harness.send("first")
-        harness.producer.flush()
+        harness.send("first")
+        harness.flush()
         harness.cluster.staleLeader = (node: 2, epoch: 4)
         harness.cluster.faults = [.code(.notEnoughReplicas)]
-        try harness.send("second")
-        harness.producer.flush()
+        harness.send("second")
+        harness.flush()
         #expect(harness.cluster.seen.map(\.node) == [1, 1, 1])
     }
 
     @Test func aDeadLeaderIsReplacedByTheNextOne() throws {
         let harness = try ProducerHarness()
-        try harness.send("first")
-        harness.producer.flush()
+        harness.send("first")
+        harness.flush()
         harness.cluster.down = [1]
         harness.cluster.moveLeader(to: 2)
-        try harness.send("second")
-        harness.producer.flush()
+        harness.send("second")
+        harness.flush()
         #expect(try harness.cluster.values() == ["first", "second"])
         #expect(harness.outcomes[1] == .stored(offset: 1))
     }
 
     @Test func aConnectionWithoutAnAnswerIsReplaced() throws {
-        let harness = try ProducerHarness { $0.client.requestTimeoutMilliseconds = 500 }
+        let harness = try ProducerHarness()
         harness.cluster.faults = [.silenceAfter]
-        try harness.send("once")
-        harness.producer.flush()
+        harness.send("once")
+        harness.flush()
         #expect(try harness.cluster.values() == ["once"])
         #expect(harness.cluster.seen.map(\.sequence) == [0, 0])
         #expect(harness.outcomes[0] == .stored(offset: 0))
@@ -95,12 +97,13 @@ struct ProducerRetryTests {
 
     @Test func batchesThatAreRefusedBecauseOfAnEarlierOneAreSentAgain() throws {
         let harness = try ProducerHarness { $0.batchRecords = 1 }
+        harness.warmUp()
         harness.network.holdsAnswers = true
         harness.cluster.faults = [.code(.notEnoughReplicas)]
-        for number in 0..<4 { try harness.send("v\(number)") }
+        for number in 1..<4 { harness.send("v\(number)") }
         #expect(harness.cluster.seen.map(\.sequence) == [0, 1, 2, 3])
         harness.network.holdsAnswers = false
-        harness.producer.flush()
+        harness.flush()
         #expect(try harness.cluster.values() == ["v0", "v1", "v2", "v3"])
         #expect(Set(harness.cluster.seen.map(\.producer)).count == 1)
         #expect((0..<4).allSatisfy { harness.outcomes[UInt64($0)] == .stored(offset: Int64($0)) })
@@ -109,24 +112,21 @@ struct ProducerRetryTests {
     @Test func aStoredBatchIsNotStoredAgainAfterATimeout() throws {
         let harness = try ProducerHarness()
         harness.cluster.faults = [.codeAfter(.requestTimedOut)]
-        try harness.send("once")
-        harness.producer.flush()
+        harness.send("once")
+        harness.flush()
         #expect(try harness.cluster.values() == ["once"])
         #expect(harness.outcomes[0] == .stored(offset: 0))
     }
 
-    @Test func anUnexplainedSequenceErrorFailsTheBatchAndGetsANewProducerId() throws {
+    @Test func anUnexplainedSequenceErrorFailsAnUncertainBatchAndGetsANewProducerId() throws {
         let harness = try ProducerHarness { $0.batchRecords = 1 }
-        harness.cluster.faults = [.code(.outOfOrderSequenceNumber)]
+        harness.cluster.faults = [.hangUpBefore, .code(.outOfOrderSequenceNumber)]
         harness.network.holdsAnswers = true
-        try harness.send("lost")
-        try harness.send("kept")
+        harness.send("lost")
+        harness.send("kept")
         harness.network.holdsAnswers = false
-        harness.producer.flush()
-        guard case .failed(.refused(45, _, _), mayBeStored: false)? = harness.outcomes[0] else {
-            Issue.record("\(String(describing: harness.outcomes[0]))")
-            return
-        }
+        harness.flush()
+        #expect(harness.outcomes[0] == .failed(.refused, kafka: 45, mayBeStored: true))
         #expect(try harness.cluster.values() == ["kept"])
         #expect(harness.cluster.seen.last?.sequence == 0)
         #expect(harness.cluster.seen.first?.producer != harness.cluster.seen.last?.producer)
@@ -134,11 +134,11 @@ struct ProducerRetryTests {
 
     @Test func aProducerThatTheBrokerHasForgottenGetsANewIdAndLosesNothing() throws {
         let harness = try ProducerHarness()
-        try harness.send("first")
-        harness.producer.flush()
+        harness.send("first")
+        harness.flush()
         harness.cluster.forgotten = [harness.cluster.producerIds]
-        try harness.send("second")
-        harness.producer.flush()
+        harness.send("second")
+        harness.flush()
         #expect(try harness.cluster.values() == ["first", "second"])
         #expect(harness.outcomes[1] == .stored(offset: 1))
         #expect(harness.cluster.seen.map(\.sequence) == [0, 1, 0])
@@ -154,17 +154,17 @@ struct ProducerRetryTests {
         }
         harness.cluster.maximumBatchBytes = 200
         harness.network.holdsAnswers = true
-        for number in 0..<300 { try harness.send("v\(number)") }
+        for number in 0..<300 { harness.send("v\(number)") }
         harness.network.holdsAnswers = false
-        harness.producer.flush()
+        harness.flush()
         #expect(try harness.cluster.values() == (0..<300).map { "v\($0)" })
         #expect((0..<300).allSatisfy { harness.outcomes[UInt64($0)] == .stored(offset: Int64($0)) })
-        #expect(harness.producer.bufferedBytes == 0)
+        #expect(harness.producer.pendingRecords == 0)
         #expect(Set(harness.cluster.seen.map(\.producer)).count == 1)
         // Later batches are small enough from the start.
         let before = harness.cluster.seen.count
-        for number in 0..<100 { try harness.send("w\(number)") }
-        harness.producer.flush()
+        for number in 0..<100 { harness.send("w\(number)") }
+        harness.flush()
         let stored = harness.cluster.topics["t"]?[0].batches.filter { $0.baseOffset >= 300 }
         #expect(harness.cluster.seen.count - before == stored?.count)
     }
@@ -173,42 +173,36 @@ struct ProducerRetryTests {
         let harness = try ProducerHarness()
         harness.cluster.maximumBatchBytes = 200
         harness.network.holdsAnswers = true
-        for number in 0..<20 { try harness.send(number == 7 ? String(repeating: "x", count: 300) : "v\(number)") }
+        for number in 0..<20 { harness.send(number == 7 ? String(repeating: "x", count: 300) : "v\(number)") }
         harness.network.holdsAnswers = false
-        harness.producer.flush()
+        harness.flush()
         #expect(try harness.cluster.values() == (0..<20).filter { $0 != 7 }.map { "v\($0)" })
-        guard case .failed(.refused(10, _, _), mayBeStored: false)? = harness.outcomes[7] else {
-            Issue.record("\(String(describing: harness.outcomes[7]))")
-            return
-        }
+        #expect(harness.outcomes[7] == .failed(.refused, kafka: 10, mayBeStored: false))
     }
 
     @Test func aFinalRefusalFailsTheRecord() throws {
         let harness = try ProducerHarness { $0.batchRecords = 1 }
         harness.cluster.faults = [.code(.messageTooLarge)]
-        try harness.send("big")
-        harness.producer.flush()
-        try harness.send("small")
-        harness.producer.flush()
-        guard case .failed(.refused(10, _, _), mayBeStored: false)? = harness.outcomes[0] else {
-            Issue.record("\(String(describing: harness.outcomes[0]))")
-            return
-        }
+        harness.send("big")
+        harness.flush()
+        harness.send("small")
+        harness.flush()
+        #expect(harness.outcomes[0] == .failed(.refused, kafka: 10, mayBeStored: false))
         #expect(try harness.cluster.values() == ["small"])
         #expect(harness.outcomes[1] == .stored(offset: 0))
     }
 
     /// 1. In partition 0 a batch is refused for good, so the producer needs a new id.
     /// 2. In partition 1 a batch is stored, but the answer is a timeout. Under a new id it would be stored twice.
-    @Test func aNewProducerIdWaitsUntilTheOutcomeOfAllBatchesIsKnown() throws {
+    @Test func aBatchWithAnUnknownOutcomeKeepsItsProducerId() throws {
         let harness = try ProducerHarness(FakeCluster(partitions: 2)) { $0.batchRecords = 1 }
         harness.network.holdsAnswers = true
         harness.cluster.faults = [.code(.messageTooLarge), .codeAfter(.requestTimedOut)]
-        try harness.send("big", partition: 0)
-        try harness.send("once", partition: 1)
-        try harness.send("next", partition: 0)
+        harness.send("big", partition: 0)
+        harness.send("once", partition: 1)
+        harness.send("next", partition: 0)
         harness.network.holdsAnswers = false
-        harness.producer.flush()
+        harness.flush()
         #expect(try harness.cluster.values("t", 0) == ["next"])
         #expect(try harness.cluster.values("t", 1) == ["once"])
         #expect(harness.outcomes[1] == .stored(offset: 0))
@@ -216,25 +210,21 @@ struct ProducerRetryTests {
 
     @Test func recordsAfterATimeoutAreDelivered() throws {
         let harness = try ProducerHarness {
-            $0.deliveryTimeoutMilliseconds = 2_000
-            $0.client.requestTimeoutMilliseconds = 300
+            $0.deliveryTimeout = .milliseconds(2_000)
         }
         harness.cluster.faults = [FakeCluster.Fault](repeating: .silenceAfter, count: 3)
         harness.cluster.down = []
-        try harness.send("unknown")
+        harness.send("unknown")
         // First the answers are lost, then no broker can be reached.
-        harness.producer.poll(timeoutMilliseconds: 200)
+        harness.advance(.milliseconds(200))
         harness.cluster.down = [1, 2, 3]
-        harness.producer.flush()
-        guard case .failed(.timedOut, mayBeStored: true)? = harness.outcomes[0] else {
-            Issue.record("\(String(describing: harness.outcomes[0]))")
-            return
-        }
+        harness.flush()
+        #expect(harness.outcomes[0] == .failed(.timedOut, kafka: 0, mayBeStored: true))
         harness.cluster.down = []
         harness.cluster.faults = []
         let before = harness.cluster.seen.last?.producer
-        try harness.send("later")
-        harness.producer.flush()
+        harness.send("later")
+        harness.flush()
         #expect(harness.outcomes[1] == .stored(offset: 1))
         #expect(try harness.cluster.values() == ["unknown", "later"])
         #expect(harness.cluster.seen.last?.producer != before)
@@ -248,26 +238,25 @@ struct ProducerRetryTests {
         let cluster = FakeCluster(partitions: 3)
         let harness = try ProducerHarness(cluster) {
             $0.batchRecords = Int.random(in: 1...4, using: &random)
-            $0.client.requestTimeoutMilliseconds = 400
-            $0.deliveryTimeoutMilliseconds = 60_000_000
+            $0.deliveryTimeout = .milliseconds(60_000_000)
         }
         var sent: [[UInt64]] = [[], [], []]
         for number in 0..<200 {
             let partition = Int.random(in: 0..<3, using: &random)
             sent[partition].append(UInt64(number))
             disturb(harness, refusing: seed % 2 == 1, &random)
-            #expect(try harness.send("\(number)", partition: Int32(partition)) == UInt64(number))
+            harness.send("\(number)", partition: Int32(partition))
         }
         cluster.down = []
         harness.network.holdsAnswers = false
-        harness.producer.flush()
-        #expect(harness.deliveries.count == 200 && harness.outcomes.count == 200)
+        harness.flush()
+        #expect(harness.reportCount == 200 && harness.outcomes.count == 200)
         for partition in 0..<3 {
             let stored = try cluster.values("t", partition).map { UInt64($0) }
             let expected = sent[partition].filter { ticket in
                 switch harness.outcomes[ticket] {
-                case .failed(_, mayBeStored: false): false
-                case .failed(_, mayBeStored: true): stored.contains(ticket)
+                case .failed(_, _, mayBeStored: false): false
+                case .failed(_, _, mayBeStored: true): stored.contains(ticket)
                 default: true
                 }
             }
@@ -293,8 +282,8 @@ struct ProducerRetryTests {
             let node = Int32.random(in: 1...3, using: &random)
             cluster.down = cluster.down.isEmpty ? [node] : []
             if node == cluster.leader { cluster.moveLeader(to: node % 3 + 1) }
-        case 10: harness.producer.poll(timeoutMilliseconds: 5)
-        case 11: harness.network.advance(.nanoseconds(UInt64.random(in: 0...300_000_000, using: &random)))
+        case 10: harness.advance(.milliseconds(5))
+        case 11: harness.advance(.nanoseconds(UInt64.random(in: 0...300_000_000, using: &random)))
         default: break
         }
     }

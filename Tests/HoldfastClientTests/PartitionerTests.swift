@@ -1,7 +1,7 @@
 import HoldfastBytes
 import Testing
 
-@testable import HoldfastBlockingClient
+@testable import HoldfastClient
 @testable import HoldfastRecords
 
 struct PartitionerTests {

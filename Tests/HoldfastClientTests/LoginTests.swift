@@ -3,7 +3,7 @@ import HoldfastDigests
 import HoldfastKafkaWire
 import Testing
 
-@testable import HoldfastBlockingClient
+@testable import HoldfastClient
 
 struct LoginTests {
     private let nonce = "rOprNGfwEbeRWgbNEkqO"
@@ -42,46 +42,45 @@ struct LoginTests {
     // MARK: With a cluster
 
     private func topics(
-        _ cluster: FakeCluster, password: String?, mechanism: LoginSettings.Mechanism = .plain
-    ) throws -> [String] {
-        var settings = ClientSettings()
-        settings.login = password.map { LoginSettings(user: "alice", password: $0, mechanism: mechanism) }
-        let admin = try HoldfastAdmin(
-            bootstrap: FakeCluster.bootstrap, settings: settings, network: FakeNetwork(cluster))
-        return try admin.listTopics().map(\.name)
+        _ cluster: FakeCluster, password: String?, mechanism: Login.Mechanism = .plain
+    ) async throws -> [String] {
+        let login = password.map { text in
+            Login(user: text == "secret" ? "alice" : "bob", mechanism: mechanism) { text }
+        }
+        return try await FakeNetwork(cluster).client { $0.login = login }.admin.listTopics().map(\.name)
     }
 
-    @Test func aClientWithTheRightPasswordIsServed() throws {
+    @Test func aClientWithTheRightPasswordIsServed() async throws {
         let cluster = FakeCluster()
         cluster.password = "secret"
-        #expect(try topics(cluster, password: "secret") == ["t"])
+        #expect(try await topics(cluster, password: "secret") == ["t"])
     }
 
     /// A second attempt and the other brokers would give the same answer.
-    @Test func aWrongPasswordIsTriedOnce() throws {
+    @Test func aWrongPasswordIsTriedOnce() async throws {
         let cluster = FakeCluster()
         cluster.password = "secret"
-        let error = #expect(throws: HoldfastError.self) { try topics(cluster, password: "wrong") }
-        guard case .refused(58, _, let detail)? = error else { return #expect(Bool(false), "\(error as Any)") }
-        #expect(detail.contains("alice") && detail.contains("node") && !detail.contains("wrong"))
+        let error = await #expect(throws: HoldfastError.self) { try await topics(cluster, password: "wrong") }
+        let detail = try #require(error?.code == .loginRefused ? error : nil).description
+        #expect(detail.contains("bob") && detail.contains("node") && !detail.contains("wrong"))
         #expect(cluster.requests.count { $0 == .saslAuthenticate } == 1)
     }
 
-    @Test func theErrorNamesTheMechanismsOfTheBroker() throws {
+    @Test func theErrorNamesTheMechanismsOfTheBroker() async throws {
         let cluster = FakeCluster()
         cluster.password = "secret"
-        let error = #expect(throws: HoldfastError.self) {
-            try topics(cluster, password: "secret", mechanism: .scramSHA256)
+        let error = await #expect(throws: HoldfastError.self) {
+            try await topics(cluster, password: "secret", mechanism: .scramSHA256)
         }
         #expect(error?.description.contains("SCRAM-SHA-256, only PLAIN") == true)
     }
 
     /// Brokers close the connection at a request before the login.
-    @Test func theErrorSaysThatALoginMayBeMissing() throws {
+    @Test func theErrorSaysThatALoginMayBeMissing() async throws {
         let cluster = FakeCluster()
         cluster.password = "secret"
-        let error = #expect(throws: HoldfastError.self) { try topics(cluster, password: nil) }
-        guard case .unreachable(let reason)? = error else { return #expect(Bool(false), "\(error as Any)") }
+        let error = await #expect(throws: HoldfastError.self) { try await topics(cluster, password: nil) }
+        let reason = try #require(error?.code == .unreachable ? error : nil).description
         #expect(reason.contains("may want a login"))
         #expect(cluster.now.sinceStart < .seconds(8))
     }
