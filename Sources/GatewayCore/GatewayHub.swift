@@ -35,8 +35,6 @@ package final class GatewayHub {
     /// Requests another turn of the event loop, for pending work that no event would trigger. If nil, such work waits
     /// for the next tick.
     package var requestTurn: (() -> Void)?
-    /// Receiver of the audit trail.
-    package var onAudit: ((AuditEvent) -> Void)?
     /// Acknowledgements that a spool (a store-and-forward node) holds back until its cluster has the records; nil on
     /// all other nodes.
     package var hold: AcknowledgementHold?

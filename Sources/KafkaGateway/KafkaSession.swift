@@ -25,8 +25,8 @@ package final class KafkaSession: ClientSession {
     var redirects = RedirectHistory()
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
-    /// Last group whose offsets this connection has set without being a member.
-    var auditedGroup: String?
+    /// Last group whose offsets this connection has set without being a member, and when that was logged.
+    var auditedCommit = (group: "", time: Instant.zero)
     /// Parts of the state that a held request needs, and that earlier requests may still change. Empty if none is held.
     private var heldFor: StateParts = []
     private var changes = PendingChanges()

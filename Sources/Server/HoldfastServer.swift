@@ -120,6 +120,7 @@ package final class HoldfastServer {
         logger.audit("serving", list: Array(clients.prefix(1)) + others + clients.dropFirst())
         loop.run()
         queue.shutDown()
+        admin.api.context.audit.endPeriod()
         logger.finish()
         logger.info("stopped", ["exit": 0])
         return 0
@@ -132,6 +133,7 @@ package final class HoldfastServer {
             serviceManager?.report(runtime.node.status, isStopping: shutdown.hasBegun, now: loop.now)
             if onReady != nil, runtime.node.status.isReady { onReady.take()?() }
             logger.reportSuppressed()
+            admin.api.context.audit.tick(now: loop.now)
             scheduleTick()
         }
     }

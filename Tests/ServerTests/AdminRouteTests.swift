@@ -14,10 +14,15 @@ import Testing
         #expect(described.sorted() == AdminRoute.published.map { "\($0.value.method.rawValue) \($0.key)" }.sorted())
     }
 
+    @Test func everyRouteHasARight() {
+        let named = AdminRight.byPath.filter { !$0.value.isEmpty }.keys
+        #expect(Set(named).symmetricDifference(AdminRoute.published.keys) == [])
+    }
+
     /// `AdminGuard` asks for the admin token only if the method is POST.
     @Test func changesAndBackupsUsePOST() {
         for (path, route) in AdminRoute.all {
-            let isProtected = route.target == .leaderThenApply || path.hasPrefix("/restore/")
+            let isProtected = route.target == .leaderThenApply || path.hasPrefix("/restore/") || path == "/login"
                 || path.hasPrefix("/backup/") || path.hasPrefix("/cluster/") || path.hasSuffix("/close")
             #expect((route.method == .post) == isProtected, "\(path)")
         }

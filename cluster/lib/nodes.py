@@ -220,11 +220,11 @@ class Node:
                                    f"its log ends:\n{self.log_tail()}") from None
         return None if self.child is None else self.child.returncode
 
-    def get(self, path, seconds=2.0):
+    def get(self, path, seconds=2.0, **headers):
         """Requests `path` from the admin port. Returns (HTTP status, body), or None if there is no answer."""
         connection = http.client.HTTPConnection(self.host, self.admin_port, timeout=seconds)
         try:
-            connection.request("GET", path)
+            connection.request("GET", path, headers=headers)
             response = connection.getresponse()
             return response.status, response.read()
         except (OSError, http.client.HTTPException):

@@ -143,7 +143,7 @@ extension Channel {
     /// ones are logged. An exclusive queue is a part of its connection.
     func audit(_ request: QueueRequest) {
         let (rights, hub) = (session.link.rights, gateway.hub)
-        func log(_ action: String, _ binding: BindingRequest) {
+        func add(_ action: String, _ binding: BindingRequest) {
             let target = named(binding.destination).label(isExchange: binding.target == .exchange)
             rights.auditChange(action, target, "exchange=\(binding.source.name.escaped) key=\(binding.key.escaped)")
         }
@@ -155,8 +155,8 @@ extension Channel {
         case .purge(let name): rights.auditChange("purge queue", name.label())
         case .deleteQueue(let name, _, _): rights.auditChange("delete queue", name.label())
         case .deleteExchange(let name, _): rights.auditChange("delete exchange", name.label(isExchange: true))
-        case .bind(let binding): log("bind", binding)
-        case .unbind(let binding): log("unbind", binding)
+        case .bind(let binding): add("bind", binding)
+        case .unbind(let binding): add("unbind", binding)
         default: break
         }
     }

@@ -16,14 +16,25 @@ export class Problem extends Error {
 /** The token lasts as long as this tab. It is never part of an address. */
 export const token = () => sessionStorage.getItem("token");
 
-export function setToken(text) {
-  if (text) sessionStorage.setItem("token", text);
-  else sessionStorage.removeItem("token");
+/** Name of the user whose session the token is; null for other tokens. */
+export const user = () => sessionStorage.getItem("user");
+
+export function setToken(text, name) {
+  for (const [key, value] of [["token", text], ["user", name]]) {
+    if (value) sessionStorage.setItem(key, value);
+    else sessionStorage.removeItem(key);
+  }
   reload();
 }
 
-async function request(method, path, body, bearer) {
-  const headers = { ...(bearer && { Authorization: `Bearer ${bearer}` }) };
+/** Exchanges the password for a session. The page does not keep the password. */
+export async function logIn(name, password) {
+  const pair = btoa(String.fromCharCode(...new TextEncoder().encode(`${name}:${password}`)));
+  setToken((await request("POST", "login", "{}", pair, "Basic")).session, name);
+}
+
+async function request(method, path, body, secret, scheme = "Bearer") {
+  const headers = { ...(secret && { Authorization: `${scheme} ${secret}` }) };
   if (body) headers["Content-Type"] = "application/json";
   let response, text;
   try {

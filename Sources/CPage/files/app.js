@@ -1,6 +1,6 @@
 // The frame around all views: navigation, the state of the cluster, token, colours and keys.
 
-import { poll, redraw, setToken, start, token } from "./api.js";
+import { poll, redraw, setToken, start, token, user } from "./api.js";
 import { channelsView, connectionsView } from "./connections.js";
 import { h, patch } from "./dom.js";
 import { exchangesView, exchangeView } from "./exchanges.js";
@@ -10,7 +10,7 @@ import { icon } from "./icons.js";
 import { lastSeen, overviewView, remember, TONES } from "./overview.js";
 import { button, empty, loaded, notice, state } from "./parts.js";
 import { mutedView, policiesView, vhostsView } from "./policies.js";
-import { askForToken, hasAdminToken, toast } from "./question.js";
+import { askForToken, askToLogIn, hasAdminToken, toast, unlockButtons } from "./question.js";
 import { queuesView, queueView } from "./queues.js";
 import { link, route } from "./route.js";
 import { topicsView, topicView } from "./topics.js";
@@ -56,7 +56,8 @@ function draw() {
       h("div.view", { key: place, class: overview.problem && overview.data && "stale" },
         content(section?.views[view], overview))),
   ]);
-  const isWell = !overview.problem && (overview.data?.health ?? "green") === "green";
+  const isWell = overview.problem ? overview.problem.code === "missing-right"
+    : (overview.data?.health ?? "green") === "green";
   document.title = `${isWell ? "" : "⚠ "}${name ?? section?.label ?? "Not found"} · Holdfast`;
   if (shownPlace !== null && place !== shownPlace) {
     scrollTo(0, 0);
@@ -67,11 +68,16 @@ function draw() {
 
 function content(view, overview) {
   if (overview.problem?.status === 401) {
+    if (user()) return h("div.card", empty("Your session has ended", "Log in again.", unlockButtons()));
     const text = token() ? "The node does not accept the token of this tab." : "A read-only token is enough.";
-    return h("div.card", empty("This cluster shows nothing without a token", text,
-      button("Enter a token", askForToken, { look: "primary" })));
+    return h("div.card", empty("This cluster shows nothing without a token or a login", text, unlockButtons()));
   }
   if (!view) return h("div.card", empty("There is no such view", h("a", { href: link("overview") }, "Overview")));
+  // A user who may not describe the cluster can still use the views that take no overview.
+  if (overview.problem?.code === "missing-right") {
+    return view.length === 0 ? view() : h("div.card", empty(sentence(overview.problem.message),
+      "Topics, Queues and Groups show what you may use."));
+  }
   return overview.data ? view(overview.data, Boolean(overview.problem)) : loaded(overview);
 }
 
@@ -107,8 +113,8 @@ function side(section, { data, problem }) {
   const tool = (symbol, label, onclick) =>
     h("button.entry", { type: "button", onclick }, icon(symbol), h("span.label", label));
   const forget = () => {
+    toast(user() ? "You are logged out." : "This tab has no token any more.");
     setToken(null);
-    toast("This tab has no token any more.");
   };
   const tally = (id) => !problem && data?.counts[id] != null && h("span.tally", brief(data.counts[id]));
   return h("header.side",
@@ -117,8 +123,9 @@ function side(section, { data, problem }) {
     h("nav", { "aria-label": "Views" }, SECTIONS.map(({ id, label }) =>
       h("a.entry", { href: link(id), "aria-current": id === section?.id && "page" }, icon(id), label, tally(id)))),
     h("div.tools",
-      token() ? tool("unlocked", `Forget ${hasAdminToken() ? "admin" : "read"} token`, forget)
-        : tool("locked", "Unlock with a token", askForToken),
+      user() ? tool("unlocked", `Log out ${user()}`, forget)
+        : token() ? tool("unlocked", `Forget ${hasAdminToken() ? "admin" : "read"} token`, forget)
+          : [tool("locked", "Log in", () => askToLogIn()), tool("code", "Unlock with a token", askForToken)],
       tool("theme", "Light or dark", switchTheme),
       h("a.entry.wide-only", { href: "api/v1/openapi.json" }, icon("code"), "API for scripts"),
       data && h("p.updated.wide-only",

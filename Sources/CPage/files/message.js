@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import { bytes, moment, plural, sentence, ZONE } from "./format.js";
 import { badge, button, empty, facts, muted, notice, switcher } from "./parts.js";
 import { Payload } from "./payload.js";
-import { askForToken, toast } from "./question.js";
+import { toast, unlockButtons } from "./question.js";
 import { queueLink } from "./route.js";
 
 const MOST_BYTES = 256 * 1024;
@@ -30,10 +30,10 @@ export function payloadOf(given) {
   return payloads.get(given);
 }
 
-/** An offer to enter a token, if the node has refused messages for lack of one. */
+/** An offer to log in or the missing right, if the node has refused messages. */
 export const needsToken = ({ problem }) => (problem?.status === 401 || problem?.status === 403)
-  && empty("Messages need a token", "Use the admin token, or one made with “holdfast token --read-messages”.",
-    button("Enter a token", askForToken, { look: "primary" }));
+  && (problem.code === "missing-right" ? empty(sentence(problem.message)) : empty("Messages need a token or a login",
+    "Log in, or use a token made with “holdfast token --read-messages”.", unlockButtons()));
 
 /** Watches one message. `listed` is what a list has of it; a consumer may have taken it from its queue since. */
 export function oneMessage(topic, partition, offset, listed) {

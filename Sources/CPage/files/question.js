@@ -1,6 +1,6 @@
-// The question before each change, and the token that changes need.
+// The question before each change, and the login or token that changes need.
 
-import { get, Problem, reload, setToken, token } from "./api.js";
+import { get, logIn, Problem, reload, setToken, token, user } from "./api.js";
 import { h, patch } from "./dom.js";
 import { sentence } from "./format.js";
 import { button, field, notice, submitted } from "./parts.js";
@@ -49,14 +49,35 @@ export function askForToken() {
   });
 }
 
+/** Asks for name and password, and then goes on with the question `next`, if there is one. */
+export function askToLogIn(next) {
+  ask({
+    title: "Log in", confirm: "Log in", needsAdmin: false,
+    text: "Use your user of this cluster. You see and change what its rights allow.",
+    fields: () => [
+      field("User", "user", { required: true, autocomplete: "username" }),
+      field("Password", "password", { type: "password", required: true, autocomplete: "current-password" }),
+    ],
+    async run(values) {
+      await logIn(values.user, values.password).catch((problem) => {
+        throw problem.status === 401 ? new Error("The name or the password is wrong.") : problem;
+      });
+      return next;
+    },
+  });
+}
+
+export const unlockButtons = () =>
+  h("div.row", button("Log in", () => askToLogIn(), { look: "primary" }), button("Enter a token", askForToken));
+
 /**
- * Opens a question: { title, text, fields, confirm, isDangerous, run }. It asks for the admin token if there is none.
+ * Opens a question: { title, text, fields, confirm, isDangerous, run }. It asks for a login or token, if needed.
  * `fields` makes the inputs from their present values. `run` gets these values after the user has confirmed. It
  * returns a text that tells what was done, or the next question.
  */
 export function ask(question) {
   const { needsAdmin = true } = question;
-  asked = { ...question, values: {}, wantsToken: needsAdmin && !hasAdminToken() };
+  asked = { ...question, values: {}, wantsToken: needsAdmin && !hasAdminToken() && !user() };
   patch(dialog, []);
   draw();
   if (!dialog.open) dialog.showModal();
@@ -73,7 +94,8 @@ function draw() {
     h("h2", { id: "question" }, title),
     h("p", text),
     fields?.(values),
-    wantsToken && tokenField("Admin token"),
+    wantsToken && [tokenField("Admin token"),
+      h("div", button("Log in instead", () => askToLogIn({ ...asked, problem: null, isBusy: false })))],
     problem && h("div", { role: "alert" }, notice("critical", problem)),
     h("footer", button("Cancel", () => dialog.close()),
       h("button.button.primary", { class: isDangerous && "critical", "aria-disabled": isBusy && "true" }, confirm))));
@@ -101,5 +123,5 @@ async function answer(values) {
   }
 }
 
-// The form may hold a token, so it does not stay in the document.
+// The form may hold a token or a password, so it does not stay in the document.
 dialog.addEventListener("close", () => dialog.open || patch(dialog, []));

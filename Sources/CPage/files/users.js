@@ -3,8 +3,8 @@
 import { poll, token } from "./api.js";
 import { h } from "./dom.js";
 import { printable } from "./format.js";
-import { badge, button, clientTabs, empty, heading, loaded, muted, notice, PAGE_ROWS, pagedTable } from "./parts.js";
-import { askForToken } from "./question.js";
+import { badge, clientTabs, empty, heading, loaded, muted, notice, PAGE_ROWS, pagedTable } from "./parts.js";
+import { unlockButtons } from "./question.js";
 import { route } from "./route.js";
 
 const PASSWORDS = { scram: "SCRAM", hash: "imported hash", none: "none" };
@@ -23,7 +23,7 @@ function rights({ superUser, permissions, acls, aclCount }) {
 
 export const usersView = () => [
   heading({ title: "Users", below: "Permissions are for AMQP; access rules are for all protocols" },
-    !token() && button("Enter a token", askForToken)),
+    !token() && unlockButtons()),
   clientTabs(),
   loaded(poll("users", { start: route().start, limit: PAGE_ROWS }), ({ total, users, authorization }) => [
     total > 0 && !authorization && notice("warning", "Rights are not checked.", "The setting authorization is off."),

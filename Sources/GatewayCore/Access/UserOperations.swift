@@ -19,6 +19,8 @@ package final class UserOperations {
     private let passwords = FairQueue()
     /// Users whose first SCRAM credentials are on their way to the leader.
     private var completing: Set<String> = []
+    /// Receiver of the audit trail.
+    package var onAudit: ((AuditEvent) -> Void)?
 
     init(_ hub: GatewayHub) { self.hub = hub }
 

@@ -4,18 +4,18 @@ import HoldfastGatewayCore
 extension KafkaSession {
     /// Adds a command to the audit trail, if it is an administrative one.
     func audit(_ command: Command) {
-        func log(_ action: String, topic: UInt32, _ details: String = "") {
+        func add(_ action: String, topic: UInt32, _ details: String = "") {
             rights.auditChange(action, AclResourceType.topic.label(gateway.broker.name(ofTopic: topic) ?? ""), details)
         }
         switch command {
         case .topics(.create(let name, _, let count, let configs)):
             let details = ["partitions=\(count)"] + configs.map { "\($0.name)=\($0.value)" }
             rights.auditChange("create topic", AclResourceType.topic.label(name), details.joined(separator: " "))
-        case .topics(.delete(let topic)): log("delete topic", topic: topic)
-        case .topics(.addPartitions(let topic, let total)): log("add partitions", topic: topic, "partitions=\(total)")
-        case .topics(.configure(let topic, let changes, _)): log("configure topic", topic: topic, Self.text(changes))
+        case .topics(.delete(let topic)): add("delete topic", topic: topic)
+        case .topics(.addPartitions(let topic, let total)): add("add partitions", topic: topic, "partitions=\(total)")
+        case .topics(.configure(let topic, let changes, _)): add("configure topic", topic: topic, Self.text(changes))
         case .records(.delete(let key, let end)):
-            log("delete records", topic: key.topic, "partition=\(key.partition) before=\(end)")
+            add("delete records", topic: key.topic, "partition=\(key.partition) before=\(end)")
         case .configuration(.set(.brokers, let changes, _)):
             rights.auditChange("configure cluster", "the cluster", Self.text(changes))
         case .configuration(.set(.group(let name), let changes, _)):

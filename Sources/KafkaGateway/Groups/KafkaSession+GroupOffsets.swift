@@ -30,9 +30,10 @@ extension KafkaSession {
         let code = refusal(of: request, offsets.map(\.key), version: header.apiVersion)
         if code != .none { return respond(header, request.response(items.map { _ in code })) }
         // Tools reset offsets without being members. Consumers that assign their own partitions commit in the same
-        // way, and often. So a connection's repeated commits for one group are logged once.
-        if request.generationIdOrMemberEpoch < 0, !offsets.isEmpty, auditedGroup != request.groupId {
-            auditedGroup = request.groupId
+        // way, and often. So a connection's repeated commits for one group are logged once a minute.
+        let isRepeated = auditedCommit.group == request.groupId && gateway.hub.now - auditedCommit.time < .seconds(60)
+        if request.generationIdOrMemberEpoch < 0, !offsets.isEmpty, !isRepeated {
+            auditedCommit = (request.groupId, gateway.hub.now)
             let topics = offsets.map(\.key.topic).uniqued { $0 }.compactMap(gateway.broker.name(ofTopic:))
             rights.auditOffsets("set offsets", of: request.groupId, in: topics)
         }

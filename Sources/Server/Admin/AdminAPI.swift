@@ -23,6 +23,10 @@ final class AdminAPI: AdminHandler {
     private static let applyTimeout = Duration.seconds(1)
     /// Maximum number of requests that wait for a scan or for a search of messages.
     private static let maximumWaiting = 256
+    /// Steps of a long operation. The audit trail has only its beginning.
+    private static let unloggedSteps: Set = [
+        "/backup/index", "/backup/state", "/backup/entries", "/backup/end", "/restore/records",
+    ]
 
     let context: AdminContext
     private let resources: AdminResources
@@ -40,8 +44,8 @@ final class AdminAPI: AdminHandler {
         cache.removeAll()
     }
 
-    /// Handles a caller's request that `AdminGuard` has accepted. `access` describes the caller's rights.
-    func handle(_ request: HTTPRequest, access: Document, _ send: @escaping Responder) {
+    /// Handles a caller's request that `AdminGuard` or `AdminLogins` has accepted.
+    func handle(_ request: HTTPRequest, from caller: AdminCaller, _ send: @escaping Responder) {
         let respond = { (response: HTTPResponse) in
             var response = response
             response.headers = [("Cache-Control", "no-store"), ("X-Content-Type-Options", "nosniff")]
@@ -63,24 +67,35 @@ final class AdminAPI: AdminHandler {
             return respond(AdminError(415, "bad-request", message).response)
         }
         let body = route.method == .post ? request.body : request.queryAsJSON
-        let runHere = { [self] (respond: @escaping Responder) in run(route, path, body, access: access, respond) }
+        let runHere = { [self] (respond: @escaping Responder) in run(route, path, body, caller, respond) }
         let isConsistent = route.target == .preferLeader && request.query("consistent") == "true"
+        let forward = { [self] (timeout: Duration, respond: @escaping Responder) in
+            let isSent = sendToLeader(path, body, from: caller, timeout: timeout) {
+                respond($0 ?? AdminError.noResponse.response)
+            }
+            if !isSent { runHere(respond) }
+        }
         switch isConsistent ? .leader : route.target {
         case .local, .peer: runHere(respond)
+        // A response for a user with limited rights neither comes from the cache nor enters it.
+        case .allNodes where caller.isLimited: runHere(respond)
+        case .preferLeader where caller.isLimited: readFromLeader(caller.forwarding(path), body, runHere, respond)
         case .allNodes: cached(path, body, respond, runHere)
-        case .preferLeader: cached(path, body, respond) { readFromLeader(path, body, fallback: runHere, $0) }
-        case .leader: forward(path, body, timeout: Self.leaderTimeout, fallback: runHere, respond)
-        case .leaderThenApply:
-            forward(path, body, timeout: Self.changeTimeout, fallback: runHere, afterApplying(respond))
+        case .preferLeader: cached(path, body, respond) { readFromLeader(path, body, runHere, $0) }
+        case .leader: forward(Self.leaderTimeout, respond)
+        case .leaderThenApply: forward(Self.changeTimeout, afterApplying(respond))
         }
     }
 
     private func handleForwarded(_ path: String, _ body: ByteSlice, _ respond: @escaping Responder) {
-        guard let route = AdminRoute.all[path], route.target != .local, route.target != .allNodes else {
-            return respond(AdminError.unknownPath(path).response)
+        respondToErrors(respond) { () throws(AdminError) in
+            let (caller, own) = try AdminCaller.split(path, hub)
+            guard let route = AdminRoute.all[own], route.target != .local, route.target != .allNodes else {
+                throw .unknownPath(path)
+            }
+            // Older builds forward `/backup/index` without a body.
+            run(route, own, body.isEmpty ? ByteSlice(utf8: "{}") : body, caller, respond)
         }
-        // Older builds forward `/backup/index` without a body.
-        run(route, path, body.isEmpty ? ByteSlice(utf8: "{}") : body, access: [:], respond)
     }
 
     // MARK: Choosing the node
@@ -93,20 +108,25 @@ final class AdminAPI: AdminHandler {
         cache.respond(to: ByteString(path + body.text), lifetime: lifetime, respond, compute)
     }
 
-    /// Forwards a request to the leader. `fallback` runs if this node leads, or if no leader is connected.
-    private func forward(
-        _ path: String, _ body: ByteSlice, timeout: Duration, fallback: (@escaping Responder) -> Void,
-        _ respond: @escaping Responder
-    ) {
-        let isSent = context.channel.send(path, body, to: replica.leaderID, timeout: timeout) {
-            respond($0 ?? AdminError.noResponse.response)
+    /// Forwards a request with its caller. Returns false if this node leads, or if no leader is connected.
+    private func sendToLeader(
+        _ path: String, _ body: ByteSlice, from caller: AdminCaller, timeout: Duration,
+        _ completion: @escaping (HTTPResponse?) -> Void
+    ) -> Bool {
+        let (named, channel, leader) = (caller.forwarding(path), context.channel, replica.leaderID)
+        return channel.send(named, body, to: leader, timeout: timeout) { response in
+            guard response?.body == AdminError.unknownPath(named).response.body else { return completion(response) }
+            guard caller.rights == nil else {
+                let message = "the leader has an older build, which cannot check a user's rights; use a token"
+                return completion(AdminError(409, "older-build", message).response)
+            }
+            if !channel.send(path, body, to: leader, timeout: timeout, completion) { completion(nil) }
         }
-        if !isSent { fallback(respond) }
     }
 
-    /// Like `forward`, but `fallback` also runs if the leader does not respond, or if its older build lacks the route.
+    /// Forwards a read. `fallback` runs if this node leads, if no leader responds, or if its build lacks the route.
     private func readFromLeader(
-        _ path: String, _ body: ByteSlice, fallback: @escaping (@escaping Responder) -> Void,
+        _ path: String, _ body: ByteSlice, _ fallback: @escaping (@escaping Responder) -> Void,
         _ respond: @escaping Responder
     ) {
         let isSent = context.channel.send(path, body, to: replica.leaderID, timeout: Self.readTimeout) { response in
@@ -135,16 +155,27 @@ final class AdminAPI: AdminHandler {
 
     // MARK: Running the handler
 
+    /// Checks a user's rights, and logs a change.
+    private func authorize(_ parameters: Parameters, isChange: Bool) throws(AdminError) {
+        let (check, members) = (RightsCheck(parameters.caller, context), parameters.unread)
+        try check?.require(for: parameters)
+        guard isChange, !Self.unloggedSteps.contains(parameters.path) else { return }
+        let event = parameters.caller.event(
+            .change, Self.prefix + parameters.path, AuditLog.resource(members), AuditLog.details(members))
+        context.audit.record(event, isExempt: check?.isAdministrator ?? true)
+    }
+
     private func run(
-        _ route: AdminRoute, _ path: String, _ body: ByteSlice, access: Document, _ respond: @escaping Responder
+        _ route: AdminRoute, _ path: String, _ body: ByteSlice, _ caller: AdminCaller, _ respond: @escaping Responder
     ) {
         respondToErrors(respond) { () throws(AdminError) in
             let parses = path != DefinitionResource.importPath && !RestoreResource.binaryPaths.contains(path)
             var parameters = try Parameters(path: path, body: body, parses: parses)
-            parameters.access = access
+            parameters.caller = caller
             if route.target == .leader || route.target == .leaderThenApply, !replica.isLeader {
                 throw .noLeader(localID)
             }
+            if route.target != .peer { try authorize(parameters, isChange: route.method == .post) }
             let handler = route.handler(resources)
             guard route.isScan else { return try handler(&parameters, respond) }
             guard scans.count + resources.messages.pendingSearches < Self.maximumWaiting else {

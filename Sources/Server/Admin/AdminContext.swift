@@ -19,6 +19,7 @@ final class AdminContext {
     let listeners: ClientListeners
     let channel: AdminChannel
     let scans: ScanScheduler
+    let audit: AuditLog
     /// Times from the proposal of an entry to its commit, in nanoseconds.
     let commitTimes = LogLinearHistogram()
     /// Start time of the process, by the monotonic clock and in milliseconds since 1970.
@@ -41,6 +42,8 @@ final class AdminContext {
         channel = AdminChannel(hub.node)
         scans = ScanScheduler(loop)
         started = (loop.now, loop.wallMilliseconds)
+        audit = AuditLog(logger)
+        hub.users.onAudit = { [audit] in audit.record($0) }
     }
 }
 
@@ -72,12 +75,11 @@ extension AdminHandler {
         replica.compute({ [whole = source + document] in whole.response }, respond)
     }
 
-    /// Logs a requested change for the audit. Throws if a parameter is unknown, or if this node is not a ready leader.
-    func beginChange(of name: String, _ parameters: Parameters) throws(AdminError) {
+    /// Throws if a parameter is unknown, or if this node is not a ready leader.
+    func beginChange(_ parameters: Parameters) throws(AdminError) {
         try parameters.finish()
         guard replica.isLeader else { throw .noLeader(localID) }
         guard replica.leader != nil else { throw .notReady }
-        context.logger.audit("change requested", ["path": AdminAPI.prefix + parameters.path, "name": name])
     }
 
     /// Makes the completion handler of an operation. It responds with the operation's error, or else with `document`.

@@ -43,7 +43,7 @@ struct AdminGuard {
 
     /// Scope of the request's token; nil if it has no token of this cluster.
     func scope(of request: HTTPRequest) -> AdminToken.Scope? {
-        guard let token = Self.bearer(of: request).flatMap({ AdminToken($0) }) else { return nil }
+        guard let token = request.credentials("bearer").flatMap({ AdminToken($0) }) else { return nil }
         return keys.flatMap(token.scope)
     }
 
@@ -53,11 +53,6 @@ struct AdminGuard {
     private func showsMessages(to request: HTTPRequest, isLocal: Bool) -> Bool {
         hasOpenReads && hasOpenClients && isLocal && !request.isProxied
             && ![.read, .backup].contains(scope(of: request))
-    }
-
-    private static func bearer(of request: HTTPRequest) -> String? {
-        let parts = request.header("authorization")?.split(separator: " ") ?? []
-        return parts.count == 2 && parts[0].lowercased() == "bearer" ? String(parts[1]) : nil
     }
 
     /// Returns an error if `request` comes from a web page of another site; otherwise nil. Such a page can point its
@@ -91,10 +86,10 @@ struct AdminGuard {
                 403, "no-key", "this node has no cluster key, so it accepts no token; "
                     + "copy \(ClusterKey.fileName) into its data directory and restart it")
         }
-        guard Self.bearer(of: request) != nil else {
+        guard request.credentials("bearer") != nil else {
             return AdminError(
                 401, "no-token", "this request needs a token ('holdfast help token'): give a command --key-file or "
-                    + "--token-file, or send the header 'Authorization: Bearer TOKEN'")
+                    + "--token-file, or send the header 'Authorization: Bearer TOKEN'. A user can log in instead")
         }
         guard let scope = scope(of: request) else {
             return AdminError(

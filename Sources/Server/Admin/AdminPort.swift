@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastSystemIO
 
@@ -15,7 +16,8 @@ final class AdminPort {
     private let status: StatusReporter
     private var metrics: MetricsReporter?
     private var server: HTTPServer?
-    private(set) var refusals = RefusalLogFilter()
+    private let logins: AdminLogins
+    private(set) var refusals: UInt64 = 0
     /// Number of pending requests, by host.
     private var pendingRequests: [String: Int] = [:]
 
@@ -23,6 +25,7 @@ final class AdminPort {
     init(_ context: AdminContext, _ adminGuard: AdminGuard, disk: SystemDiskQueue) throws(SystemError) {
         self.context = context
         self.adminGuard = adminGuard
+        logins = AdminLogins(context, keys: adminGuard.keys)
         let (lags, queues) = (GroupLagReader(context), QueueTotalsReader(context))
         status = StatusReporter(context, lags, queues)
         api = AdminAPI(context, AdminResources(context, status, lags))
@@ -35,12 +38,12 @@ final class AdminPort {
         settings.maximumConnections = min(max(affordable, settings.maximumConnections), 512)
         settings.adoptsConnections = context.configuration.trust.adminFiles != nil
         settings.pathLimits = [AdminAPI.prefix + "/message/send": 64 << 10]
-        settings.uploadLimit = { head in
+        settings.uploadLimit = { [unowned self] head, host in
             if RestoreResource.binaryPaths.contains(where: { head.path == AdminAPI.prefix + $0 }) {
-                return adminGuard.scope(of: head) == .admin ? RestoreResource.maximumBytes : nil
+                return mayUpload(head, from: host) ? RestoreResource.maximumBytes : nil
             }
             let isImport = head.path == AdminAPI.prefix + DefinitionResource.importPath
-            return isImport && adminGuard.scope(of: head) == .admin ? ImportOptions.maximumBytes : nil
+            return isImport && mayUpload(head, from: host) ? ImportOptions.maximumBytes : nil
         }
         server = try HTTPServer(loop: context.loop, settings: settings) { [unowned self] in admit($0, $1) }
     }
@@ -63,17 +66,16 @@ final class AdminPort {
     }
 
     private func admit(_ request: HTTPRequest, _ reply: HTTPReply) {
-        let host = reply.clientHost
-        if let error = adminGuard.check(request, isLocal: reply.isLocal) {
-            if refusals.shouldLog("\(host) \(error.code)", now: context.loop.now) {
-                context.logger.warning("refused an admin request", ["address": host, "reason": error.message])
-            }
-            var response = error.response
-            if error.status == 401 { response.headers.append(("WWW-Authenticate", "Bearer")) }
-            return reply.send(response)
+        let (host, isLocal, scope) = (reply.clientHost, reply.isLocal, adminGuard.scope(of: request))
+        let caller = AdminCaller(scope: scope, host: host, access: adminGuard.access(of: request, isLocal: isLocal))
+        let hasLogin = logins.applies(to: request)
+        if let error = hasLogin ? adminGuard.checkOrigin(request) : adminGuard.check(request, isLocal: isLocal) {
+            let kind: AuditEvent.Kind = scope == nil ? .refusedLogin : .refusedRight
+            context.audit.record(caller.event(kind, request.method, request.path, error.code))
+            return refuse(reply, error)
         }
-        if AdminGuard.probes.contains(request.path) || adminGuard.scope(of: request) == .admin {
-            return route(request, reply)
+        if AdminGuard.probes.contains(request.path) || scope == .admin {
+            return route(request, reply, caller)
         }
         guard pendingRequests[host, default: 0] < Self.maximumRequestsPerHost else {
             let message = "\(Self.maximumRequestsPerHost) requests of \(host) wait for their answers; ask again"
@@ -84,13 +86,30 @@ final class AdminPort {
             self?.pendingRequests[host]? -= 1
             if self?.pendingRequests[host] == 0 { self?.pendingRequests[host] = nil }
         }
-        route(request, reply)
+        guard hasLogin else { return route(request, reply, caller) }
+        logins.check(request, reply) { [self] user in
+            if let user { route(request, reply, user) } else { refuse(reply, .wrongLogin) }
+        }
     }
 
-    private func route(_ request: HTTPRequest, _ reply: HTTPReply) {
+    /// The challenge does not offer Basic: a browser would ask for the password itself, and keep sending it.
+    private func refuse(_ reply: HTTPReply, _ error: AdminError) {
+        refusals += 1
+        var response = error.response
+        if error.status == 401 { response.headers.append(("WWW-Authenticate", "Bearer")) }
+        reply.send(response)
+    }
+
+    /// Whether the head of a request proves an administrator, who may send a large body.
+    private func mayUpload(_ head: HTTPRequest, from host: String) -> Bool {
+        adminGuard.scope(of: head) == .admin
+            || logins.knownCaller(of: head, from: host).flatMap { RightsCheck($0, context) }?.isAdministrator == true
+    }
+
+    private func route(_ request: HTTPRequest, _ reply: HTTPReply, _ caller: AdminCaller) {
         let path = request.path
         if path.hasPrefix(AdminAPI.prefix + "/"), !PageFiles.has(path) {
-            return api.handle(request, access: adminGuard.access(of: request, isLocal: reply.isLocal), reply.send)
+            return api.handle(request, from: caller, reply.send)
         }
         let serve: (@escaping Responder) -> Void
         switch path {
@@ -106,7 +125,10 @@ final class AdminPort {
             serve = { $0(file) }
         }
         if request.method == "POST" { return reply.send(AdminError.wrongMethod(path, expected: .get).response) }
-        serve(reply.send)
+        respondToErrors(reply.send) { () throws(AdminError) in
+            try RightsCheck(caller, context)?.requireMonitor()
+            serve(reply.send)
+        }
     }
 }
 

@@ -4,7 +4,8 @@ struct AdminRoute: Sendable {
 
     enum Method: String {
         case get = "GET"
-        /// Needs the admin token. Every operation that changes something or reveals all records must use POST.
+        /// Needs a login or the admin token, and is audited. Each operation that changes something or reveals all
+        /// records must use POST.
         case post = "POST"
     }
 
@@ -40,6 +41,7 @@ struct AdminRoute: Sendable {
     /// All routes by their paths, without `AdminAPI.prefix`.
     static let all: [String: AdminRoute] = [
         "/access": AdminRoute(.get, .local) { $0.overview.access },
+        "/login": AdminRoute(.post, .local) { $0.overview.logIn },
         "/overview": AdminRoute(.get, .allNodes) { $0.overview.describe },
         "/node": AdminRoute(.get, .peer) { $0.overview.report },
         Credentials.proofPath: AdminRoute(.get, .peer) { $0.overview.proveKey },

@@ -5,8 +5,7 @@ struct Parameters {
     /// Path of the request, without the API's prefix.
     let path: String
     let body: ByteSlice
-    /// Rights of the caller, as `/access` shows them; empty if another node has forwarded the request.
-    var access: Document = [:]
+    var caller = AdminCaller()
     /// Members that were not read yet.
     private(set) var unread: [(String, JSONValue)]
 

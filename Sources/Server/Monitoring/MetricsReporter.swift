@@ -155,8 +155,9 @@ final class MetricsReporter: AdminHandler {
             "holdfast_refused_peers_total", "connections refused at the peer port",
             context.peers.links.refusedConnections)
         page.counter(
-            "holdfast_refused_admin_requests_total", "admin requests with a wrong token, host or origin",
-            port.refusals.count)
+            "holdfast_refused_admin_requests_total", "admin requests with a wrong login, token, host or origin",
+            port.refusals)
+        context.audit.report(to: &page)
         page.counter("holdfast_rejected_peer_frames_total", "undecodable frames from peers", node.rejectedFrames)
         page.counter(
             "holdfast_lost_log_lines_total", "log lines dropped because the reader was too slow",

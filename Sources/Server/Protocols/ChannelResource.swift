@@ -79,7 +79,6 @@ final class ChannelResource: AdminHandler {
     func closeLocal(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (address, reason) = (try parameters.required("connection"), try parameters.text("reason") ?? "")
         let found = amqp?.connections.first { $0.address == address }
-        context.logger.audit("change requested", ["path": AdminAPI.prefix + "/connection/close", "name": address])
         found?.close(reason: reason.description)
         respond((["closed": found != nil] as Document).response)
     }

@@ -24,6 +24,7 @@ final class RestoreResource: AdminHandler {
     func begin(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let plan: RestorePlan = try decode(parameters.body)
         let name = plan.queue?.name.topicName ?? plan.name
+        let event = parameters.caller.event(.change, "restore", AclResourceType.topic.label(name), "")
         try readQueues(parameters, respond) { [self] manager throws(AdminError) in
             if let number = broker.topicNumber(named: name) {
                 guard progress(of: number)?.source == plan.source else {
@@ -32,7 +33,7 @@ final class RestoreResource: AdminHandler {
                 }
                 return sendPosition(of: number, respond)
             }
-            context.logger.info("restore begins", ["name": name])
+            context.audit.record(event, isExempt: true)
             let created: Responder = { [self] response in
                 guard response.status == 200 else { return respond(response) }
                 guard let number = broker.topicNumber(named: name) else {

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-package struct HTTPServerSettings: Sendable {
+package struct HTTPServerSettings {
     package var host: String
     package var port: UInt16
     /// Maximum number of connections. At the limit, the least recently used connection of the busiest host is closed.
@@ -11,7 +11,7 @@ package struct HTTPServerSettings: Sendable {
     package var pathLimits: [String: Int] = [:]
     /// Higher limit for a request whose head shows a trusted caller; nil for others. For such a request,
     /// `requestTimeout` begins again whenever bytes arrive.
-    package var uploadLimit: @Sendable (HTTPRequest) -> Int? = { _ in nil }
+    package var uploadLimit: (HTTPRequest, _ clientHost: String) -> Int? = { _, _ in nil }
     /// Time limit for receiving a request, counted from its first byte. For the first request it starts on connect.
     package var requestTimeout = Duration.seconds(5)
     /// Time after which a connection that is kept open without a request is closed.

@@ -86,7 +86,7 @@ final class HTTPSession: ConnectionHandler {
             }
             var parsed = try HTTPRequest(head: buffer[..<end], isExtended: settings.isExtended)
             let bodyStart = end + 4
-            let upload = settings.uploadLimit(parsed)
+            let upload = settings.uploadLimit(parsed, withoutPort(connection.peer))
             if upload != nil { awaitRequest(within: settings.requestTimeout) }
             let limit = upload ?? settings.pathLimits[parsed.path] ?? settings.requestLimit
             hasUnreadBody = settings.isExtended && (parsed.isChunked || parsed.bodyLength > 0)

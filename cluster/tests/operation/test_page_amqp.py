@@ -6,7 +6,7 @@ import confluent_kafka
 import pytest
 
 from amqp_client import Client, Consumer, bodies
-from api_client import Api
+from api_client import Api, ClosedNode
 from browser import chromium
 from clusters import follower
 from commands import allow, tool
@@ -132,6 +132,30 @@ def test_users_are_shown_with_their_rights(cluster, tab):
     tab.press("Enter a token")
     tab.answer("Use token")
     show(tab, cluster, "users", "tr", "ann", "configure ^a", "allow read topic orders")
+
+
+def test_a_user_logs_in_and_has_only_its_rights(new_cluster, tab):
+    options = ("--authorization", "true", "--super-users", "User:ANONYMOUS", "--admin-open-reads", "false")
+    closed = new_cluster(nodes=1, node_type=ClosedNode, serve_options=options)
+    tool(closed, "user", "set", "eve", stdin="sécret\n")
+    allow(closed, "--user", "eve", "--topic", "mine", "--operation", "all")
+    tab.open(closed.leader(), "topics")
+    tab.press("Log in")
+    tab.answer("Log in", user="eve", password="guess")
+    tab.sees("dialog [role=alert]", "password is wrong")
+    tab.answer("Log in", password="sécret")
+    tab.press("Create topic")
+    tab.answer("Create topic", name="other")
+    tab.sees("dialog [role=alert]", "lacks the right 'create' on topic 'other'")
+    tab.answer("Create topic", name="mine")
+    tab.sees("h1", "mine")
+    assert "sécret" not in tab.page.evaluate("JSON.stringify(sessionStorage)")
+    tool(closed, "user", "delete", "eve")
+    tab.page.reload()
+    tab.sees(".empty", "session has ended")
+    tab.press("Log out eve", "header.side")
+    tab.sees(".empty", "nothing without a token")
+    tab.page.goto("about:blank")
 
 
 def test_charts_begin_with_the_last_minutes(cluster, tab):

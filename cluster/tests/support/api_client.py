@@ -1,23 +1,35 @@
 """A client of /api/v1/ that checks every request and answer against the OpenAPI file that the node serves."""
 
+import base64
 import http.client
 import json
 from urllib.parse import urlencode
 
-from nodes import wait_until
+from keys import admin_token
+from nodes import Node, wait_until
 
 TYPES = {"object": dict, "array": list, "string": str, "integer": int, "boolean": bool, "null": type(None)}
 
 
+class ClosedNode(Node):
+    """A node with admin-open-reads = false."""
+
+    def get(self, path, seconds=2.0):
+        return super().get(path, seconds, Authorization="Bearer " + admin_token(self.cluster))
+
+
 class Api:
-    def __init__(self, node, token=None):
-        self.node, self.token = node, token
+    def __init__(self, node, token=None, login=None):
+        """`login` is "USER:PASSWORD"."""
+        self.node, self.token, self.login = node, token, login
         self.description = json.loads(self.exchange("GET", "/api/v1/openapi.json")[2])
 
     def exchange(self, method, target, body=None, **headers):
         """Status, headers and body of one request. Nothing is checked."""
         if self.token:
             headers["Authorization"] = "Bearer " + self.token
+        if self.login:
+            headers["Authorization"] = "Basic " + base64.b64encode(self.login.encode()).decode()
         connection = http.client.HTTPConnection(self.node.host, self.node.admin_port, timeout=60)
         try:
             connection.request(method, target, body, {"Content-Type": "application/json", **headers})

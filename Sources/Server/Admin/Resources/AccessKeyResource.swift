@@ -20,7 +20,7 @@ final class AccessKeyResource: AdminHandler {
         guard let name = try parameters.text("name")?.description, let secret = try parameters.text("secret"),
             !secret.isEmpty
         else { throw .badRequest("'name' or 'secret' is missing") }
-        try beginChange(of: name, parameters)
+        try beginChange(parameters)
         // A key belongs to a user, so that `user list` shows the name and `user delete` removes the key.
         guard ScramMechanism.allCases.contains(where: { broker.users.credential(of: name, $0) != nil }) else {
             throw AdminError(404, "not-found", "there is no user '\(name)'; create it with 'holdfast user set'")
@@ -30,7 +30,7 @@ final class AccessKeyResource: AdminHandler {
 
     func delete(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.required("name")
-        try beginChange(of: name, parameters)
+        try beginChange(parameters)
         guard broker.accessKey(of: name) != nil else {
             throw AdminError(404, "not-found", "user '\(name)' has no access key")
         }

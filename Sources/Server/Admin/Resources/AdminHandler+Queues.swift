@@ -25,14 +25,12 @@ extension AdminHandler {
         }
     }
 
-    /// Logs the request, and calls `change` after a majority has confirmed that this node leads.
+    /// Calls `change` after a majority has confirmed that this node leads.
     func changeQueues(
         _ parameters: Parameters, _ respond: @escaping Responder,
         _ change: @escaping (QueueManager) throws(AdminError) -> Void
     ) throws(AdminError) {
         let manager = try queueManager(parameters)
-        let path = AdminAPI.prefix + parameters.path
-        context.logger.audit("change requested", ["path": path, "parameters": parameters.body.text])
         afterReadBarrier(manager, respond) {
             respondToErrors(respond) { () throws(AdminError) in try change(manager) }
         }

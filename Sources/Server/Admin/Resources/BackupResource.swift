@@ -53,7 +53,7 @@ final class BackupResource: AdminHandler {
     /// Stores the start time of a complete backup in the log, so that every node knows it, also after a restart.
     func recordCompletion(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let elapsed = Int64(clamping: try parameters.unsigned("milliseconds"))
-        try beginChange(of: "backup", parameters)
+        try beginChange(parameters)
         let change = ConfigChange(name: backupSetting, value: "\(max(context.loop.wallMilliseconds - elapsed, 0))")
         hub.propose([.configuration(.set(.brokers, changes: [change], replacesAll: false))]) { [self] in
             acknowledge(respond)(OperationError($0[0]))

@@ -12,34 +12,41 @@ final class ExchangeResource: AdminHandler {
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (host, rows) = (try parameters.shortString("vhost") ?? "/", try parameters.rows())
         let search = try NameSearch(&parameters)
-        try readQueues(parameters, respond) { [self] manager throws(AdminError) in
+        try readQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
             try AdminError.converting { () throws(QueueError) in try manager.requireVirtualHost(host) }
-            let names = manager.exchangeNames(host: host).filter { search.matches($0.name.description) }
-            let reports = names[rows.clamped(to: names.indices)].compactMap {
-                manager.report(ofExchange: $0, rows: 0..<0)
-            }
-            compute(respond) {
-                let rows = reports.page {
-                    (Document($0.declaration.members) + ["bindingCount": $0.bindings.total]).jsonValue
+            var names: [QueueName] = []
+            scans.run(manager.exchangeNames(host: host)) {
+                if search.matches($0.name.description), caller.sees($0) { names.append($0) }
+            } then: { [self] in
+                guard manager.isOpen else { return respond(AdminError.notReady.response) }
+                let reports = names[rows.clamped(to: names.indices)].compactMap {
+                    manager.report(ofExchange: $0, rows: 0..<0)
                 }
-                return ["exchanges": rows, "exchangeCount": names.count]
+                compute(respond) { [names] in
+                    let rows = reports.page {
+                        (Document($0.declaration.members) + ["bindingCount": $0.bindings.total]).jsonValue
+                    }
+                    return ["exchanges": rows, "exchangeCount": names.count]
+                }
             }
         }
     }
 
     func describe(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (name, rows) = (try parameters.qualifiedName(), try parameters.rows())
-        try readQueues(parameters, respond) { [self] manager throws(AdminError) in
+        try readQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
             guard let report = manager.report(ofExchange: name, rows: rows) else { throw .missing("exchange", name) }
             let policy: Document = ["policy": manager.policy(ofExchange: name)?.name]
-            compute(respond) { Document(report.declaration.members) + policy + report.bindings.document }
+            let bindings = report.bindings.document(for: caller)
+            compute(respond) { Document(report.declaration.members) + policy + bindings() }
         }
     }
 
     func declare(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let exchange = ExchangeDeclaration(
             name: try parameters.qualifiedName(), type: try parameters.exchangeType(), isDurable: true,
-            isAutoDelete: false, isInternal: try parameters.flag("internal"), arguments: try parameters.arguments())
+            isAutoDelete: false, isInternal: try parameters.flag("internal"), arguments: try parameters.arguments(),
+            owner: parameters.caller.owner)
         try changeQueues(parameters, respond) { [self] in $0.declare(exchange, completion(respond)) }
     }
 
@@ -71,7 +78,7 @@ extension Parameters {
         return type
     }
 
-    fileprivate mutating func binding() throws(AdminError) -> BindingRequest {
+    mutating func binding() throws(AdminError) -> BindingRequest {
         let (source, queue, exchange) = (try qualifiedName(), try shortString("queue"), try shortString("exchange"))
         guard let destination = queue ?? exchange, queue == nil || exchange == nil else {
             throw .badRequest("a binding leads to either 'queue' or 'exchange'")

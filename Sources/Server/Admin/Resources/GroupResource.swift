@@ -55,9 +55,13 @@ final class GroupResource: AdminHandler {
     private func expandName(
         in parameters: Parameters, _ respond: @escaping Responder, then handler: @escaping AdminRoute.Handler
     ) {
-        let run = { (parameters: Parameters) in
+        let run = { [context] (parameters: Parameters) in
             var parameters = parameters
-            respondToErrors(respond) { () throws(AdminError) in try handler(&parameters, respond) }
+            respondToErrors(respond) { () throws(AdminError) in
+                // Other access rules may apply to the full name.
+                try RightsCheck(parameters.caller, context)?.require(for: parameters)
+                try handler(&parameters, respond)
+            }
         }
         var expanded = parameters
         guard let name = expanded.take("name")?.text, broker.group(named: name) == nil, name.mayBeAbbreviated else {
@@ -74,17 +78,19 @@ final class GroupResource: AdminHandler {
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (paging, search) = (try Paging(&parameters), try NameSearch(&parameters))
         let isByName = try parameters.choice("sort", "name", "lag") == "name"
+        let caller = parameters.caller
         var only: UInt32?
         if let name = try parameters.text("topic", maximumBytes: 8000) {
+            try RightsCheck(caller, context)?.require(.describe, topic: name.description)
             only = try topic(named: name.description).number
         }
         try parameters.finish()
         let offsets = { [self] (name: String) in
-            positions(ofGroup: name).filter { only == nil || $0.key.topic == only }
+            positions(ofGroup: name).filter { (only == nil || $0.key.topic == only) && shows($0.key, to: caller) }
         }
         lags.sortGroupNames { [self] names in
             makePage(names.count, paging) { [self] position in
-                guard search.matches(names[position]) else { return nil }
+                guard search.matches(names[position]), caller.sees(.group, names[position]) else { return nil }
                 let own = offsets(names[position])
                 if only != nil, own.isEmpty { return nil }
                 return isByName ? 0 : lags.lag(of: own, withAge: false).records
@@ -100,15 +106,21 @@ final class GroupResource: AdminHandler {
         }
     }
 
+    private func shows(_ key: PartitionKey, to caller: AdminCaller) -> Bool {
+        caller.sees(.topic, broker.name(ofTopic: key.topic) ?? "")
+    }
+
     private func describeByFullName(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (name, paging) = (try parameters.required("name"), try Paging(&parameters))
         try parameters.finish()
         guard let group = group(named: name) else {
             throw AdminError(404, "not-found", "there is no group '\(name)'")
         }
-        let (offsets, locks) = (positions(ofGroup: name), broker.locks(ofGroup: name))
-        let locked = locks.map { Array($0.locks) } ?? []
-        let members = (group.stored.map(members(of:)) ?? []) + unloggedMembers(of: group, locked)
+        let isShown = { [self, caller = parameters.caller] in shows($0, to: caller) }
+        let (offsets, locks) = (positions(ofGroup: name).filter { isShown($0.key) }, broker.locks(ofGroup: name))
+        let locked = locks.map { Array($0.locks).filter { isShown($0.key) } } ?? []
+        let all = (group.stored.map(members(of:)) ?? []) + unloggedMembers(of: group, locked, parameters.caller)
+        let members: [GroupLayout.Member] = all.map { ($0.id, $0.document, $0.partitions.filter(isShown)) }
         let assignor = group.stored.flatMap { $0.membership?.assignor ?? $0.generation.protocolName }
         let head = listing(of: group) + ["assignor": assignor ?? ""] + subscriptionSettings(ofGroup: name)
         let keys = offsets.map { $0.key } + members.flatMap { $0.partitions } + locked.map(\.key)
@@ -154,10 +166,12 @@ final class GroupResource: AdminHandler {
     }
 
     /// Members that only a gateway knows. They divide the partitions among themselves, so only their locks are known.
-    private func unloggedMembers(of group: GroupView, _ locks: [PartitionLock]) -> [GroupLayout.Member] {
+    private func unloggedMembers(
+        of group: GroupView, _ locks: [PartitionLock], _ caller: AdminCaller
+    ) -> [GroupLayout.Member] {
         let held = Dictionary(grouping: locks, by: \.client)
         return group.gateways.flatMap { $0.members(ofGroup: group.name) }.map { member in
-            let subscriptions = member.subscriptions.map {
+            let subscriptions = member.subscriptions.filter { caller.sees(.topic, $0.topic) }.map {
                 ["topic": $0.topic.abbreviated, "filter": $0.filter.abbreviated] as Document
             }
             let fields: Document = [
@@ -188,7 +202,7 @@ final class GroupResource: AdminHandler {
     func configure(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.required("name")
         let changes = try parameters.stringMap("settings").map { ConfigChange(name: $0.name, value: $0.value) }
-        try beginChange(of: name, parameters)
+        try beginChange(parameters)
         let (known, limit) = (ConfigCatalog.ofSubscriptions, ConfigTable.maximumGroups)
         for change in changes {
             guard let setting = known.definition(of: change.name) else {
@@ -208,7 +222,7 @@ final class GroupResource: AdminHandler {
 
     func redrive(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (name, limit) = (try parameters.required("name"), try parameters.integer("limit", in: 1...1000) ?? 1000)
-        try beginChange(of: name, parameters)
+        try beginChange(parameters)
         guard let group = group(named: name) else { throw AdminError(404, "not-found", "there is no group '\(name)'") }
         guard let report = group.report, let gateway = hub.gateways.first(where: { $0.redrivesGroups }) else {
             throw .badRequest("group '\(name)' is not a RocketMQ group or a share group, so it has no dead letters")
@@ -231,7 +245,7 @@ final class GroupResource: AdminHandler {
 
     private func deleteByFullName(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.required("name")
-        try beginChange(of: name, parameters)
+        try beginChange(parameters)
         hub.offsets.deleteGroup(name, completion: acknowledge(respond))
     }
 
@@ -242,7 +256,7 @@ final class GroupResource: AdminHandler {
         let (number, target) = (try parameters.integer("partition"), parameters.take("to"))
         let (time, isDryRun) = (try parameters.integer("time"), try parameters.flag("dryRun"))
         guard (target == nil) != (time == nil) else { throw .badRequest("give either 'to' or 'time'") }
-        try beginChange(of: group, parameters)
+        try beginChange(parameters)
         let topic = try topic(named: name)
         let offsets = try partitions(number, of: topic).map { number throws(AdminError) in
             CommittedOffset(

@@ -55,7 +55,7 @@ final class HalfMessageResource: AdminHandler {
     ) throws(AdminError) {
         guard let offset = try parameters.integer("offset"), let id = try parameters.text("transactionId")?.description
         else { throw .badRequest("give 'offset' and 'transactionId'") }
-        try beginChange(of: id, parameters)
+        try beginChange(parameters)
         let deadline = hub.now + Self.endTimeout
         hub.halfMessages.endParked(offset: Int64(offset), transactionID: id, decision, deadline: deadline) { result in
             switch result {

@@ -67,9 +67,10 @@ final class IncidentResource: AdminHandler {
             }
         }
         let headers = try parameters.arguments("headers")
-        try readQueues(parameters, respond) { manager throws(AdminError) in
+        try readQueues(parameters, respond) { [caller = parameters.caller] manager throws(AdminError) in
             try AdminError.converting { () throws(QueueError) in
                 let names = try manager.queues(reachedFrom: name, key: key, headers: headers)
+                    .filter { caller.sees(name.sibling($0)) }
                 let document: Document = ["queues": names.prefix(Self.maximumQueues).sorted(), "total": names.count]
                 respond(document.response)
             }

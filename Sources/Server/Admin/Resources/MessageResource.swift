@@ -29,7 +29,7 @@ final class MessageResource: AdminHandler {
         let headers = try parameters.stringMap("headers").map {
             RecordHeader(name: $0.name, value: $0.value.map { ByteSlice(utf8: $0) })
         }
-        try beginChange(of: name, parameters)
+        try beginChange(parameters)
         let topic = try topic(named: name)
         let chosen = number ?? key.map { Partitioner.partition(forKey: $0, count: topic.partitions.count) }
         let partition = try partitions(chosen, of: topic).lowerBound
@@ -37,6 +37,12 @@ final class MessageResource: AdminHandler {
         batch.append(key: key, value: value, headers: headers, timestamp: context.loop.wallMilliseconds)
         let target = PartitionKey(topic: topic.number, partition: UInt32(partition))
         let bytes = batch.finish()
+        if parameters.caller.rights != nil {
+            guard hub.chargeProduce(0, to: parameters.caller.owner) == 0 else {
+                throw AdminError(503, "busy", "the user's quota for producing is used up; ask again")
+            }
+            _ = hub.chargeProduce(bytes.count, to: parameters.caller.owner)
+        }
         hub.partitions.append(bytes, to: target, level: .quorum) { [context] result in
             switch result {
             case .success(let records):

@@ -35,7 +35,23 @@ final class OverviewResource: AdminHandler {
     func onRoleChange() { roleSince = context.loop.wallMilliseconds }
 
     func access(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        respond((parameters.access + ["listeners": context.listeners.documents]).response)
+        let (caller, ports) = (parameters.caller, ["listeners": context.listeners.documents] as Document)
+        guard let check = RightsCheck(caller, context) else { return respond((caller.access + ports).response) }
+        let document: Document = [
+            "token": "none", "messages": true, "user": caller.name, "administrator": check.isAdministrator,
+            "cluster": "\(node.identity.cluster)",
+        ]
+        respond((document + ports).response)
+    }
+
+    /// Begins a session. That needs the password, so a stolen session cannot renew itself.
+    func logIn(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        try parameters.finish()
+        let end = context.loop.wallMilliseconds + SessionToken.lifetime.wholeMilliseconds
+        guard let session = parameters.caller.makeSession?(end) else {
+            throw .badRequest("send name and password in the header 'Authorization: Basic'")
+        }
+        respond((["session": session, "expires": end] as Document).response)
     }
 
     /// Responds with the index of the last applied entry and two hashes: one of the log up to that entry, and one of

@@ -103,7 +103,17 @@ extension BindingRequest {
 }
 
 extension BindingPage {
-    var document: Document { ["bindings": rows.page(\.json), "bindingCount": total] }
+    /// Returns a function that builds the document on any thread. A binding with an end that the caller may not see
+    /// keeps only its row, so that paging works.
+    func document(for caller: AdminCaller) -> @Sendable () -> Document {
+        let shown = rows.map { row in
+            if caller.sees(row.source), caller.sees(row.source.sibling(row.destination)) { return row }
+            return BindingRequest(
+                source: row.source.sibling("(hidden)"), target: row.target, destination: "(hidden)", key: "",
+                arguments: [:])
+        }
+        return { ["bindings": shown.page(\.json), "bindingCount": total] }
+    }
 }
 
 extension Collection {

@@ -22,20 +22,21 @@ final class QueueResource: AdminHandler {
         let (paging, search) = (try Paging(&parameters), try NameSearch(&parameters))
         let isByName = try parameters.choice("sort", "name", "messages") == "name"
         try parameters.finish()
-        let numbers = broker.queueCandidates
+        let (numbers, caller) = (broker.queueCandidates, parameters.caller)
         let name = { [self] (position: Int) in broker.queue(ofTopic: numbers[position])?.declaration.name }
         var messages: Int64 = 0
         makePage(numbers.count, paging) { [self] position in
             guard let name = name(position), search.matches(name.host.escaped + " " + name.name.escaped) else {
                 return nil
             }
+            guard caller.sees(name) else { return nil }
             let count = broker.size(ofTopic: numbers[position]).records
             messages += count
             return isByName ? 0 : count
         } row: { [self] position in
             name(position).flatMap(replica.report(ofQueue:)).map(\.listing)
         } then: { [self] total, rows in
-            let drops = replica.leader?.queues?.drops ?? [:]
+            let drops = caller.isLimited ? [:] : replica.leader?.queues?.drops ?? [:]
             send(["total": total, "messages": messages, "drops": drops.json, "queues": rows], respond)
         }
     }
@@ -45,28 +46,38 @@ final class QueueResource: AdminHandler {
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let host = try parameters.shortString("vhost")
         let (from, limit) = (try parameters.text("from", maximumBytes: 2000)?.description ?? "", try parameters.limit())
-        try readQueues(parameters, respond) { [self] manager in
-            let reports = manager.reports(host: host, from: from, limit: limit + 1)
-            compute(respond) {
-                let rows = reports.prefix(limit).page { .object($0.members) }
-                return ["queues": rows, "next": reports.dropFirst(rows.count).first?.declaration.name.topicName]
+        try readQueues(parameters, respond) { [self, caller = parameters.caller] manager in
+            var (reports, cursor) = ([QueueReport](), from)
+            let step = caller.isLimited ? 100 : limit + 1
+            scans.run {
+                let found = manager.reports(host: host, from: cursor, limit: step + 1)
+                reports += found.prefix(step).filter { caller.sees($0.declaration.name) }
+                guard found.count > step else { return false }
+                cursor = found[step].declaration.name.topicName
+                return reports.count <= limit
+            } then: { [self] in
+                guard manager.isOpen else { return respond(AdminError.notReady.response) }
+                compute(respond) { [reports] in
+                    let rows = reports.prefix(limit).page { .object($0.members) }
+                    return ["queues": rows, "next": reports.dropFirst(rows.count).first?.declaration.name.topicName]
+                }
             }
         }
     }
 
     func describe(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        let (name, rows) = (try parameters.qualifiedName(), try parameters.rows())
+        let (name, rows, caller) = (try parameters.qualifiedName(), try parameters.rows(), parameters.caller)
         guard try parameters.choice("consistent", "false", "true") == "true" else {
             try parameters.finish()
-            return try describe(name, bindings: rows, respond)
+            return try describe(name, bindings: rows, to: caller, respond)
         }
         try readQueues(parameters, respond) { [self] _ throws(AdminError) in
-            try describe(name, bindings: rows, respond)
+            try describe(name, bindings: rows, to: caller, respond)
         }
     }
 
     private func describe(
-        _ name: QueueName, bindings rows: Range<Int>, _ respond: @escaping Responder
+        _ name: QueueName, bindings rows: Range<Int>, to caller: AdminCaller, _ respond: @escaping Responder
     ) throws(AdminError) {
         guard let report = replica.report(ofQueue: name) else { throw .missing("queue", name) }
         let subscribers = replica.leader?.queues?.subscribers(of: name, limit: Self.maximumSubscribers) ?? []
@@ -83,7 +94,9 @@ final class QueueResource: AdminHandler {
             "bytes": bytes ?? 0, "dedup": dedup, "subscribers": subscriberRows,
             "effectiveArguments": report.policy?.merged(into: report.declaration.arguments).json,
         ]
-        compute(respond) { [source] in source + Document(report.members) + usage + bindings.document }
+        compute(respond) { [source, shown = bindings.document(for: caller)] in
+            source + Document(report.members) + usage + shown()
+        }
     }
 
     // MARK: Changes
@@ -92,7 +105,8 @@ final class QueueResource: AdminHandler {
         let name = try parameters.qualifiedName()
         guard !name.name.hasPrefix("amq.") else { throw .badRequest("names that begin with 'amq.' are reserved") }
         let queue = QueueDeclaration(
-            name: name, isDurable: true, isAutoDelete: false, arguments: try parameters.arguments())
+            name: name, isDurable: true, isAutoDelete: false, arguments: try parameters.arguments(),
+            owner: parameters.caller.owner)
         try changeQueues(parameters, respond) { [self] manager in
             manager.declare(queue, isExclusive: false, by: operatorClient, completion(respond))
         }

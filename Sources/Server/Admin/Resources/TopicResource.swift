@@ -23,11 +23,12 @@ final class TopicResource: AdminHandler {
         let numbers = broker.topicCount > broker.queueCount ? broker.topicNumbers : []
         var (records, bytes): (Int64, Int64) = (0, 0)
         var listed: [UInt32] = []
-        makePage(numbers.count, paging) { [self] position in
+        makePage(numbers.count, paging) { [self, caller = parameters.caller] position in
             let (broker, number) = (broker, numbers[position])
             guard broker.isQueue(topic: number) == false, search.matches(broker.name(ofTopic: number) ?? "") else {
                 return nil
             }
+            guard caller.sees(.topic, broker.name(ofTopic: number) ?? "") else { return nil }
             let size = broker.size(ofTopic: number)
             records += size.records
             bytes += size.bytes
@@ -60,12 +61,14 @@ final class TopicResource: AdminHandler {
             ]
             return own + common
         }
-        let all = hub.gateways.flatMap { $0.settings(of: topic) }.map { setting -> Document in
+        let hidesSettings = parameters.caller.rights?.allow(.describeConfigs, .topic, name) == false
+        let overrides = hidesSettings ? [] : topic.overrides
+        let all = hub.gateways.flatMap { hidesSettings ? [] : $0.settings(of: topic) }.map { setting -> Document in
             ["name": setting.name, "value": setting.value, "default": setting.fallback, "help": setting.help]
         }
         let rest: Document = [
             "total": topic.partitions.count, "partitions": partitions, "dedup": dedupDocument(ofTopic: topic.number),
-            "settings": Document(topic.overrides.map { ($0.name, .string($0.value)) }), "allSettings": all,
+            "settings": Document(overrides.map { ($0.name, .string($0.value)) }), "allSettings": all,
         ]
         addTraffic(of: [topic.number], to: [summary(of: topic) + rest]) { [self] in send($0[0], respond) }
     }
@@ -104,7 +107,7 @@ final class TopicResource: AdminHandler {
         let name = try parameters.required("name")
         let count = try parameters.integer("partitions", in: Self.partitionCounts)
         let settings = try parameters.settings()
-        try beginChange(of: name, parameters)
+        try beginChange(parameters)
         hub.topics.create(
             name, partitions: count ?? context.configuration.defaultPartitions, configs: settings,
             completion: acknowledge(respond))
@@ -112,7 +115,7 @@ final class TopicResource: AdminHandler {
 
     func configure(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (name, settings) = (try parameters.required("name"), try parameters.settings())
-        try beginChange(of: name, parameters)
+        try beginChange(parameters)
         hub.topics.configure(name, settings, completion: acknowledge(respond))
     }
 
@@ -121,7 +124,7 @@ final class TopicResource: AdminHandler {
         guard let count = try parameters.integer("partitions", in: Self.partitionCounts) else {
             throw .badRequest("'partitions' is missing")
         }
-        try beginChange(of: name, parameters)
+        try beginChange(parameters)
         hub.topics.addPartitions(to: name, total: count, completion: acknowledge(respond))
     }
 
@@ -130,7 +133,7 @@ final class TopicResource: AdminHandler {
         if broker.topicNumber(named: name).flatMap(broker.queue(ofTopic:)) != nil {
             throw AdminError(409, "conflict", "'\(name)' is a queue; use \(AdminAPI.prefix)/queue/delete")
         }
-        try beginChange(of: name, parameters)
+        try beginChange(parameters)
         hub.topics.delete(name, completion: acknowledge(respond))
     }
 }

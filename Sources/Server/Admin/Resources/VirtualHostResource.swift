@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastQueues
 import HoldfastRecords
 
@@ -11,9 +12,9 @@ final class VirtualHostResource: AdminHandler {
 
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let rows = try parameters.rows()
-        try readQueues(parameters, respond) { [self] manager throws(AdminError) in
+        try readQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
             try AdminError.converting(manager.requireStoredVirtualHosts)
-            let hosts = broker.virtualHosts.all
+            let hosts = hosts(for: caller)
             let page = hosts.dropFirst(rows.lowerBound).prefix(rows.count).map { host -> Document in
                 [
                     "name": host.name, "defaultQueueType": host.options.defaultQueueType.name,
@@ -23,6 +24,11 @@ final class VirtualHostResource: AdminHandler {
             }
             compute(respond) { ["vhosts": page.page(\.jsonValue), "total": hosts.count] }
         }
+    }
+
+    private func hosts(for caller: AdminCaller) -> [VirtualHost] {
+        let seesAll = caller.sees(.cluster, AclResource.clusterName)
+        return broker.virtualHosts.all.filter { seesAll || caller.sees(virtualHost: $0.name) }
     }
 
     func set(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -54,9 +60,9 @@ final class VirtualHostResource: AdminHandler {
 
     func listPolicies(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (name, rows) = (try parameters.shortString("vhost"), try parameters.rows())
-        try readQueues(parameters, respond) { [self] manager throws(AdminError) in
+        try readQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
             if let name { try AdminError.converting { () throws(QueueError) in try manager.requireVirtualHost(name) } }
-            compute(respond) { [hosts = broker.virtualHosts.all] in
+            compute(respond) { [hosts = hosts(for: caller)] in
                 let all = hosts.filter { $0.name == name ?? $0.name }.flatMap { host in
                     host.policies.map { (host: host.name, policy: $0) }
                 }

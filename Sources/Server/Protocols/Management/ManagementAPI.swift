@@ -90,18 +90,20 @@ final class ManagementAPI: AdminHandler {
         }
     }
 
-    /// Logs a change. A suppressed line could hide one, so a user who makes very many is slowed down instead. Only the
-    /// lines of refusals may be suppressed. Neither applies to administrators.
+    /// Logs a change. A suppressed line could hide one, so a user who makes very many is slowed down instead. That does
+    /// not apply to administrators.
     private func audit(_ call: ManagementCall) {
         let path = "/api/" + call.segments.map { ByteString($0).percentEncoded(keeping: "-._~") }.joined(separator: "/")
-        let fields: LogFields = ["user": call.user, "method": call.method, "path": path.prefix(2000)]
-        if call.isAdministrator { return context.logger.audit("change requested", fields) }
-        call.respond = { [self, respond = call.respond, account = call.rights?.client.user ?? ""] response in
-            if response.status / 100 == 4 {
-                context.logger.info("change refused", fields)
-                return respond(response)
-            }
-            context.logger.audit("change requested", fields)
+        let (account, host) = (call.rights?.client.user ?? "", call.rights?.client.host ?? "")
+        let hasFields = call.method != "DELETE" && call.segments[0] != "definitions"
+        let body = hasFields ? HTTPResponse(contentType: "application/json", body: call.body).document : nil
+        let event = AuditEvent(
+            .change, user: account, host: host, listener: ManagementPort.listenerName, action: call.method,
+            resource: path, details: AuditLog.details(Document(body).members))
+        if call.isAdministrator { return context.audit.record(event, isExempt: true) }
+        call.respond = { [self, respond = call.respond] response in
+            if response.status / 100 == 4 { return respond(response) }
+            context.audit.record(event, isExempt: true)
             let (now, (burst, interval)) = (context.loop.now, Self.changeLimit)
             if burstRestoredAt[account] == nil { burstRestoredAt = burstRestoredAt.filter { $0.value > now } }
             let restored = max(burstRestoredAt[account] ?? now, now) + interval
@@ -112,7 +114,7 @@ final class ManagementAPI: AdminHandler {
     }
 
     private func dispatch(_ call: ManagementCall) {
-        if call.method == "DELETE" || call.method != "GET" && call.route.target == .leader { audit(call) }
+        if call.method == "DELETE" || call.route.target == .leader { audit(call) }
         guard call.route.target == .leader else { return run(call) }
         let words = [call.rights?.client.user ?? "", call.method] + call.segments
         send(words, call.body, to: replica.leaderID, Self.leaderTimeout) { [self] response in

@@ -1,28 +1,23 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastDigests
 import HoldfastGatewayCore
 import HoldfastSystemIO
 
 /// Ports of RabbitMQ's management HTTP API. They check origin and login, and limit the requests that run at once.
 final class ManagementPort: AdminHandler {
+    static let listenerName = "management"
     private static let requestsPerUser = 8
-    private static let maximumCachedLogins = 1000
-    /// Delay of the response to a wrong password. It slows down guessing.
-    private static let refusalDelay = Duration.milliseconds(100)
     /// Total time for which a large request may wait for its client while other users wait for its slot.
     private static let slowClientTime = Duration.seconds(2)
 
     private let api: ManagementAPI
     private let adminGuard: AdminGuard
     private var servers: [HTTPServer] = []
-    /// Last accepted login of each host and user. Each request has the password, and a comparison takes milliseconds.
-    private var logins: [[String]: (hash: ByteString, proof: LoginProof)] = [:]
+    private lazy var logins = HTTPLogins(context, listener: Self.listenerName)
     /// Running and waiting requests of each user that has some. All guests count as one user.
     private var users: [String: (small: FairQueue, large: FairQueue, count: Int)] = [:]
     /// Requests that can take many MiB of memory. One user has at most one of them, and so cannot block the others.
     private let largeRequests = FairQueue(concurrency: 2)
-    private var refusals = RefusalLogFilter()
     /// Number of responses by the first digit of their status.
     private var responses: [Int: UInt64] = [:]
 
@@ -48,7 +43,7 @@ final class ManagementPort: AdminHandler {
         var http = HTTPServerSettings(host: address.host, port: address.port)
         http.maximumConnections = min(max((ProcessMetrics.descriptorLimit ?? 0) / 32, 16), 512)
         (http.isExtended, http.adoptsConnections) = (true, files != nil)
-        let listener = ClientListener(name: "management", usesTLS: files != nil)
+        let listener = ClientListener(name: Self.listenerName, usesTLS: files != nil)
         let server: HTTPServer
         do {
             server = try HTTPServer(loop: context.loop, settings: http) { [unowned self] in admit($0, $1, listener) }
@@ -89,9 +84,7 @@ final class ManagementPort: AdminHandler {
     }
 
     private func refuse(_ reply: HTTPReply, _ reason: String) {
-        if refusals.shouldLog(reply.clientHost, now: context.loop.now) {
-            context.logger.warning("refused a management request", ["address": reply.clientHost, "reason": reason])
-        }
+        hub.auditRefusedLogin(of: nil, host: reply.clientHost, listener: Self.listenerName, reason: reason)
         send(AdminError.notAuthorised(reason).managementResponse, reply)
     }
 
@@ -104,36 +97,17 @@ final class ManagementPort: AdminHandler {
             let text = "This port serves /api/. The web page is on port \(context.configuration.adminListen.port).\n"
             return send(.text(text, status: request.path == "/" ? 200 : 404), reply)
         }
-        let words = request.header("authorization")?.split(separator: " ") ?? []
-        guard words.count == 2, words[0].lowercased() == "basic", let pair = Base64.decode(words[1]),
-            let colon = pair.array.firstIndex(of: UInt8(ascii: ":")), colon <= 255
-        else { return send(AdminError.notAuthorised("Not_Authorized").managementResponse, reply) }
-        let user = pair.slice(0, colon).text
-        let accept = { [self] in enqueue(request, reply, listener, user: user, proof: $0) }
+        let refuseLogin = { [self] in send(AdminError.notAuthorised("Not_Authorized").managementResponse, reply) }
+        guard let login = BasicLogin(request) else { return refuseLogin() }
+        let accept = { [self] in enqueue(request, reply, listener, user: login.user, proof: $0) }
         guard settings.needsLogin else {
             if reply.isLocal, !request.isProxied { return accept(nil) }
             return refuse(reply, "guests may connect only on loopback, and through no proxy; see amqp-login")
         }
-        if pair == ByteSlice(utf8: "guest:guest"), request.isProxied || adminGuard.checkOrigin(request) != nil {
+        if login.isDefault, request.isProxied || adminGuard.checkOrigin(request) != nil {
             return refuse(reply, "everybody knows this password, so it counts only on loopback, and through no proxy")
         }
-        let key = [reply.clientHost, user]
-        let hash = ByteString(Digest.sha256.authenticate(pair, key: hub.settings.access.mockSaltSecret))
-        if let last = logins[key], last.hash == hash, hub.users.isCurrent(last.proof, of: user) {
-            return accept(last.proof)
-        }
-        // After a wrong guess, the right password must wait for its check, too.
-        logins[key] = nil
-        let password = pair.dropFirst(colon + 1)
-        hub.users.check(password, of: user, from: reply.clientHost, isAbandoned: { !reply.isConnected }) { [self] in
-            guard let proof = $0 else {
-                context.loop.schedule(after: Self.refusalDelay) { self.refuse(reply, "Not_Authorized") }
-                return
-            }
-            if logins.count >= Self.maximumCachedLogins { logins = [:] }
-            logins[key] = (hash, proof)
-            accept(proof)
-        }
+        logins.check(login, reply) { if let proof = $0 { accept(proof) } else { refuseLogin() } }
     }
 
     /// Starts a request when it is its turn. `proof` is nil for a guest.
@@ -147,16 +121,22 @@ final class ManagementPort: AdminHandler {
         }
         var segments = Array(request.segments.dropFirst())
         while segments.last == "" { segments.removeLast() }
+        let respond = { [self] (response: HTTPResponse) in
+            if response.status == 401 {
+                context.audit.record(AuditEvent(
+                    .refusedRight, user: account, host: host, listener: listener.name, action: request.method,
+                    resource: request.path, details: response.document?["reason"]?.text ?? ""))
+            }
+            send(response, reply)
+        }
         let call: ManagementCall
         do {
-            call = try ManagementCall(request.method == "HEAD" ? "GET" : request.method, segments) {
-                self.send($0, reply)
-            }
+            call = try ManagementCall(request.method == "HEAD" ? "GET" : request.method, segments, respond)
             (call.http, call.user, call.tags) = ((request, reply), user, tags())
             call.rights = hub.users.rights(of: account, at: host, listener: listener)
             try api.checkTag(call)
         } catch {
-            return send(error.managementResponse, reply)
+            return respond(error.managementResponse)
         }
         let own = users[account] ?? (FairQueue(concurrency: Self.requestsPerUser), FairQueue(), 0)
         users[account, default: own].count += 1

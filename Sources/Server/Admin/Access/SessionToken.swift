@@ -1,0 +1,45 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastDigests
+import HoldfastSystemIO
+
+/// Proof of a login, so that the page need not keep the password. No node stores it, and every node can verify it.
+///
+/// The text is `session.USER.END.SIGNATURE.SIGNATURE`. The signatures cover the user's credential, so a new password
+/// ends the session. The first one covers only the salt, and counts while an imported user's keys are still pending.
+enum SessionToken {
+    static let prefix = "session."
+    static let lifetime = Duration.hours(12)
+
+    /// `end` is in milliseconds since 1970.
+    static func make(for user: String, _ credential: ScramCredential, end: Int64, key: ClusterKey) -> String {
+        let claim = "\(prefix)\(Base64.encode(ByteSlice(utf8: user))).\(end)"
+        return ([claim] + [true, false].map { sign(claim, credential, isPending: $0, key) }).joined(separator: ".")
+    }
+
+    /// Returns the token's user; nil if the token is forged, or if the session has ended.
+    static func verify(
+        _ token: String, now: Int64, keys: [ClusterKey], credentials: (_ user: String) -> [ScramCredential]
+    ) -> String? {
+        let parts = token.split(separator: ".").map(String.init)
+        guard parts.count == 5, let user = Base64.decode(parts[1])?.text, now < Int64(parts[2]) ?? .min else {
+            return nil
+        }
+        for credential in credentials(user) {
+            let given = ByteSlice(utf8: parts[credential.isPending ? 3 : 4])
+            for key in keys {
+                let right = sign(parts[..<3].joined(separator: "."), credential, isPending: credential.isPending, key)
+                if ByteSlice(utf8: right).isEqualInConstantTime(to: given) { return user }
+            }
+        }
+        return nil
+    }
+
+    private static func sign(
+        _ claim: String, _ credential: ScramCredential, isPending: Bool, _ key: ClusterKey
+    ) -> String {
+        let text = "\(claim) \(Base64.encode(credential.salt)) \(isPending ? "" : Base64.encode(credential.storedKey))"
+        let secret = Digest.sha512.authenticate(ByteSlice(utf8: "sessions"), key: key.mockSaltSecret)
+        return Base64.encode(Digest.sha256.authenticate(ByteSlice(utf8: text), key: secret))
+    }
+}

@@ -1,0 +1,49 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastSystemIO
+import Testing
+
+@testable import HoldfastServer
+
+@Suite struct LoginAndAuditTests {
+    @Test func aSessionEndsWithItsTimeItsPasswordAndItsKey() {
+        let (key, salt) = (ClusterKey.random(), ByteSlice(utf8: "salt"))
+        let (old, new) = (credential("old", salt), credential("new", salt))
+        let token = SessionToken.make(for: "a.b", old, end: 10, key: key)
+        func user(_ token: String, _ stored: ScramCredential, now: Int64 = 9, _ keys: ClusterKey...) -> String? {
+            SessionToken.verify(token, now: now, keys: keys) { _ in [stored] }
+        }
+        #expect([user(token, old, .random(), key), user(token, .pending(salt: salt), key)] == ["a.b", "a.b"])
+        let parts = token.split(separator: ".")
+        let forged = [(1, "cm9vdA=="), (2, "99"), (4, parts[3])].map { place, text in
+            (parts[..<place] + [text] + parts[(place + 1)...]).joined(separator: ".")
+        }
+        let ended = [
+            user(token, old, now: 10, key), user(token, new, key), user(token, old, .random()),
+            user(token, .pending(salt: ByteSlice(utf8: "other")), key), user("session.", old, key),
+        ]
+        #expect(ended.compactMap { $0 } + forged.compactMap { user($0, old, key) } == [])
+    }
+
+    private func credential(_ password: String, _ salt: ByteSlice) -> ScramCredential {
+        ScramCredential(.sha256, salt: salt, iterations: 4096, saltedPassword: ByteSlice(utf8: password))
+    }
+
+    @Test func eachUserAndActionHasItsOwnBudget() {
+        let log = AuditLog(LineLogger(level: .error))
+        func logged(_ user: String, _ action: String) -> Int {
+            let before = log.suppressedChanges
+            let event = AuditEvent(
+                .change, user: user, host: "", listener: "", action: action, resource: "", details: "")
+            for _ in 0..<1500 { log.record(event) }
+            return 1500 - Int(log.suppressedChanges - before)
+        }
+        var counts = [logged("a", "bind"), logged("a", "bind"), logged("a", "delete"), logged("b", "bind")]
+        for time in [.zero, AuditLog.period / 2, AuditLog.period] {
+            log.tick(now: .zero + time)
+            counts.append(logged("a", "bind"))
+        }
+        #expect(counts == [1000, 0, 1000, 1000, 100, 0, 100])
+    }
+}

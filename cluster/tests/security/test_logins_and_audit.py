@@ -1,0 +1,211 @@
+"""Users at the admin port, and the audit trail of all protocols."""
+
+import confluent_kafka.admin
+import pika
+import pytest
+
+import remoting
+from api_client import Api, ClosedNode
+from clusters import follower, metric
+from commands import allow, tool
+from keys import admin_token
+from management import Management, permission
+from nodes import ephemeral_cluster, require_binary, wait_until
+from port_blocks import next_offset
+
+pytestmark = [pytest.mark.slow(seconds=15), pytest.mark.xdist_group("logins")]
+PASSWORD = "top-secret"
+OPEN_TO_USERS = {"/access", "/login", "/topics", "/groups", "/queues", "/queue/list", "/exchanges", "/vhosts",
+                 "/policies"}
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """Root may do everything, and nobody nothing. Ann has access rules, and bob a permission, for their own names."""
+    options = ("--authorization", "true", "--super-users", "User:ANONYMOUS;User:root", "--admin-open-reads", "false",
+               "--sasl-port-offset", "10")
+    cluster = ephemeral_cluster("test-logins", next_offset(), require_binary(), node_type=ClosedNode,
+                                serve_options=options)
+    try:
+        for name in ("root", "nobody", "ann", "bob"):
+            tool(cluster, "user", "set", name, stdin=PASSWORD + "\n")
+        for kind in ("--topic", "--group"):
+            allow(cluster, "--user", "ann", kind, "ann", "--prefix", "--operation", "all")
+        root = login(cluster.leader(), "root")
+        root("/permission/set", name="bob", **permission("^bob"))
+        for name in ("ann", "private"):
+            root("/topic/create", name=name, partitions=1)
+            root("/queue/declare", name=name + "-q")
+            root("/exchange/declare", name=name + "-x", type="fanout")
+            root("/exchange/bind", name="ann-x", queue=name + "-q")
+            for group in ("ann", "private"):
+                root("/group/reset-offsets", name=group, topic=name, to="earliest")
+        settle(cluster)
+        yield cluster
+    finally:
+        cluster.delete()
+
+
+def login(node, user):
+    return Api(node, login=f"{user}:{PASSWORD}")
+
+
+def settle(cluster):
+    last = cluster.leader().status()["last"]
+    wait_until(lambda: all(node.status()["applied"] >= last for node in cluster.nodes), 30, "the followers")
+
+
+def logs(cluster):
+    return "".join(node.log.read_text() for node in cluster.nodes)
+
+
+def expect_line(cluster, event, user, *texts):
+    def is_logged():
+        wanted = (f'event="{event}" address=127.0.0.1 user={user} ', *texts)
+        return any(all(text in line for text in wanted) for line in logs(cluster).splitlines())
+
+    wait_until(is_logged, 30, f"{event} of {user} with {texts}")
+
+
+def amqp(node, password=PASSWORD):
+    credentials = pika.PlainCredentials("bob", password)
+    return pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", node.amqp_port, credentials=credentials))
+
+
+def test_each_port_logs_refusals_and_changes_but_no_secrets(cluster):
+    node = follower(cluster)
+    root = login(node, "root")
+    expect_line(cluster, "change requested", "ANONYMOUS", "add access rule", "topic 'ann' as a prefix", "User:ann")
+    expect_line(cluster, "change requested", "ANONYMOUS", "set password", "user 'bob'")
+    kafka = confluent_kafka.admin.AdminClient({
+        "bootstrap.servers": f"127.0.0.1:{node.kafka_port + 10}", "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "SCRAM-SHA-256", "sasl.username": "ann", "sasl.password": PASSWORD})
+    answers = kafka.create_topics([confluent_kafka.admin.NewTopic(name, 1) for name in ("private", "ann-new")])
+    assert "User:ann lacks the right 'create' on topic 'private'" in str(answers["private"].exception(30))
+    expect_line(cluster, "change requested", "ann", "create topic", "'ann-new'")
+    expect_line(cluster, "right refused", "ann", "action=create", "topic 'private'")
+
+    with pytest.raises(pika.exceptions.ProbableAuthenticationError):
+        amqp(node, PASSWORD + "?")
+    with amqp(node) as connection, pytest.raises(pika.exceptions.ChannelClosedByBroker):
+        connection.channel().queue_declare("bob-audited")
+        connection.channel().queue_purge("private-q")
+    expect_line(cluster, "login refused", "bob", "listener=amqp")
+    expect_line(cluster, "change requested", "bob", "declare queue", "bob-audited")
+    expect_line(cluster, "right refused", "bob", "queue 'private-q'")
+
+    root("/user/set-key", name="root", secret=PASSWORD)
+    for secret in (PASSWORD, "guess"):
+        with remoting.Connection(node.rocketmq_port, credentials=("root", secret)) as connection:
+            connection.call(17, {"topic": "rocket", "readQueueNums": 1, "writeQueueNums": 1})
+    expect_line(cluster, "change requested", "root", "create topic", "'rocket'")
+    expect_line(cluster, "login refused", "root", "signature")
+
+    Api(node, admin_token(cluster))("/user/set-tags", name="root", tags=["administrator"])
+    expect_line(cluster, "change requested", '"(admin token)"', "set-tags", "'root'", "administrator")
+    Management(node.management_port, "root", PASSWORD)("PUT users/new", {"password": PASSWORD, "tags": "monitoring"})
+    Management(node.management_port, "new", PASSWORD)("GET users", status=401)
+    Management(node.management_port, "new", "guess")("GET users", status=401)
+    expect_line(cluster, "change requested", "root", "/api/users/new", "monitoring")
+    expect_line(cluster, "right refused", "new", "/api/users")
+    expect_line(cluster, "login refused", "new", "listener=management")
+
+    Api(node, login=PASSWORD + ":root")("/topics", 401)
+    expect_line(cluster, "login refused", '"(unknown)"', "listener=admin")
+    root("/message/send", topic="private", key=PASSWORD, value=PASSWORD, headers={"a": PASSWORD})
+    root("/user/set-key", 400, name="root", mistyped=PASSWORD)
+    root("/topic/delete", 404, name='"\nforged')
+    expect_line(cluster, "change requested", "root", r"\"\nforged")
+    assert PASSWORD not in logs(cluster) and "\nforged" not in logs(cluster)
+
+
+def test_every_route_refuses_a_user_without_rights(cluster):
+    for node in (cluster.leader(), follower(cluster)):
+        api = login(node, "nobody")
+        for path in set(api.description["paths"]) - OPEN_TO_USERS:
+            refusal = api(path, 403, name="private", topic="private", queue="private-q")
+            assert "User:nobody lacks the right '" in refusal["error"], path
+        assert [api.exchange("GET", path)[0] for path in ("/status", "/metrics", "/health/live")] == [403, 403, 200]
+    assert login(node, "root").exchange("GET", "/status", Origin="http://evil.example")[0] == 403
+
+
+def test_a_user_sees_only_its_own_names_on_every_node(cluster):
+    reads = [("/topics", {}), ("/queues", {"search": "-q"}), ("/queue/list", {}), ("/exchanges", {}), ("/groups", {}),
+             ("/topics", {"search": "a"}), ("/group", {"name": "ann"}), ("/exchange", {"name": "ann-x"}),
+             ("/exchange/route", {"name": "ann-x"})]
+    for node in (cluster.leader(), follower(cluster)):
+        root, ann = login(node, "root"), login(node, "ann")
+        for path, query in reads:
+            seen = [str(api(path, **query)) for api in (ann, root, ann)]
+            assert [("'ann" in one, "private" in one) for one in seen] == [(1, 0), (1, 1), (1, 0)], path
+        ann("/groups", 403, topic="private")
+        ann("/messages", 400, id="7F00000100002A9F0000000000000000")
+
+
+def test_a_page_of_queues_skips_many_hidden_ones(cluster):
+    names = [f"b-{number}" for number in range(250)] + ["bob-1", "bob-2"]
+    root, reader = login(cluster.leader(), "root"), login(follower(cluster), "reader")
+    root("/access")
+    root("/definitions/import", definitions={"queues": [{"name": name, "vhost": "/"} for name in names],
+                                             "users": [{"name": "reader", "password": PASSWORD, "tags": ""}]})
+    allow(cluster, "--user", "reader", "--topic", "bob", "--prefix", "--operation", "describe")
+    settle(cluster)
+    page = Api(reader.node, reader("/login")["session"])("/queue/list", limit=1)
+    assert [one["name"] for one in page["queues"]] == ["bob-1"] and page["next"] == "bob-2"
+
+
+def test_a_user_cannot_reach_beyond_its_rights(cluster):
+    node = follower(cluster)
+    for user in ("ann", "bob"):
+        api, queue = login(node, user), user + "-own"
+        for arguments in ({"x-dead-letter-exchange": "private-x"}, {"x-dlq-source": "private-q"},
+                          {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "private-q"}):
+            api("/queue/declare", 403, name=queue, arguments=arguments)
+        api("/exchange/declare", 403, name=queue, type="fanout", arguments={"alternate-exchange": "private-x"})
+        api("/queue/declare", name=queue)
+        api("/exchange/bind", 403, name="private-x", queue=queue)
+        api("/messages", topic=queue)
+        api("/permission/set", 403, name=user, **permission(".*"))
+        assert api.exchange("POST", "/api/v1/queue/delete", f'{{"name": "{queue}", "name": "private-q"}}')[0] == 400
+        api("/queue/delete", name=queue)
+    with amqp(node) as connection:
+        connection.channel().queue_declare("bob-exclusive", exclusive=True)
+        api("/queue/purge", 403, name="bob-exclusive")
+    api("/topic/create", 403, name="bob-topic")
+    login(node, "ann")("/message/send", topic="ann", value="1")
+
+
+def test_a_new_password_or_a_deletion_ends_the_sessions(cluster):
+    for change in ("set", "delete"):
+        tool(cluster, "user", "set", "brief", stdin=PASSWORD + "\n")
+        settle(cluster)
+        basic = login(cluster.leader(), "brief")
+        session = Api(follower(cluster), basic("/login")["session"])
+        assert session("/access")["user"] == "brief"
+        session("/login", 400)
+        tool(cluster, "user", change, "brief", stdin="another\n")
+        settle(cluster)
+        assert [api("/topics", 401)["code"] for api in (basic, session)] == ["wrong-login"] * 2
+
+
+def test_a_flood_of_refusals_hides_no_change(cluster):
+    node = cluster.leader()
+    nobody = login(node, "nobody")
+    for _ in range(300):
+        nobody("/topic/delete", 403, name="flood")
+    login(node, "ann")("/topic/delete", 404, name="ann-unhidden")
+    expect_line(cluster, "change requested", "ann", "ann-unhidden")
+    assert logs(cluster).count("'flood'") <= 100
+
+
+def test_without_authorization_only_a_tag_makes_an_administrator(new_cluster):
+    cluster = new_cluster()
+    tool(cluster, "user", "set", "eve", stdin=PASSWORD + "\n")
+    eve = login(cluster.leader(), "eve")
+    eve("/topic/create", name="open")
+    assert "tag 'administrator'" in eve("/user/set-tags", 403, name="eve", tags=["administrator"])["error"]
+    assert eve.exchange("POST", "/api/v1/definitions/import", **{"Content-Length": "200000"})[0] == 413
+    Api(eve.node, admin_token(cluster))("/user/set-tags", name="eve", tags=["administrator"])
+    assert eve.exchange("POST", "/api/v1/definitions/import", '{"definitions": {"queues": []}}' + " " * 200_000)[0] \
+        == 200
+    assert metric(eve.node, 'holdfast_audit_events_total{kind="refusedRight"}') == 1
