@@ -18,7 +18,8 @@ enum ImportRule {
     /// Headers that both Linux and macOS have, and those of the client's C modules and libraries.
     private static let portableHeaders = Set("""
         arm_acle checksum errno fcntl holdfast_posix immintrin lz4 lz4frame netdb netinet/in netinet/tcp poll pthread \
-        signal snappy-c stdbool stddef stdint stdlib string sys/random sys/socket sys/stat time unistd zlib zstd
+        signal snappy-c stdbool stddef stdint stdlib string sys/random sys/socket sys/stat time unistd zlib zstd \
+        zstd_errors
         """.split(separator: " ").map { "\($0).h" })
 
     private static func modules(usedBy module: String) -> Set<String> {
