@@ -45,7 +45,8 @@ class Api:
         if method == "get":
             found, _, body = self.exchange("GET", f"/api/v1{path}?{urlencode(parameters)}")
         else:
-            found, _, body = self.exchange("POST", "/api/v1" + path, json.dumps(parameters))
+            [kind] = operation["requestBody"]["content"]
+            found, _, body = self.exchange("POST", "/api/v1" + path, json.dumps(parameters), **{"Content-Type": kind})
         assert found == status, body
         if status < 300 and method == "get":
             assert set(parameters) <= {self.resolve(one)["name"] for one in operation.get("parameters", [])}
