@@ -122,7 +122,10 @@ def test_each_port_logs_refusals_and_changes_but_no_secrets(cluster):
 def test_every_route_refuses_a_user_without_rights(cluster):
     for node in (cluster.leader(), follower(cluster)):
         api = login(node, "nobody")
-        for path in set(api.description["paths"]) - OPEN_TO_USERS:
+        binary = {"/restore/begin", "/restore/records"}
+        for path in binary:
+            assert api.exchange("POST", "/api/v1" + path, "x", **{"Content-Type": "application/octet-stream"})[0] == 403
+        for path in set(api.description["paths"]) - OPEN_TO_USERS - binary:
             refusal = api(path, 403, name="private", topic="private", queue="private-q")
             assert "User:nobody lacks the right '" in refusal["error"], path
         assert [api.exchange("GET", path)[0] for path in ("/status", "/metrics", "/health/live")] == [403, 403, 200]

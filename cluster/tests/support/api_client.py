@@ -45,8 +45,7 @@ class Api:
         if method == "get":
             found, _, body = self.exchange("GET", f"/api/v1{path}?{urlencode(parameters)}")
         else:
-            [kind] = operation["requestBody"]["content"]
-            found, _, body = self.exchange("POST", "/api/v1" + path, json.dumps(parameters), **{"Content-Type": kind})
+            found, _, body = self.exchange("POST", "/api/v1" + path, json.dumps(parameters))
         assert found == status, body
         if status < 300 and method == "get":
             assert set(parameters) <= {self.resolve(one)["name"] for one in operation.get("parameters", [])}
