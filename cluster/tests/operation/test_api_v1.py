@@ -186,7 +186,7 @@ def test_the_overview_shows_all_nodes_and_counts_traffic(api, cluster, topic, to
     for metric, value in (("records", 3), ("bytes", size), ("in_records_total", 3), ("out_records_total", 2)):
         assert f'\nholdfast_topic_{metric}{{topic="{name}"}} {value}\n' in metrics
     for shown, node in zip(tool("status")["nodes"], later["nodes"], strict=True):
-        assert set(node) - set(api.fits(shown, "Node", closed=False)) == {"voter", "peer", "admin", "lag"}
+        assert set(node) - set(api.fits(shown, "Node", closed=False)) == {"voter", "peer", "admin", "adminTLS", "lag"}
 
 
 def test_topics_are_created_listed_changed_and_deleted(api, tool):
@@ -431,9 +431,10 @@ def test_bad_requests_are_refused_with_a_reason(api, topic):
         assert api.exchange(wrong, "/api/v1" + path)[0] == 405
         if right == "POST":
             assert api.exchange(right, "/api/v1" + path, "{}", **{"Content-Type": "text/plain"})[0] == 415
-            schema = api.resolve(operations["post"]["requestBody"]["content"]["application/json"]["schema"])
+            [(kind, content)] = operations["post"]["requestBody"]["content"].items()
+            schema, headers = api.resolve(content.get("schema", {})), {"Content-Type": kind}
             bad = ["[", "[]", b"\xff", '{"colour": "red"}'] + (["{}"] if "required" in schema else [])
-            assert {api.exchange(right, "/api/v1" + path, body)[0] for body in bad} == {400}, path
+            assert {api.exchange(right, "/api/v1" + path, body, **headers)[0] for body in bad} == {400}, path
             assert Api(api.node).exchange(right, "/api/v1" + path, "{}")[0] == 401
     for wrong in ({"limit": 0}, {"limit": 201}, {"maxBytes": 1 << 20}, {"from_": "1,2"}, {"before": "-1"},
                   {"time": "x"}, {"from_": 2**63}, {"order": "any"}, {"colour": "red"}):
