@@ -80,7 +80,8 @@ def test_systemd_accepts_the_unit_and_finds_it_hardened(name, packages, scratch)
 @pytest.mark.parametrize("name", ["holdfast.service", "holdfast-spool.service"])
 def test_the_unit_starts_again_after_a_fault_or_sighup_but_not_after_a_wrong_setting(name, packages):
     lines = (packages.files / UNIT).with_name(name).read_text().splitlines()
-    assert {"Restart=on-failure", "RestartForceExitStatus=SIGHUP", "RestartPreventExitStatus=2"} <= set(lines)
+    assert {"Restart=on-failure", "RestartPreventExitStatus=2"} <= set(lines)
+    assert 'ExecReload=/bin/sh -c "kill -HUP $MAINPID"' in lines
 
 
 def test_the_archive_has_the_same_program_and_a_unit_for_usr_local(packages):
