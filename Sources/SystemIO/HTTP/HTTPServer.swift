@@ -108,8 +108,8 @@ package final class HTTPServer {
     package func startTLS(_ files: TLSFiles, hosts: HostLimit, logger: LineLogger) throws(TLSSetupError) {
         let arrivals = loop.makeMailbox(of: TLSListener.Arrival.self) { [self] in $0.forEach(adopt) }
         tls = try TLSListener(
-            host: settings.host, port: settings.port, files: files, maximumConnections: settings.maximumConnections,
-            hosts: hosts, logger: logger
+            host: settings.host, port: settings.port, files: files, isHTTPS: true,
+            maximumConnections: settings.maximumConnections, hosts: hosts, logger: logger
         ) { arrivals.post($0) }
     }
 

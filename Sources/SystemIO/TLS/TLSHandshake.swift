@@ -13,6 +13,8 @@ final class TLSHandshake: EventHandler {
     private static let timeout = Duration.seconds(10)
 
     let session: TLSSession
+    /// Whether the port serves HTTPS. Only then a client with plain HTTP gets a response.
+    var isHTTPS = false
     private let loop: EventLoop
     private let descriptor: Int32
     private var timer: TimerID?
@@ -41,7 +43,7 @@ final class TLSHandshake: EventHandler {
         case .done: finish(.open(TLSStream(session, descriptor: descriptor)))
         case .ended: fail("closed during the handshake")
         case .failed(let reason):
-            if session.isPlainHTTP { explainHTTPS() }
+            if isHTTPS, session.isPlainHTTP { explainHTTPS() }
             fail(session.isWithoutTLS ? "a client without TLS connected to the TLS port" : reason)
         }
     }

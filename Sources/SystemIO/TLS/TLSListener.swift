@@ -19,8 +19,8 @@ package final class TLSListener {
     /// Opens the port and starts a thread, which runs until the process ends. `onArrival` is called on that thread.
     /// Without `port`, the listener serves only sockets from `adopt`. Without `files`, it makes a certificate.
     package init(
-        host: String, port: UInt16?, files: TLSFiles?, offersHTTP2: Bool = false, maximumConnections: Int,
-        hosts: HostLimit, logger: LineLogger, onArrival: @escaping @Sendable (Arrival) -> Void
+        host: String, port: UInt16?, files: TLSFiles?, offersHTTP2: Bool = false, isHTTPS: Bool = false,
+        maximumConnections: Int, hosts: HostLimit, logger: LineLogger, onArrival: @escaping @Sendable (Arrival) -> Void
     ) throws(TLSSetupError) {
         let context = try TLSContext(files, offersHTTP2: offersHTTP2)
         do throws(SystemError) {
@@ -28,6 +28,7 @@ package final class TLSListener {
             let clients = TLSClients(
                 loop: loop, context: context, maximumConnections: maximumConnections, hosts: hosts, logger: logger,
                 onArrival: onArrival)
+            clients.isHTTPS = isHTTPS
             self.clients = clients
             let acceptor: Acceptor? = if let port { try Acceptor(loop: loop, host: host, port: port) } else { nil }
             acceptor?.onAccept = { descriptor, address in
@@ -60,6 +61,7 @@ package final class TLSListener {
 /// Clients of one `TLSListener`. For the TLS thread only, except for `socketCount`.
 private final class TLSClients {
     let socketCount = Atomic(0)
+    var isHTTPS = false
     private let loop: EventLoop
     private let context: TLSContext
     private let hosts: HostLimit
@@ -92,6 +94,7 @@ private final class TLSClients {
             let handshake = try TLSHandshake(loop: loop, descriptor: descriptor, context: context) { [self] in
                 finish(id, peer, $0)
             }
+            handshake.isHTTPS = isHTTPS
             let evicted = handshakes.add(handshake, id: id, host: withoutPort(peer))
             evicted?.fail("more than \(handshakes.limit) handshakes are not complete")
         } catch {
