@@ -11,6 +11,9 @@ extension Command {
             Before the first start, prepare the data directory with 'holdfast format'. The node runs until it receives
             SIGTERM or SIGINT (Ctrl-C). It reloads certificates and cluster key when their files change, or at SIGHUP.
 
+            With --auto-format true, an empty directory needs no 'holdfast format'. The nodes found a cluster if all
+            --peers are empty. Otherwise the empty node joins their cluster, and replaces its former self.
+
             Every flag can also be an environment variable or a line of the configuration file: --node-id 1 is
             HOLDFAST_NODE_ID=1 or 'node-id = 1'. Flags override the environment, and the environment overrides the file.
             """

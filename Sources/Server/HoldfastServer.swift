@@ -46,6 +46,7 @@ package final class HoldfastServer {
         let queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: loop, disk: disk) }
         queue.onDeletionFailed = { logger.warning("a file cannot be deleted until the next start", ["error": "\($0)"]) }
         try LogRebuild(disk: disk, configuration: configuration, logger: logger).resume()
+        if configuration.formatsItself { try FirstStart.formatIfEmpty(disk, configuration, loop, logger) }
         let identity = try Self.identity(disk, configuration, logger)
         let key = try configuration.readKey()
         if key == nil {
@@ -70,6 +71,7 @@ package final class HoldfastServer {
         peers = PeerDirectory(links, node.replica, configuration, logger)
         listeners = try ClientListeners(configuration, gateways, hub, loop, files: queue, logger: logger)
         let context = AdminContext(configuration, logger, loop, hub, peers, listeners)
+        context.startup = try Self.disk { () throws(DiskError) in try Startup(context, disk) }
         admin = try Self.system { () throws(SystemError) in
             try AdminPort(context, AdminGuard(keys: key, configuration), disk: queue)
         }
@@ -129,9 +131,10 @@ package final class HoldfastServer {
     private func scheduleTick() {
         loop.schedule(after: .milliseconds(runtime.node.settings.tickMilliseconds)) { [unowned self] in
             runtime.tick()
+            admin.api.context.startup?.tick()
             shutdown.tick()
-            serviceManager?.report(runtime.node.status, isStopping: shutdown.hasBegun, now: loop.now)
-            if onReady != nil, runtime.node.status.isReady { onReady.take()?() }
+            serviceManager?.report(admin.api.context, isStopping: shutdown.hasBegun, now: loop.now)
+            if onReady != nil, admin.api.context.isReady { onReady.take()?() }
             logger.reportSuppressed()
             admin.api.context.audit.tick(now: loop.now)
             scheduleTick()
@@ -228,16 +231,21 @@ extension HoldfastServer {
         return identity
     }
 
-    private static func openLinks(
-        _ loop: EventLoop, _ identity: NodeIdentity, _ key: KeyRing?, _ configuration: Configuration,
+    /// Opens the peer port. `identity` is nil while the data directory is empty.
+    static func openLinks(
+        _ loop: EventLoop, _ identity: NodeIdentity?, _ key: KeyRing?, _ configuration: Configuration,
         _ logger: LineLogger
     ) throws(ServerError) -> PeerLinks {
         var cluster = ByteWriter(capacity: 16)
-        cluster.uint64(identity.cluster.high)
-        cluster.uint64(identity.cluster.low)
+        if let identity {
+            cluster.uint64(identity.cluster.high)
+            cluster.uint64(identity.cluster.low)
+        } else {
+            cluster.bytes(PeerLinksSettings.noCluster)
+        }
         var settings = PeerLinksSettings(
-            localID: identity.node, clusterID: cluster.finish(), keys: key, listenHost: configuration.peerListen.host,
-            listenPort: configuration.peerListen.port)
+            localID: configuration.node, clusterID: cluster.finish(), keys: key,
+            listenHost: configuration.peerListen.host, listenPort: configuration.peerListen.port)
         settings.maximumFrame = max(settings.maximumFrame, configuration.maximumRequestBytes + (4 << 20))
         let tls = try configuration.startPeerTLS(loop)
         return try system { () throws(SystemError) in

@@ -92,7 +92,14 @@ struct SimulatedDiskTree {
         return file
     }
 
-    mutating func createDirectory(_ path: String) { change(.directory(path)) }
+    mutating func createDirectory(_ path: String) {
+        // A power failure that has lost an earlier directory of this name has lost its files, too.
+        for orphan in current.files.keys where !exists(path) && Self.parent(orphan) == path {
+            (current.files[orphan], durable.files[orphan]) = (nil, nil)
+        }
+        change(.directory(path))
+    }
+
     mutating func remove(_ path: String) { change(.unlink(path)) }
 
     /// Renames a file, or a synced directory that holds only files.

@@ -13,6 +13,7 @@ extension Command {
             Flag(switch: "rocketmq", "give every seed RocketMQ clients"),
             Flag(switch: "subscriptions", "give every seed Kafka share consumers or RocketMQ gRPC consumers"),
             Flag(switch: "spool", "give every seed a spool, in place of most other clients"),
+            Flag(switch: "first-start", "run empty nodes with auto-format instead, on one thread"),
             Flag("jobs", "N", "number of threads for --seeds", default: "2"),
             Flag("stop-after", "N", "stop after N failed seeds", default: "10"),
             Flag("link-graph", "N", "run test N of --link-graphs and print every event"),
@@ -41,6 +42,10 @@ extension Command {
             return try replay(graph: try arguments.integer("link-graph", in: 0...LinkGraphRun.count - 1))
         }
         switch (arguments.optional("seed"), arguments.optional("seeds")) {
+        case (let seed?, nil) where arguments.has("first-start"):
+            return try firstStarts(try number(seed)...number(seed), Transcript(), arguments)
+        case (nil, let seeds?) where arguments.has("first-start"):
+            return try firstStarts(try range(seeds), nil, arguments)
         case (let seed?, nil): return try replay(try number(seed), arguments)
         case (nil, let seeds?):
             let campaign = Campaign(
@@ -51,6 +56,28 @@ extension Command {
             return try campaign.run()
         default: throw .usage("give one of --seed, --seeds, --link-graph and --link-graphs")
         }
+    }
+
+    private static func firstStarts(
+        _ seeds: ClosedRange<UInt64>, _ transcript: Transcript?, _ arguments: Arguments
+    ) throws(CommandError) -> Int32 {
+        for flag in ["queues", "rocketmq", "subscriptions", "spool"] where arguments.has(flag) {
+            throw .usage("give --\(flag) or --first-start, not both")
+        }
+        let limit = try arguments.integer("stop-after", in: 1...1_000_000)
+        var (runs, failures) = (0, 0)
+        for seed in seeds {
+            Progress.show("first start with seed \(seed)")
+            runs += 1
+            guard let violation = FirstStartRun(seed: seed, trace: transcript?.add).run() else { continue }
+            failures += 1
+            try Output.printAll("seed \(seed): FAILED: \(violation)\n")
+            try Output.printAll("replay: cluster/simulate --first-start --seed \(seed)\n")
+            if failures == limit { break }
+        }
+        if let failure = transcript?.failure { throw failure }
+        try Output.printAll("\(runs) first starts, \(failures) failed\n")
+        return failures == 0 ? 0 : 1
     }
 
     private static func linkGraphs() throws(CommandError) -> Int32 {

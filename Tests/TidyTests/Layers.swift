@@ -6,7 +6,7 @@ enum Layers {
     private static let codecs: Set<String> = ["KafkaWire", "AMQPWire", "RocketMQWire"]
     private static let gateways: Set<String> = ["KafkaGateway", "AMQPGateway", "RocketMQGateway"]
     private static let cores: Set<String> = [
-        "Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node", "Queues",
+        "Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node", "Queues", "Founding",
     ]
 
     /// Our own modules that each module may import, by the names of their folders.
@@ -26,6 +26,7 @@ enum Layers {
         "Broker": ["Bytes", "Records"],
         "LogStore": ["Bytes", "Ports"],
         "Node": ["Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore"],
+        "Founding": ["Bytes", "Ports", "Raft", "LogStore", "Node"],
         "Queues": ["Bytes", "Ports", "Records", "NamePatterns", "Compression", "Broker", "Node"],
         "KafkaWire": ["Bytes", "Records"],
         "AMQPWire": ["Bytes", "Records"],

@@ -24,7 +24,7 @@ extension Command {
                  if a majority answers, or a node with a newer log.
               3. Run it again with --accept-loss. The log is copied, so the disk needs space for it.
               4. Stop the other survivors, and start this node as before. It is now a cluster of one, with a new id.
-              5. Add empty nodes with 'holdfast format --join' and 'holdfast cluster add'.
+              5. Add empty nodes with 'holdfast format --join' and 'holdfast cluster add', or with auto-format.
 
             The command names damaged records, and leaves them out only with --give-up-damaged. That also helps a
             cluster of one node that does not start because of damage.

@@ -24,6 +24,10 @@ struct OtherNodes {
                 let response = try BlockingHTTP.get(
                     address, path: "/status", token: token,
                     timeoutMilliseconds: timeoutMilliseconds)
+                if response.status == 503, AdminErrorResponse(response).code == "not-formatted" {
+                    lines.append("\(address): an empty node, which waits to join")
+                    continue
+                }
                 guard response.status == 200 else { throw BackupError(AdminErrorResponse(response).message) }
                 try check(try JSONValue(parsing: response.body.text), at: address)
             } catch let error as BlockingError where !error.wasConnected && !error.isFailedHandshake {

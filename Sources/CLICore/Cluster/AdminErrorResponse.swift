@@ -3,12 +3,13 @@ import HoldfastSystemIO
 
 /// Error that the admin port has returned. `code` is for programs, `message` for people.
 package struct AdminErrorResponse {
-    let code: String
+    package let code: String
     package let message: String
 
     /// Whether the change was not made, and a retry can succeed.
     var isTemporary: Bool {
-        ["no-leader", "not-ready", "transferring", "change-pending", "no-quorum", "unreachable"].contains(code)
+        ["no-leader", "not-ready", "transferring", "change-pending", "no-quorum", "unreachable", "not-formatted"]
+            .contains(code)
     }
 
     /// Whether the change may have been made despite the error.

@@ -113,7 +113,7 @@ extension ScramCredential {
     }
 
     /// The credential for `password`, with the salt and the iterations of this one.
-    func derived(from password: ByteSlice, _ mechanism: ScramMechanism) -> ScramCredential {
+    package func derived(from password: ByteSlice, _ mechanism: ScramMechanism) -> ScramCredential {
         let salted = mechanism.digest.pbkdf2(password, salt: salt, iterations: iterations)
         return ScramCredential(mechanism, salt: salt, iterations: iterations, saltedPassword: salted)
     }

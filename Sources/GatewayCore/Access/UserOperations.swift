@@ -13,6 +13,13 @@ package final class UserOperations {
     /// Gets true if the user or the permission is new.
     package typealias Reply = (Result<Bool, UserError>) -> Void
 
+    package static let staleReason = "this node has not caught up with the cluster's users and rights yet"
+    /// Maximum time for which a client waits while `areStale`. It is then disconnected, and can try another node.
+    static let staleWaitMilliseconds: Int64 = 3000
+
+    /// Whether the node has not caught up since its start. It must not refuse a login or a right then: the refusal may
+    /// be wrong, and clients do not retry after it.
+    package var areStale = false
     private unowned let hub: GatewayHub
     let matcher = PermissionMatcher()
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.

@@ -132,6 +132,10 @@ package final class ClientLink {
         summary.receivedBytes += frame.count
         if replica.lacksState { return close(reason: "this node does not have the cluster's state yet") }
         if !held.isEmpty { return hold(frame) }
+        if hub.users.areStale, !isForwarded, mustLogIn || !rights.areUnlimited {
+            let mayWait = hub.node.clock.wallMilliseconds - summary.openedAt < UserOperations.staleWaitMilliseconds
+            return mayWait ? holdForLeader(frame) : close(reason: UserOperations.staleReason)
+        }
         if replica.isTransferringLeadership, !isForwarded { return holdForLeader(frame) }
         session?.receive(frame)
         pauseIfFull()

@@ -32,6 +32,8 @@ final class AdminContext {
     var apiTraffic: [UInt32: Traffic] = [:]
     /// Number of imports and exports of definitions that are being served.
     var definitionRequests = 0
+    var startup: Startup?
+    var isReady: Bool { hub.node.status.isReady && startup?.obstacle == nil }
 
     init(
         _ configuration: Configuration, _ logger: LineLogger, _ loop: EventLoop, _ hub: GatewayHub,

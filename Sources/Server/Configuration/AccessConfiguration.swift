@@ -12,9 +12,11 @@ struct AccessConfiguration: Sendable {
     let checksClients: Bool
     /// Path of the file with the first users, permissions and queues.
     let definitionsFile: String?
+    let firstUser: FirstUser?
 
     init(_ values: SettingValues) throws(ConfigurationError) {
         settings = try Self.settings(values)
+        firstUser = try values.firstUserText.map(FirstUser.init)
         definitionsFile = try values.optionalText("definitions-file")
         var protocols: [any ProtocolConfiguration] = []
         let named = try NamedListener.all(in: values)

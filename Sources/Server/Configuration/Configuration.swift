@@ -1,3 +1,4 @@
+import Glibc
 import HoldfastBroker
 import HoldfastNode
 import HoldfastPorts
@@ -13,6 +14,8 @@ package struct ConfigurationError: Error, CustomStringConvertible {
 package struct Configuration: Sendable {
     package var data: String
     package var node: NodeID
+    /// Setting `auto-format`.
+    var formatsItself: Bool
     package var rack: String
     package var peerListen: Address
     package var peers: [NodeID: Address]
@@ -54,7 +57,8 @@ package struct Configuration: Sendable {
 
     package init(_ values: SettingValues) throws(ConfigurationError) {
         data = try values.text("data")
-        node = NodeID(UInt32(try values.integer("node-id", in: 1...Int(Int32.max))))
+        node = try Self.nodeID(values)
+        formatsItself = try values.boolean("auto-format")
         peerListen = try values.address("peer-listen")
         adminListen = try values.address("admin-listen")
         peers = try values.addresses("peers")
@@ -95,6 +99,21 @@ package struct Configuration: Sendable {
         access = try AccessConfiguration(values)
         management = try ManagementConfiguration(values, needsLogin: access.checksClients || !trust.hasOpenReads)
         try checkConsistency()
+    }
+
+    private static func nodeID(_ values: SettingValues) throws(ConfigurationError) -> NodeID {
+        guard try values.boolean("id-from-hostname") else {
+            return NodeID(UInt32(try values.integer("node-id", in: 1...Int(Int32.max))))
+        }
+        if values.isGiven("node-id") { throw ConfigurationError("give node-id or id-from-hostname, not both") }
+        var bytes = [UInt8](repeating: 0, count: 256)
+        guard gethostname(&bytes, 255) == 0 else { throw ConfigurationError("the host name cannot be read") }
+        let host = String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
+        let words = host.prefix { $0 != "." }.split(separator: "-", omittingEmptySubsequences: false)
+        guard let number = words.dropFirst().last.flatMap({ UInt32($0) }), number < Int32.max else {
+            throw ConfigurationError("id-from-hostname: the host name '\(host)' is not NAME-N, such as holdfast-0")
+        }
+        return NodeID(number + 1)
     }
 
     private func checkConsistency() throws(ConfigurationError) {

@@ -22,6 +22,9 @@ package struct Setting: Sendable {
     private static let identity = [
         Setting("data", "DIR", "data directory, made by `holdfast format`"),
         Setting("node-id", "N", "this node's number; must be the one the directory was formatted with"),
+        Setting("id-from-hostname", "true|false", "instead of node-id: the host NAME-N is node N + 1", "false"),
+        Setting("auto-format", "true|false", "an empty node joins the peers' cluster, or founds it with them", "false"),
+        Setting("cluster-key-file", "FILE", "cluster key, also as text (default: cluster.key in the data directory)"),
     ]
 
     private static let securityAndAdmin = [
@@ -31,6 +34,7 @@ package struct Setting: Sendable {
         Setting("authorization", "true|false", "clients may do only what ACLs or permissions allow", "false"),
         Setting("allow-without-acl", "true|false", "clients may use everything that no ACL mentions", "false"),
         Setting("super-users", "User:NAME;...", "users who may do everything"),
+        Setting("first-user-file", "FILE", "NAME:PASSWORD of an administrator, whom a new cluster creates once"),
         Setting("definitions-file", "FILE", "definitions.json of RabbitMQ, which a new cluster imports once"),
         Setting("peer-listen", "HOST:PORT", "address for the other nodes", "127.0.0.1:7001"),
         Setting("peers", "1=HOST:PORT,...", "peer addresses of the first nodes and of this one"),

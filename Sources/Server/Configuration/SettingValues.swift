@@ -4,6 +4,8 @@ import HoldfastSystemIO
 /// Values of all settings as text, merged from flags, environment and file. The accessors check them.
 package struct SettingValues: Sendable {
     private var values: [String: String] = [:]
+    /// Contents of `first-user-file`; nil if it is not set.
+    private(set) var firstUserText: String?
 
     /// Merges the settings. `arguments` are the words after `holdfast serve`. `readFile` loads the configuration file.
     package init(
@@ -18,6 +20,7 @@ package struct SettingValues: Sendable {
         }
         for (name, value) in fromEnvironment where name != "config" { values[name] = value }
         for (name, value) in flags { values[name] = value }
+        if let path = try optionalText("first-user-file") { firstUserText = try readFile(path) }
     }
 
     init(_ values: [String: String]) { self.values = values }

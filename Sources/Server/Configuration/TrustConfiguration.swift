@@ -2,6 +2,8 @@ import HoldfastSystemIO
 
 /// Settings that protect the peer port and the admin port.
 struct TrustConfiguration: Sendable {
+    /// Path of the cluster key; nil for the file in the data directory.
+    let keyFile: String?
     /// Files for TLS between nodes; nil if the links are not encrypted.
     let peerFiles: TLSFiles?
     /// Files for TLS on the admin port; nil if it has none. Probes and browsers need no certificate of their own.
@@ -12,6 +14,7 @@ struct TrustConfiguration: Sendable {
     let hasOpenReads: Bool
 
     init(_ values: SettingValues) throws(ConfigurationError) {
+        keyFile = try values.optionalText("cluster-key-file")
         var usesTLS = false
         for name in ["peer-tls-certificate", "peer-tls-key", "peer-tls-ca"] where try values.optionalText(name) != nil {
             usesTLS = true
@@ -35,10 +38,11 @@ struct TrustConfiguration: Sendable {
 }
 
 extension Configuration {
-    /// Reads the cluster key from the data directory. If the key is missing, returns nil when all ports are on
+    /// Reads the cluster key from its file. If the key is missing, returns nil when all ports are on
     /// loopback, and throws otherwise.
     func readKey() throws(ServerError) -> KeyRing? {
         do throws(KeyFileError) {
+            if let path = trust.keyFile { return try KeyRing(file: path) }
             let path = data + "/" + ClusterKey.fileName
             if try ClusterKey.read(inDirectory: data) != nil { return try KeyRing(file: path) }
         } catch {

@@ -44,6 +44,7 @@ final class DefinitionResource: AdminHandler {
         guard broker.lastImport.number == 0 else { return }
         let retry = { [self] in _ = context.loop.schedule(after: .milliseconds(50)) { self.importOnce(file) } }
         guard replica.leader != nil, replica.storesVirtualHosts else { return retry() }
+        if context.startup?.owesFirstUser == true { return retry() }
         importDefinitions(file, ImportOptions()) { [logger = context.logger] result in
             do throws(AdminError) {
                 let report = try result.get()

@@ -24,10 +24,12 @@ func postpone(signal number: Int32) {
 }
 
 /// Starts this program again in the same process, with the same arguments. If this fails, ends the process.
-func restartProcess() -> Never {
+/// With `keepsName`, `ps` still shows the program's name, unless its file has been replaced.
+func restartProcess(keepsName: Bool = false) -> Never {
     fflush(nil)
     var arguments: [UnsafeMutablePointer<CChar>?] = CommandLine.arguments.map { strdup($0) }
     arguments.append(nil)
+    if keepsName, let path = realpath("/proc/self/exe", nil) { execv(path, arguments) }
     execv("/proc/self/exe", arguments)
     endProcess(code: 1)
 }

@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastSystemIO
 
@@ -20,10 +21,11 @@ struct ServiceManager {
         (path, self.logger) = (String(cString: value), logger)
     }
 
-    mutating func report(_ status: NodeStatus, isStopping: Bool, now: Instant) {
+    mutating func report(_ context: AdminContext, isStopping: Bool, now: Instant) {
+        let status = context.hub.node.status
         leaderlessSince = status.leader == nil ? leaderlessSince ?? now : nil
         if isStopping { return send("STOPPING=1\nSTATUS=stopping") }
-        if status.isReady { return reportStarted("ready, \(status.role)") }
+        if context.isReady { return reportStarted("ready, \(status.role)") }
         guard let leaderlessSince else { return send("STATUS=not ready: catching up") }
         if now - leaderlessSince >= Self.leaderTimeout { reportStarted("not ready: waiting for a leader") }
     }

@@ -118,6 +118,8 @@ struct EventLogger {
             logger.error("peer uses another data directory than before; its messages are ignored", ["peer": peer])
         case .otherClusterRefused(let peer):
             logger.error("peer belongs to another cluster with this id, such as an earlier restore", ["peer": peer])
+        case .awaitingMembership where configuration.formatsItself, .nodeIDInUse where configuration.formatsItself:
+            logger.info("not a member yet: this node asks the leader to add it")
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
         case .nodeIDInUse:
             logger.error(

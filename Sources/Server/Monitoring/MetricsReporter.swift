@@ -53,7 +53,7 @@ final class MetricsReporter: AdminHandler {
         page.gauge(
             "holdfast_cluster_level", "cluster level: version of the formats that the cluster writes",
             replica.level.rawValue)
-        page.gauge("holdfast_ready", "1 when the node can serve", status.isReady ? 1 : 0)
+        page.gauge("holdfast_ready", "1 when the node can serve", context.isReady ? 1 : 0)
         page.gauge(
             "holdfast_rejoining", "1 while the node may lack entries that it has acknowledged",
             status.isRejoining ? 1 : 0)

@@ -35,6 +35,7 @@ final class StatusReporter: AdminHandler {
     /// Tells load balancers whether clients can use this node. A node with low disk space still counts as ready: it
     /// serves consumers, and must accept requests that free space.
     var readiness: HTTPResponse {
+        if let reason = context.startup?.obstacle { return .text("not ready; \(reason)\n", status: 503) }
         if let reason = context.credentials?.outage { return .text("not ready: \(reason)\n", status: 503) }
         let status = node.status
         var text = status.isReady ? "ready" : "not ready"
@@ -55,7 +56,7 @@ final class StatusReporter: AdminHandler {
             ]
         }
         let state: Document = [
-            "role": "\(status.role)", "term": status.term, "leader": status.leader, "ready": status.isReady,
+            "role": "\(status.role)", "term": status.term, "leader": status.leader, "ready": context.isReady,
             "rejoining": status.isRejoining, "version": Version.text, "level": replica.level.rawValue,
             "maxLevel": node.settings.levels.upperBound.rawValue, "oldCopy": replica.isOldCopy, "disk": disk,
             "intakeStopped": status.areWritesBlocked, "first": status.firstIndex, "last": status.lastIndex,

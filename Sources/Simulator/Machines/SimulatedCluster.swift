@@ -31,6 +31,13 @@ package final class SimulatedCluster {
         }
     }
 
+    /// Creates `count` machines with empty disks. Starts no node.
+    init(empty count: UInt64, seed: UInt64, settings: NodeSettings) {
+        self.settings = settings
+        entropy = SeededEntropy(seed: seed)
+        for number in 1...count { add(SimulatedDisk(seed: seed &+ number)) }
+    }
+
     /// Copies the disks of another cluster, so that several runs can begin with the same state. Starts no node.
     package init(copying other: SimulatedCluster, seed: UInt64) {
         settings = other.settings

@@ -22,6 +22,8 @@ package final class SimulatedNetwork: FrameCarrier {
         for other in transports.keys.sorted() { transports[other]?.disconnect(node) }
     }
 
+    func isUp(_ one: NodeID, _ other: NodeID) -> Bool { !cut.contains([one, other]) }
+
     package func setLink(_ one: NodeID, _ other: NodeID, up: Bool) {
         if up { cut.remove([one, other]) } else { cut.insert([one, other]) }
         if !up { frames.removeAll { cut.contains([$0.from, $0.to]) } }

@@ -45,6 +45,9 @@ enum PeerHandshake: Equatable {
     static let maximumFrame = 1024
     private static let maximumText = 512
 
+    /// Refusal text of an empty node. It is expected during a first start.
+    static let notFormatted = "the node is empty, and waits to found or join a cluster"
+
     /// Refusal text for a second connection between two nodes. The receiver recognises this text as harmless.
     static func duplicate(openedBy node: NodeID) -> String {
         "duplicate connection closed; node \(node) opens this link"

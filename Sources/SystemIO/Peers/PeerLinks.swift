@@ -14,6 +14,8 @@ package final class PeerLinks: Transport {
     package var deliver: ((TransportEvent) -> Void)?
     /// Called for each problem with a link. The problem is also logged.
     package var report: ((PeerReport) -> Void)?
+    /// Returns the answer to a frame of an empty node that has proved the key; nil for no answer.
+    package var onInquiry: ((ByteSlice, NodeID) -> ByteSlice?)?
 
     let loop: EventLoop
     let settings: PeerLinksSettings
@@ -201,7 +203,9 @@ extension PeerLinks {
 // MARK: - Dialling
 
 extension PeerLinks {
-    private func dials(_ link: PeerLink) -> Bool { settings.localID < link.id }
+    private func dials(_ link: PeerLink) -> Bool {
+        settings.localID < link.id || settings.clusterID == PeerLinksSettings.noCluster
+    }
 
     private func dial(_ link: PeerLink) {
         guard let address = link.address, link.session == nil else { return }
@@ -343,7 +347,7 @@ extension PeerLinks {
     func sessionClosed(_ session: PeerSession, _ reason: CloseReason) {
         unauthenticated.remove(session.connection.id)
         switch session.phase {
-        case .over: break
+        case .over, .answering: break
         case .accepted:
             // Report the error without the remote port. Otherwise each refusal would look new and be logged again.
             if case .failed(let error) = reason { return reportIncoming(session.connection.peer, error.reason) }
@@ -368,7 +372,7 @@ extension PeerLinks {
     /// Reports a handshake that has failed on this side. Call this before closing the connection.
     func handshakeFailed(_ session: PeerSession, _ reason: String) {
         switch session.phase {
-        case .up, .over: break
+        case .up, .over, .answering: break
         case .accepted: reportIncoming(session.connection.peer, reason)
         case .dialled(let peer):
             guard let link = links[peer], link.handshake === session else { return }
@@ -382,6 +386,7 @@ extension PeerLinks {
         guard case .dialled(let peer) = session.phase, let link = links[peer], link.handshake === session
         else { return }
         link.handshake = nil
+        if reason == PeerHandshake.notFormatted { return dialFailed(link, reason) }
         link.failures = 32
         link.refusals += 1
         if reason != PeerHandshake.duplicate(openedBy: peer) {
@@ -405,7 +410,7 @@ extension PeerLinks {
 
     /// Reports a refused connection. The same host and reason are reported only once: a node retries often.
     private func reportIncoming(_ address: String, _ reason: String) {
-        if reason == PeerHandshake.duplicate(openedBy: settings.localID) {
+        if reason == PeerHandshake.duplicate(openedBy: settings.localID) || reason == PeerHandshake.notFormatted {
             logger?.debug(reason, ["address": address])
             return
         }

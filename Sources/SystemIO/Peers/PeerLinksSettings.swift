@@ -15,6 +15,9 @@ package struct PeerAddress: Sendable, Equatable {
 }
 
 package struct PeerLinksSettings: Sendable {
+    /// Cluster id of a node with an empty directory. Its links only carry its inquiries, and the answers.
+    package static let noCluster = ByteSlice(utf8: "holdfast-inquiry")
+
     package let localID: NodeID
     /// Identity of the cluster: 16 bytes, equal on all its nodes.
     package let clusterID: ByteSlice

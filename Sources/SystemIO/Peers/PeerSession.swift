@@ -15,6 +15,8 @@ final class PeerSession: ConnectionHandler {
         /// This node has opened the connection. The other side has not authenticated yet.
         case dialled(NodeID)
         case up(NodeID)
+        /// An empty node has authenticated. The connection replaces no link, and stays under the limits for strangers.
+        case answering(NodeID)
         /// The handshake was refused or has failed. Further input is ignored.
         case over
     }
@@ -67,6 +69,8 @@ final class PeerSession: ConnectionHandler {
     func connection(_ connection: Connection, received frame: ByteSlice) {
         switch phase {
         case .up(let peer): links?.received(frame, from: peer)
+        case .answering(let peer):
+            if connection.queuedBytes == 0, let answer = links?.onInquiry?(frame, peer) { sendFrame(answer) }
         case .accepted, .dialled: perform(authentication.receive(frame))
         case .over: break
         }
@@ -94,6 +98,10 @@ final class PeerSession: ConnectionHandler {
             links?.refused(self, reason)
             phase = .over
             connection.close(.closedLocally("refused by the peer"))
+        case .proven(let peer, let welcome?) where authentication.isInquiry:
+            sendFrame(welcome.encode())
+            cancelDeadline()
+            phase = .answering(peer)
         case .proven(let peer, let welcome):
             if let welcome {
                 if let reason = links?.reasonToRefuse(peer) { return refuse(reason) }

@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastBytes
 import HoldfastCSystem
+import HoldfastDigests
 import HoldfastPorts
 
 /// Reason why a key file cannot be read or written. The text names the file.
@@ -10,7 +11,7 @@ package struct KeyFileError: Error, CustomStringConvertible {
     init(_ path: String, _ problem: String) { description = "key file \(path): \(problem)" }
 }
 
-/// Reads and writes key files, which hold just the 32 bytes of the key. All functions block.
+/// Reads and writes key files, which hold the 32 bytes of the key, or a text for it. All functions block.
 extension ClusterKey {
     /// Name of the key file in a data directory.
     package static let fileName = "cluster.key"
@@ -19,13 +20,24 @@ extension ClusterKey {
     package init(file path: String) throws(KeyFileError) {
         guard let file = fopen(path, "re") else { throw KeyFileError(path, systemErrorText(errno)) }
         defer { fclose(file) }
-        var content = [UInt8](repeating: 0, count: Self.size + 1)
-        let count = Int(fread(&content, 1, Self.size + 1, file))
+        var content = [UInt8](repeating: 0, count: 2048)
+        let count = Int(fread(&content, 1, 2048, file))
         guard ferror(file) == 0 else { throw KeyFileError(path, systemErrorText(errno)) }
+        let words = content.prefix(count).split { $0 == 32 || (9...13).contains($0) }
+        if count < content.count, words.count == 1, (Self.size...1024).contains(words[0].count),
+            words[0].allSatisfy({ (33...126).contains($0) }), AdminToken(ByteSlice(words[0]).text) == nil
+        {
+            // A text of 32 characters is the key itself, so that a final newline makes no difference.
+            let text = ByteSlice(words[0])
+            self.init(bytes: text.count == Self.size ? text : Digest.sha256.hash(text))
+            return
+        }
         let advice = "copy \(Self.fileName) from the data directory of a node"
         guard count == Self.size else {
             let found = count > Self.size ? "more" : "\(count)"
-            throw KeyFileError(path, "a cluster key has \(Self.size) bytes, and this file has \(found); \(advice)")
+            throw KeyFileError(
+                path, "a cluster key has \(Self.size) bytes, and this file has \(found); \(advice). "
+                    + "A key as text is one word of 32 to 1024 ASCII characters")
         }
         // Reject a key of all zeros: a damaged file often reads as zeros, and anybody could guess that key.
         guard content.contains(where: { $0 != 0 }) else { throw KeyFileError(path, "it holds only zeros; \(advice)") }

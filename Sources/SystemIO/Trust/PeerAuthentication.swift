@@ -28,6 +28,8 @@ struct PeerAuthentication {
     /// Common name in the other side's certificate; nil without TLS.
     private let certifiedName: String?
     private var phase = Phase.awaitingHello
+    /// Whether an empty node has opened the connection, to ask for a cluster.
+    private(set) var isInquiry = false
     /// Key that the other side has proved, and the frames that identify this connection.
     private var proven: (key: ClusterKey, transcript: ByteSlice)?
 
@@ -79,6 +81,7 @@ struct PeerAuthentication {
         switch (before, frame) {
         case (.awaitingHello, .hello(let identity, _)):
             if let reason = problem(with: identity) { return .refuse(reason) }
+            isInquiry = identity.clusterID == PeerLinksSettings.noCluster
             let challenge = PeerHandshake.challenge(nonce: nonce)
             let transcript = ByteSlice(frame.encode().array + challenge.encode().array)
             phase = .awaitingProof(identity.sender, transcript: transcript)
@@ -131,7 +134,10 @@ struct PeerAuthentication {
     }
 
     private func problem(with identity: PeerHandshake.PeerIdentity) -> String? {
-        if identity.clusterID != settings.clusterID { return "the nodes have different cluster ids" }
+        if identity.clusterID != settings.clusterID, identity.clusterID != PeerLinksSettings.noCluster {
+            let isEmpty = settings.clusterID == PeerLinksSettings.noCluster
+            return isEmpty ? PeerHandshake.notFormatted : "the nodes have different cluster ids"
+        }
         if identity.receiver != settings.localID {
             return "this is node \(settings.localID), not node \(identity.receiver)"
         }

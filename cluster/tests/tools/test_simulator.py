@@ -85,6 +85,12 @@ def test_every_link_graph_passes():
 
 
 @pytest.mark.simulator
+def test_empty_nodes_never_make_a_second_cluster():
+    code, words = simulate("--first-start", "--seeds", "1..200")
+    assert code == 0 and "200 first starts, 0 failed" in words, words[-4000:]
+
+
+@pytest.mark.simulator
 def test_a_spool_loses_no_confirmed_message():
     code, words = simulate("--seeds", "1..100", "--spool")
     assert code == 0, words[-4000:]

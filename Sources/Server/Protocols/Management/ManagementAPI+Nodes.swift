@@ -101,7 +101,7 @@ extension ManagementAPI {
             case ("alarms", nil): (!status.areWritesBlocked && status.diskSpace?.isLow != true, "disk space is low")
             case ("local-alarms", nil): (status.diskSpace?.isLow != true, "disk space is low")
             case ("virtual-hosts", nil), ("is-in-service", nil), ("ready-to-serve-clients", nil):
-                (status.isReady && missingDefinitions == nil, "this node is not ready")
+                (context.isReady && missingDefinitions == nil, "this node is not ready")
             case ("node-is-quorum-critical", nil):
                 (voters.count == 1 || voters.count(where: node.connectedPeers.contains) > voters.count / 2,
                     "the cluster has no majority without this node")

@@ -1,0 +1,100 @@
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRaft
+
+/// The part of a running node that lets empty nodes in. A node that is formatted to join repeats one request until it
+/// is a voter. For each request, the leader makes the next change: remove the former self, add a learner, promote it.
+///
+/// Request: node id u32, incarnation u64, 1 if the directory has never been a member's (u8), port u16, length of the
+/// host u16, host.
+package final class Joining {
+    private static let protocolID = ProtocolID(rawValue: 4)
+    private static let requestMilliseconds = 100
+
+    /// Called on the leader when a change that a node has requested is committed.
+    package var onChange: ((MembershipChange) -> Void)?
+    private unowned let node: Node
+    private let plan: FormatPlan
+    private let address: Endpoint?
+    private var nextRequest = 0
+
+    /// `address` is this node's address for its peers; nil if an operator adds and promotes this node.
+    package init(_ node: Node, plan: FormatPlan, address: Endpoint?) {
+        (self.node, self.plan, self.address) = (node, plan, address)
+        node.serve(Self.protocolID) { [weak self] request, respond in
+            do throws(DecodeError) {
+                try self?.onRequest(request)
+                respond(ByteSlice([1]))
+            } catch {
+                respond(.empty)
+            }
+        }
+    }
+
+    /// Returns the answer for an empty node; nil if the inquiry is malformed.
+    package func onInquiry(_ frame: ByteSlice, from peer: NodeID) -> ByteSlice? {
+        // A leader that has just lost its majority admits nobody: `holdfast recover` will change the cluster id.
+        let voters = node.replica.raft.membership.voters
+        let hasMajority = voters.count { node.connectedPeers.contains(NodeID($0)) } >= voters.count / 2
+        let leads = node.replica.leader != nil && hasMajority
+        let admission: Answer.Admission = !leads ? .notLeader : node.connectedPeers.contains(peer) ? .idInUse : .open
+        return Answer.round(of: frame).map(Answer.formatted(plan, admission).encoded)
+    }
+
+    /// Whether this node joins by itself, and is not a voter yet.
+    package var isUnderWay: Bool {
+        guard address != nil, node.identity.membership.voters.isEmpty else { return false }
+        let known = node.replica.membership.announcedConfiguration
+        return !hasThisDirectory(known) || !known.membership.voters.contains(node.identity.node.rawValue)
+    }
+
+    private func hasThisDirectory(_ configuration: GroupConfiguration) -> Bool {
+        configuration.record(of: node.identity.node.rawValue).incarnation == node.identity.incarnation
+    }
+
+    package func tick() {
+        guard let address, node.replica.ticks >= nextRequest, isUnderWay else { return }
+        nextRequest = node.replica.tick(in: Self.requestMilliseconds)
+        let wasMember = node.replica.membership.configurations.entries.contains { hasThisDirectory($0.configuration) }
+        var writer = ByteWriter()
+        writer.uint32(node.identity.node.rawValue)
+        writer.uint64(node.identity.incarnation)
+        writer.uint8(wasMember ? 0 : 1)
+        writer.uint16(address.port)
+        writer.uint16(UInt16(clamping: address.host.utf8.count))
+        writer.text(address.host)
+        let request = writer.finish()
+        // A node that is not a member does not know the leader. The log shows the outcome, so no reply is needed.
+        for peer in node.connectedPeers.sorted() {
+            _ = node.forward(request, to: peer, on: Self.protocolID, deadline: node.clock.now + .seconds(1)) { _ in }
+        }
+    }
+
+    private func onRequest(_ request: ByteSlice) throws(DecodeError) {
+        var reader = ByteReader(request)
+        let (member, incarnation, isNew) = (try reader.uint32(), try reader.uint64(), try reader.uint8() == 1)
+        let port = try reader.uint16()
+        let address = Endpoint(host: try reader.text(Int(try reader.uint16())), port: port)
+        guard node.replica.leader != nil, node.connectedPeers.contains(NodeID(member)),
+            let change = Self.nextChange(of: member, incarnation, isNew: isNew, node.replica.membership.configuration)
+        else { return }
+        let record = change == .addLearner(member) ? MemberRecord(id: member, peer: address) : nil
+        node.replica.change(change, record: record) { [weak self] outcome in
+            if case .committed = outcome { self?.onChange?(change) }
+        }
+    }
+
+    private static func nextChange(
+        of member: MemberID, _ incarnation: UInt64, isNew: Bool, _ configuration: GroupConfiguration
+    ) -> MembershipChange? {
+        let recorded = configuration.record(of: member).incarnation
+        let isLearner = configuration.membership.learners.contains(member)
+        if recorded == incarnation { return isLearner ? .promote(member) : nil }
+        // A directory that was removed or replaced stays out.
+        guard isNew else { return nil }
+        guard configuration.membership.contains(member) else { return .addLearner(member) }
+        // The leader records the directory of a new learner with its next entry.
+        return isLearner && recorded == 0 ? nil : .remove(member)
+    }
+}

@@ -1,0 +1,96 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastFounding
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSystemIO
+
+/// Takes a running node to the point where it is ready: it is a voter, and knows the current users and their rights.
+final class Startup {
+    /// Request without a body. The reply is the leader's applied index (u64), or 0 if it is not ready.
+    private static let indexRequest = ProtocolID(rawValue: 5)
+
+    private let firstUser: FirstUser?
+    private unowned let context: AdminContext
+    private let hub: GatewayHub
+    private let joining: Joining
+    private var isCreatingUser = false
+    private var isAsking = false
+    /// Index that the leader had applied at some time after this process started; 0 while it is unknown.
+    private var goal: UInt64 = 0
+
+    init(_ context: AdminContext, _ disk: any Disk) throws(DiskError) {
+        let (node, configuration) = (context.hub.node, context.configuration)
+        (self.context, hub, firstUser) = (context, context.hub, configuration.access.firstUser)
+        joining = Joining(
+            node, plan: try FirstStartFile.finish(disk, cluster: node.identity.cluster),
+            address: configuration.formatsItself ? configuration.peers[configuration.node]?.endpoint : nil)
+        joining.onChange = { [logger = context.logger] in
+            logger.audit("changed the membership for a node with auto-format", ["change": "\($0)"])
+        }
+        context.peers.links.onInquiry = joining.onInquiry
+        hub.users.areStale = configuration.access.checksClients
+        for port in configuration.access.listeners where firstUser != nil && !port.listener.needsLogin {
+            context.logger.warning("first-user-file is set, but a port asks for no password", ["port": port.address])
+        }
+        node.serve(Self.indexRequest) { [unowned self] _, respond in
+            var writer = ByteWriter(capacity: 8)
+            writer.uint64(leadersIndex)
+            respond(writer.finish())
+        }
+    }
+
+    /// Reason why the node is not ready; nil if this type knows none.
+    var obstacle: String? {
+        if joining.isUnderWay { return "this node joins the cluster, and is not a voter yet" }
+        return hub.users.areStale ? UserOperations.staleReason : nil
+    }
+
+    var owesFirstUser: Bool { firstUser != nil && FirstUser.isDue(in: hub.broker) }
+
+    private var leadersIndex: UInt64 { hub.replica.leader == nil || owesFirstUser ? 0 : hub.replica.appliedIndex }
+
+    func tick() {
+        joining.tick()
+        if let firstUser, owesFirstUser, hub.replica.leader != nil, !isCreatingUser { create(firstUser) }
+        guard hub.users.areStale else { return }
+        if hub.replica.isLeader { goal = leadersIndex } else if goal == 0, !isAsking { askLeader() }
+        if goal != 0, hub.replica.appliedIndex >= goal { hub.users.areStale = false }
+    }
+
+    /// Asks for the goal. The follower's own commit index would not do: it covers only the entries that have arrived.
+    private func askLeader() {
+        guard let leader = hub.replica.leaderID else { return }
+        isAsking = hub.node.forward(.empty, to: leader, on: Self.indexRequest, deadline: hub.now + .seconds(5)) {
+            [self] reply in
+            isAsking = false
+            guard let reply else { return }
+            if reply.count >= 8 { return goal = reply.uint64(at: 0) }
+            // An older build does not know the request.
+            context.channel.gather("/entry", [:], from: [leader]) { [self] documents in
+                goal = UInt64(clamping: documents[0]?["applied"]?.int ?? 0)
+            }
+        }
+    }
+
+    private func create(_ user: FirstUser) {
+        isCreatingUser = true
+        let users = hub.broker.users
+        hub.replica.compute({ user.missingCredentials(in: users) }) { [self] credentials in
+            guard owesFirstUser, hub.broker.users.entries.map(\.credential) == users.entries.map(\.credential) else {
+                return isCreatingUser = false
+            }
+            hub.propose(credentials.map { $0 + user.rights(in: hub) } ?? [.access(.add([]))]) { [self] outcomes in
+                context.loop.schedule(after: .seconds(1)) { self.isCreatingUser = false }
+                if let error = outcomes.compactMap({ OperationError($0) }).first {
+                    context.logger.warning("the first user is not created yet", ["reason": AdminError(error).message])
+                } else if credentials != nil {
+                    context.logger.audit("created the first user", ["user": user.name])
+                } else {
+                    context.logger.info("first-user-file is ignored: the cluster has users")
+                }
+            }
+        }
+    }
+}
