@@ -8,7 +8,7 @@ package final class RetryLoop {
     private var fail: ((HoldfastError) -> Void)?
     private var deadline: ClientTimer?
     private var pause: ClientTimer?
-    private var lastError: HoldfastError?
+    private(set) var lastError: HoldfastError?
     private var lastReached: Instant
     /// Time without a connection after which the loop fails; nil for no such limit.
     var reachTimeout: Duration?

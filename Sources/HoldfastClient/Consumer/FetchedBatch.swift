@@ -1,0 +1,153 @@
+import HoldfastBytes
+import HoldfastCompression
+import HoldfastKafkaWire
+import HoldfastRecords
+
+/// A stored batch on its way to the loop.
+package struct FetchedBatch: Sendable {
+    let claim: PartitionClaim
+    /// Nil if there are only offsets to pass, such as those of markers and aborted records.
+    let header: RecordBatchHeader?
+    var body: ByteSlice
+    /// Offsets that the loop passes with this batch. It does not get records outside of them.
+    var offsets: Range<Int64>
+    /// Size in memory, in bytes.
+    var cost: Int
+
+    var isCompressed: Bool { header.map { $0.codec != CompressionCodec.none } ?? false }
+
+    /// Checks the batches of a response, and appends those with the `wanted` offsets. Keeps those before an error.
+    static func split(
+        _ result: FetchResponse.Partition, of claim: PartitionClaim, wanted: Range<Int64>, into batches: inout [Self]
+    ) throws(RecordError) {
+        guard case .inline(let bytes) = result.records, !bytes.isEmpty else { return }
+        // A few bytes must not keep a whole receive buffer.
+        var rest = bytes.count < 4096 ? bytes.detached() : bytes
+        var upcoming = (result.abortedTransactions ?? []).sorted { $0.firstOffset > $1.firstOffset }
+        var (aborting, position) = (Set<Int64>(), wanted.lowerBound)
+        while position < wanted.upperBound {
+            let header: RecordBatchHeader
+            do { header = try RecordBatch.framedHeader(rest) } catch {
+                // Brokers cut the last batch at the size limit.
+                if case .truncated = error { return }
+                throw error
+            }
+            let stored = rest.slice(0, header.totalLength)
+            rest = rest.dropFirst(stored.count)
+            try RecordBatch.validateStored(stored)
+            guard header.lastOffset >= header.baseOffset, header.lastOffset < .max else {
+                throw .badRecordCount(header.recordCount, lastOffsetDelta: header.lastOffsetDelta)
+            }
+            while upcoming.last?.firstOffset ?? .max <= header.lastOffset {
+                aborting.insert(upcoming.removeLast().producerId)
+            }
+            if header.isControl, try RecordBatch.markerCommits(stored) == false { aborting.remove(header.producerId) }
+            guard header.lastOffset >= position else { continue }
+            let next = min(header.lastOffset + 1, wanted.upperBound)
+            let isHidden = header.isControl || header.recordCount == 0
+                || header.isTransactional && aborting.contains(header.producerId)
+            if isHidden, let last = batches.indices.last {
+                batches[last].offsets = batches[last].offsets.lowerBound..<next
+                batches[last].cost += stored.count
+            } else {
+                batches.append(Self(
+                    claim: claim, header: isHidden ? nil : header, body: stored.dropFirst(RecordBatchHeader.size),
+                    offsets: position..<next, cost: stored.count + MemoryLayout<Self>.stride))
+            }
+            position = next
+        }
+    }
+
+    /// Decompresses the first batches, until they have `budget` bytes or one fails.
+    static func decompress(_ batches: [Self], budget: Int, limit: Int) -> (batches: [Self], error: HoldfastError?) {
+        var (opened, size) = ([Self](), 0)
+        for var batch in batches where size < budget {
+            if batch.isCompressed {
+                guard let codec = batch.header?.codec else {
+                    return (opened, batch.error(.unsupported, "has a codec that this client does not know"))
+                }
+                do { batch.body = try Compression.decompress(batch.body, codec, limit: limit) } catch {
+                    if error == .damaged(codec) { return (opened, batch.error(.malformed, "has bad \(codec) data")) }
+                    let problem = error == .tooLarge(limit: limit)
+                        ? "decompresses to more than \(limit) bytes; see maximumBatchBytes"
+                        : "needs the package trait of \(codec)"
+                    return (opened, batch.error(.unsupported, problem))
+                }
+                batch.cost = batch.body.storage.capacity + MemoryLayout<Self>.stride
+            }
+            size += batch.cost
+            opened.append(batch)
+        }
+        return (opened, nil)
+    }
+
+    func error(_ code: HoldfastError.Code, _ problem: String) -> HoldfastError {
+        HoldfastError(code, "the batch at offset \(offsets.lowerBound) of \(claim.name) \(problem)")
+    }
+}
+
+/// Batches between the responses and the loop, in order. It decompresses them shortly before the loop needs them.
+final class FetchBuffer {
+    private let network: any ClientNetwork
+    private let limit: Int
+    private let batchLimit: Int
+    private var stored = Deque<FetchedBatch>(), ready = Deque<FetchedBatch>()
+    private var storedBytes = 0, readyBytes = 0
+    /// Size of the batches that the loop has.
+    private var lentBytes = 0
+    private var isDecompressing = false
+    /// Called after each decompression.
+    var onChange: ((HoldfastError?) -> Void)?
+
+    init(_ network: any ClientNetwork, _ settings: ConsumerSettings) {
+        (self.network, limit, batchLimit) = (network, max(settings.bufferBytes, 8), max(settings.maximumBatchBytes, 0))
+    }
+
+    var bytes: Int { storedBytes + readyBytes + lentBytes }
+    var isFull: Bool { bytes >= limit }
+    var isEmpty: Bool { stored.isEmpty && ready.isEmpty }
+
+    func append(_ batches: [FetchedBatch]) {
+        stored.append(contentsOf: batches)
+        storedBytes += batches.reduce(0) { $0 + $1.cost }
+        advance()
+    }
+
+    /// Returns the next batches. The loop has finished the earlier ones.
+    func take() -> [FetchedBatch] {
+        var taken: [FetchedBatch] = []
+        lentBytes = 0
+        while lentBytes < limit / 4, let batch = ready.popFirst() {
+            (readyBytes, lentBytes) = (readyBytes - batch.cost, lentBytes + batch.cost)
+            taken.append(batch)
+        }
+        advance()
+        return taken
+    }
+
+    func close() { (stored, ready, onChange) = ([], [], nil) }
+
+    private func promote(_ batch: FetchedBatch) {
+        storedBytes -= stored.removeFirst().cost
+        guard batch.claim.isActive else { return }
+        readyBytes += batch.cost
+        ready.append(batch)
+    }
+
+    private func advance() {
+        guard !isDecompressing else { return }
+        while let batch = stored.first, !batch.isCompressed || !batch.claim.isActive { promote(batch) }
+        guard !stored.isEmpty, readyBytes + lentBytes < limit / 2 else { return }
+        isDecompressing = true
+        let (batches, budget) = (Array(stored.prefix(1024)), min(limit / 8, limit / 2 - readyBytes - lentBytes))
+        network.compute { [batchLimit] in FetchedBatch.decompress(batches, budget: budget, limit: batchLimit) } then: {
+            [self] result in
+            guard let onChange else { return }
+            result.batches.forEach(promote)
+            if result.error != nil { (stored, storedBytes) = ([], 0) }
+            isDecompressing = false
+            advance()
+            onChange(result.error)
+        }
+    }
+}

@@ -1,0 +1,75 @@
+import HoldfastBytes
+import HoldfastKafkaWire
+import Synchronization
+
+/// One unbroken reading of a partition. A partition that is assigned again, or read again, gets a new claim. So old
+/// records and responses cannot move its offsets. Offsets are -1 while they are unknown.
+package final class PartitionClaim: @unchecked Sendable {
+    /// Failed attempts since the last good response.
+    struct Failures {
+        var count = 0, since = Instant.zero, retryAt = Instant.zero
+        /// Number of lookups in a row that have not found the topic.
+        var misses = 0
+    }
+
+    let key: TopicPartition
+    let topicID: KafkaUUID
+    /// Offset before which all records are done.
+    let done = Atomic<Int64>(-1)
+    /// Whether the loop may get more records.
+    let isReadable = Atomic(true)
+    /// Offset after the last record that the loop has got. The loop's task owns it.
+    var delivered: Int64 = -1
+
+    // The fetcher owns the following variables.
+    /// Place that gives `position`; nil while the group's offset is unknown.
+    var start: ReadStart.Kind?
+    /// Offset of the next fetch.
+    var position: Int64?
+    var firstPosition: Int64?
+    /// Last position that was out of range.
+    var reached: Int64 = -1
+    /// Offset before which the loop ends.
+    var end: Int64?
+    /// Offset after the last record that the broker would return.
+    var available: Int64 = -1
+    var isFetching = false
+    var lookup: RetryLoop?
+    /// Number of the last response with records. The partition that has waited longest comes first in a request.
+    var turn = 0
+    var failures = Failures()
+
+    // The group member owns the following variables.
+    var committed: Int64 = -1
+    /// Offset for the next commit.
+    var wanted: Int64 = -1
+    /// Offset in the open transaction.
+    var staged: Int64 = -1
+    /// End of the batches whose transaction has failed. The loop must not pass it before it is committed.
+    var abortedEnd: Int64 = -1
+    /// Place at which to begin if the group has no offset.
+    var fallback = ReadStart.earliest.kind
+    var isOwned = true
+    /// Whether the coordinator has said that the topic is gone.
+    var isDeleted = false
+    /// Open transaction that has offsets of this claim, and the number of those that are not confirmed.
+    var transaction: TransactionMachine?, unconfirmedOffsets = 0
+
+    init(_ key: TopicPartition, _ topicID: KafkaUUID) { (self.key, self.topicID) = (key, topicID) }
+
+    var name: String { "\(key.topic)-\(key.partition)" }
+    var isActive: Bool { isReadable.load(ordering: .relaxed) }
+    var isAtEnd: Bool { position ?? .min >= end ?? .max }
+    var deletion: HoldfastError { HoldfastError(.notFound, "topic '\(key.topic)' was deleted while it was read") }
+
+    /// Whether a response means this topic. It has the id or the name, depending on its version.
+    func isOf(_ id: KafkaUUID?, _ name: String) -> Bool { name.isEmpty ? id == topicID : name == key.topic }
+}
+
+extension [PartitionClaim] {
+    /// The claims by topic, in the order of their first appearance.
+    var byTopic: [[PartitionClaim]] {
+        var groups = Dictionary(grouping: self, by: \.key.topic)
+        return compactMap { groups.removeValue(forKey: $0.key.topic) }
+    }
+}
