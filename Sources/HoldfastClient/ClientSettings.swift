@@ -4,6 +4,12 @@ public struct ClientSettings: Sendable {
     public var bootstrap: [String]
     /// AMQP ports of the nodes, as "host:port". Only queues and exchanges need them.
     public var amqp: [String]
+    /// Virtual host of all queues and exchanges.
+    public var virtualHost = "/"
+    /// Interval of AMQP's heartbeats, in whole seconds. Both sides close a connection after two silent intervals.
+    public var amqpHeartbeat = Duration.seconds(5)
+    /// Whether the password of a SCRAM login may go to another machine without TLS. AMQP ports have no SCRAM.
+    public var allowsClearAMQPPassword = false
     /// TLS settings; nil connects without TLS.
     public var tls: TLSSettings?
     /// User and password; nil connects without a login.

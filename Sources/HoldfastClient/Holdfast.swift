@@ -5,6 +5,7 @@ public final class Holdfast: Sendable {
     package let runtime: ClientRuntime
     /// Administers topics, groups, users, access rules and quotas.
     public let admin: Admin
+    let queues: QueueClients
 
     /// Checks the settings and reads the files that they name. Throws `invalidArgument` if one is unusable.
     public convenience init(_ settings: ClientSettings) throws(HoldfastError) {
@@ -14,6 +15,7 @@ public final class Holdfast: Sendable {
     init(_ runtime: ClientRuntime) {
         self.runtime = runtime
         admin = Admin(runtime)
+        queues = QueueClients(runtime)
     }
 
     /// Returns a new producer. Keep it: each producer has its own buffer and connections.

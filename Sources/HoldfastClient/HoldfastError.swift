@@ -19,6 +19,10 @@ public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible
         public static let alreadyExists = Code("alreadyExists")
         /// Another client has taken over the transactional id or the partitions.
         public static let fenced = Code("fenced")
+        /// A published message has reached no queue.
+        public static let unroutable = Code("unroutable")
+        /// The connection of a delivery has ended, so its queue delivers the message again.
+        public static let deliveryLost = Code("deliveryLost")
         /// The call did not succeed in time. The description names the last cause.
         public static let timedOut = Code("timedOut")
         /// No connection could be opened.

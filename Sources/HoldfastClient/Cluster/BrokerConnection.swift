@@ -35,6 +35,8 @@ package final class BrokerConnection: StreamHandler {
     /// Whether the handshake is complete and the connection has not failed.
     package private(set) var isReady = false
     package private(set) var failure: HoldfastError?
+    /// Size of the requests since the operating system last had all bytes.
+    package private(set) var unsentBytes = 0
 
     /// Starts to connect.
     init(_ engine: ClientEngine, _ address: BrokerAddress) {
@@ -127,6 +129,7 @@ package final class BrokerConnection: StreamHandler {
         var writer = ByteWriter(capacity: size + 256)
         let version = min(common.upperBound, newest)
         request.encodeFrame(into: &writer, version: version, correlationId: nextCorrelationId, clientId: clientID)
+        unsentBytes += writer.count
         stream.send(writer.finish())
         return version
     }
@@ -188,6 +191,7 @@ package final class BrokerConnection: StreamHandler {
     }
 
     package func onDrained() {
+        unsentBytes = 0
         for completion in exchange(&unconfirmed, with: []) { completion(.success(())) }
     }
 

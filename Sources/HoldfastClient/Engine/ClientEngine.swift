@@ -48,7 +48,7 @@ package final class ClientEngine: @unchecked Sendable {
     package var now: Instant { network.now }
 
     /// Connections for metadata and coordinators. No long request delays these lookups.
-    var lookups: KafkaClient {
+    package var lookups: KafkaClient {
         if let sharedClient { return sharedClient }
         let client = KafkaClient(self)
         sharedClient = client

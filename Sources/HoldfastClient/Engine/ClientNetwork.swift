@@ -16,6 +16,12 @@ package protocol ClientNetwork: AnyObject {
     func password(of login: Login, _ completion: @escaping Completion<String>) -> () -> Void
 }
 
+/// A network that works only while its owner waits in `run`.
+package protocol RunnableNetwork: ClientNetwork {
+    /// Runs timers and connections on this thread until `isDone` returns true.
+    func run(_ engine: ClientEngine, until isDone: () -> Bool)
+}
+
 /// A connection. It takes bytes before it is open.
 package protocol ClientStream: AnyObject {
     /// Queues the bytes. The caller bounds their amount.

@@ -32,6 +32,8 @@ public struct ProducerSettings: Sendable {
     public var deliveryTimeout = Duration.seconds(120)
     /// Whether the brokers may create a missing topic, if their setting `auto-create-topics` is on.
     public var createsTopics = true
+    /// Whether records pass through `ClientSettings.interceptor`. A queue has called it already.
+    var isIntercepted = true
 
     public init(acks: Acknowledgement = .quorum, compression: RecordCompression = .none) {
         (self.acks, self.compression) = (acks, compression)

@@ -44,7 +44,7 @@ final class SendBuffer: @unchecked Sendable {
 
     init(_ runtime: ClientRuntime, _ machine: ProducerMachine) {
         (self.machine, calls, jobs, limit) = (machine, runtime.calls, runtime.jobs, machine.settings.bufferBytes)
-        interceptor = runtime.engine.settings.interceptor
+        interceptor = machine.settings.isIntercepted ? runtime.engine.settings.interceptor : nil
     }
 
     var bytes: Int { state.withLock { $0.bytes } }

@@ -1,0 +1,63 @@
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+
+/// The messages of a queue, inside `Queue.consume` or `Queue.take`. If several tasks loop, each message goes to one.
+public struct Deliveries: AsyncSequence, AsyncIteratorProtocol, Sendable {
+    public typealias Element = Delivery
+
+    let buffer: DeliveryBuffer
+
+    public func makeAsyncIterator() -> Self { self }
+
+    public func next(isolation: isolated (any Actor)? = #isolation) async throws(HoldfastError) -> Delivery? {
+        try await buffer.next()
+    }
+}
+
+/// A received message. It stays in its queue until it is acknowledged or rejected; only the first such call counts.
+public struct Delivery: Sendable {
+    public let message: Message
+    /// Exchange and routing key with which the message was published.
+    public let exchange: String, routingKey: String
+    /// Whether a consumer may have got the message before.
+    public let isRedelivered: Bool
+    let tag: DeliveryBuffer.Tag
+    private let buffer: DeliveryBuffer
+
+    init(_ reply: AMQPReply, _ tag: DeliveryBuffer.Tag, _ buffer: DeliveryBuffer) throws(HoldfastError) {
+        (self.tag, self.buffer) = (tag, buffer)
+        switch reply.method {
+        case .deliver(_, _, let isRepeat, let source, let key), .getOk(_, let isRepeat, let source, let key, _):
+            (isRedelivered, exchange, routingKey) = (isRepeat, source.description, key.description)
+        default: fatalError("a delivery has the method \(reply.method)")
+        }
+        do {
+            message = Message(reply.body, try MessageProperties(reply.properties))
+        } catch {
+            throw .malformed("the properties of a message in queue '\(buffer.queue)': \(error)")
+        }
+    }
+
+    public var body: Payload { message.body }
+    public var headers: [Header] { message.headers }
+
+    /// Removes the message from its queue. Throws `deliveryLost` if its connection or its scope has ended.
+    ///
+    /// AMQP does not confirm an ack. So the message also comes again if the connection fails just after this call.
+    nonisolated(nonsending) public func ack() async throws(HoldfastError) { try settle(.ack) }
+
+    /// Counts a failed delivery. Without `requeue`, the message goes to the dead-letter exchange, or is dropped.
+    nonisolated(nonsending) public func reject(requeue: Bool) async throws(HoldfastError) {
+        try settle(.reject(requeue: requeue))
+    }
+
+    /// Returns the message to its queue without counting a failed delivery.
+    nonisolated(nonsending) public func release() async throws(HoldfastError) { try settle(.release) }
+
+    private func settle(_ settlement: SubscriptionMachine.Settlement) throws(HoldfastError) {
+        if buffer.settle(tag, settlement) { return }
+        let problem = "the connection or the scope of the delivery has ended"
+        throw HoldfastError(.deliveryLost, "\(problem); queue '\(buffer.queue)' delivers the message again")
+    }
+}

@@ -1,0 +1,155 @@
+import HoldfastAMQPWire
+import HoldfastBytes
+import HoldfastRecords
+
+/// A queue in the client's virtual host. `Holdfast.declareQueue` and `Holdfast.queue` return one.
+public struct Queue: Sendable {
+    public let name: String
+    let queues: QueueClients
+    /// Method that declares the queue again after a reconnection.
+    var declaration: AMQPMethod?
+
+    var wireName: ByteString {
+        get throws(HoldfastError) {
+            if name.isEmpty { throw HoldfastError(.invalidArgument, "the queue's name is empty") }
+            return try shortString(name, "the queue's name")
+        }
+    }
+
+    /// Name of the queue for producers, transactions and access rules.
+    public var topic: String {
+        func escaped(_ text: String) -> String {
+            text.utf8.reduce(into: "") { result, byte in
+                switch Unicode.Scalar(byte) {
+                case "a"..."z", "A"..."Z", "0"..."9", ".", "_", "-": result.unicodeScalars.append(Unicode.Scalar(byte))
+                default: result += (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+                }
+            }
+        }
+        let host = queues.runtime.engine.settings.virtualHost
+        return host == "/" ? escaped(name) : "\(escaped(host))/\(escaped(name))"
+    }
+
+    // MARK: Sending
+
+    /// Stores a message in the queue. It goes to the Kafka port by an idempotent producer, so retries add no copies.
+    nonisolated(nonsending) public func send(_ message: Message) async throws(HoldfastError) {
+        var message = message
+        queues.runtime.engine.settings.interceptor?.willSend(headers: &message.headers, to: name)
+        let encoded = try message.encoded(exchange: "", routingKey: wireName.description)
+        let headers = message.hasProperties
+            ? [Header(QueueMessage.envelopeHeader, Payload(sharing: encoded.envelope))] : message.headers
+        try await queues.producer.send(ProducerRecord(topic: topic, value: message.body, headers: headers))
+    }
+
+    nonisolated(nonsending) public func send(
+        _ body: some PayloadConvertible, headers: [Header] = []
+    ) async throws(HoldfastError) {
+        try await send(Message(body, headers: headers))
+    }
+
+    // MARK: Receiving
+
+    /// Subscribes, and runs `body`. Its loop goes on over reconnections, and ends normally at a shutdown.
+    ///
+    /// When `body` ends, all unsettled messages return to the queue. Those that it has seen count as failed deliveries.
+    /// - Parameter prefetch: maximum number of unsettled messages, from 1 to 65,535. It bounds the client's memory.
+    nonisolated(nonsending) public func consume<Value>(
+        prefetch: Int = 20, _ body: nonisolated(nonsending) (Deliveries) async throws -> Value
+    ) async throws -> Value {
+        guard let count = UInt16(exactly: prefetch), count > 0 else {
+            throw HoldfastError(.invalidArgument, "prefetch is \(prefetch); it must be from 1 to 65535")
+        }
+        return try await receive(prefetch: count, body).value
+    }
+
+    /// Like `consume`, but takes a message only when the loop asks for it. The loop ends when no message is ready.
+    ///
+    /// If the call returns, all acks are committed. If a failed connection leaves that open, it throws `deliveryLost`.
+    nonisolated(nonsending) public func take<Value>(
+        _ body: nonisolated(nonsending) (Deliveries) async throws -> Value
+    ) async throws -> Value {
+        let (value, isCommitted) = try await receive(prefetch: nil, body)
+        if isCommitted { return value }
+        throw HoldfastError(.deliveryLost, "a connection has ended; queue '\(name)' may deliver some messages again")
+    }
+
+    /// Runs `handler` for up to `concurrency` messages at a time, until a shutdown or the task's cancellation.
+    ///
+    /// A return acknowledges the message. An error requeues it as a failed delivery, and goes to the observer.
+    public func process(
+        concurrency: Int = 1, @_inheritActorContext _ handler: @escaping @Sendable (Delivery) async throws -> Void
+    ) async throws {
+        guard (1...32_767).contains(concurrency) else {
+            throw HoldfastError(.invalidArgument, "concurrency is \(concurrency); it must be from 1 to 32767")
+        }
+        try await consume(prefetch: 2 * concurrency) { deliveries in
+            try await withThrowingDiscardingTaskGroup { group in
+                for _ in 0..<concurrency { group.addTask { try await work(on: deliveries.buffer, handler) } }
+            }
+        }
+    }
+
+    /// A lost delivery is no error here, because the queue delivers its message again.
+    private func work(on buffer: DeliveryBuffer, _ handler: @Sendable (Delivery) async throws -> Void) async throws {
+        while let delivery = try await buffer.next() {
+            do {
+                try await handler(delivery)
+                buffer.settle(delivery.tag, .ack)
+            } catch {
+                // A handler that is interrupted says nothing about its message.
+                let isInterrupted = Task.isCancelled || queues.runtime.isShuttingDown
+                if !isInterrupted { buffer.report(error) }
+                buffer.settle(delivery.tag, isInterrupted ? .release : .reject(requeue: true))
+            }
+        }
+    }
+
+    nonisolated(nonsending) private func receive<Value>(
+        prefetch: UInt16?, _ body: nonisolated(nonsending) (Deliveries) async throws -> Value
+    ) async throws -> (value: Value, isCommitted: Bool) {
+        defer { extendLifetime(queues) }
+        let machine = try SubscriptionMachine(
+            queues.amqp, queue: wireName, declaration: declaration, prefetch: prefetch)
+        let buffer = DeliveryBuffer(queues.runtime, machine)
+        do {
+            try await queues.runtime.call { buffer.open($0) }
+            return (try await body(Deliveries(buffer: buffer)), await buffer.close())
+        } catch {
+            _ = await buffer.close()
+            throw error
+        }
+    }
+
+    // MARK: Administration
+
+    /// Numbers of the ready messages and of the consumers.
+    public func counts() async throws(HoldfastError) -> (messages: Int, consumers: Int) {
+        let reply = try await queues.call("finding queue '\(name)'", .queueDeclare(name: wireName, options: .passive))
+        guard case .queueDeclareOk(_, let messages, let consumers) = reply else { throw .malformed("no counts") }
+        return (Int(messages), Int(consumers))
+    }
+
+    /// Routes the matching messages of `exchange` to this queue.
+    public func bind(
+        to exchange: String, routingKey: String = "", arguments: [String: Argument] = [:]
+    ) async throws(HoldfastError) {
+        try await queues.call("binding queue '\(name)'", .queueBind(
+            queue: wireName, exchange: shortString(exchange, "the exchange's name"),
+            key: shortString(routingKey, "the routing key"), arguments: FieldTable(arguments: arguments)))
+    }
+
+    public func unbind(
+        from exchange: String, routingKey: String = "", arguments: [String: Argument] = [:]
+    ) async throws(HoldfastError) {
+        try await queues.call("unbinding queue '\(name)'", .queueUnbind(
+            queue: wireName, exchange: shortString(exchange, "the exchange's name"),
+            key: shortString(routingKey, "the routing key"), arguments: FieldTable(arguments: arguments)))
+    }
+
+    /// Deletes the queue with its messages. The loops of its consumers throw `notFound`.
+    public func delete(onlyIfEmpty: Bool = false) async throws(HoldfastError) {
+        let method = AMQPMethod.queueDelete(name: try wireName, ifUnused: false, ifEmpty: onlyIfEmpty)
+        try await queues.call("deleting queue '\(name)'", method)
+    }
+}
