@@ -41,6 +41,9 @@ final class FakeCluster {
         var batches: [StoredBatch] = []
         var start: Int64 = 0
         var end: Int64 = 0
+        /// Leader of this partition alone, as in Kafka.
+        var leader: Int32?
+        var aborted: [FetchResponse.AbortedTransaction] = []
     }
 
     struct SeenProduce {
@@ -71,6 +74,7 @@ final class FakeCluster {
     /// Faults for the next requests that change topics or their settings, one for each.
     var adminFaults: [Fault] = []
     var fetchFaults: [KafkaErrorCode] = []
+    var group = FakeGroup()
     private(set) var seen: [SeenProduce] = []
     private(set) var producerIds: Int64 = 100
     /// Producer ids whose next batch is refused with UNKNOWN_PRODUCER_ID.
@@ -91,6 +95,10 @@ final class FakeCluster {
     }
 
     func node(at address: BrokerAddress) -> Int32? { Self.nodes.first { Self.address($0) == address } }
+
+    func id(of topic: String) -> KafkaUUID {
+        KafkaUUID(high: group.topicGeneration, low: UInt64(CRC32C.checksum(ByteSlice(utf8: topic))))
+    }
 
     func moveLeader(to node: Int32) {
         leader = node
@@ -122,7 +130,7 @@ final class FakeCluster {
             let code: KafkaErrorCode = session.isLoggedIn ? .none : .saslAuthenticationFailed
             return encode(
                 SaslAuthenticateResponse(errorCode: code, authBytes: .empty, sessionLifetimeMs: 0), request)
-        case .apiVersions: return encode(ApiVersionsResponse.served, request)
+        case .apiVersions: return encode(group.versions, request)
         case _ where password != nil && !session.isLoggedIn: return .hangUp
         case .metadata(let body):
             // A Holdfast node without a leader sends its clients to other nodes at the second request.
@@ -138,7 +146,9 @@ final class FakeCluster {
         case .createTopics(let body): return create(body, request)
         case .deleteTopics(let body): return delete(body, request)
         case .incrementalAlterConfigs(let body): return alter(body, request)
-        default: return .hangUp
+        default:
+            let topic = id(of: "t")
+            return group.answer(request, topic: topic).map { encode($0, request) } ?? .hangUp
         }
     }
 
@@ -161,10 +171,10 @@ final class FakeCluster {
                 guard let partitions = topics[name] else {
                     return .init(errorCode: .unknownTopicOrPartition, name: name, partitions: [])
                 }
-                return .init(name: name, partitions: partitions.indices.map {
+                return .init(name: name, topicId: id(of: name), partitions: partitions.indices.map {
                     .init(
-                        partitionIndex: Int32($0), leaderId: node, leaderEpoch: told, replicaNodes: Self.nodes,
-                        isrNodes: Self.nodes)
+                        partitionIndex: Int32($0), leaderId: partitions[$0].leader ?? node, leaderEpoch: told,
+                        replicaNodes: Self.nodes, isrNodes: Self.nodes)
                 })
             })
     }
@@ -264,12 +274,13 @@ final class FakeCluster {
         }
         let fault = fetchFaults.isEmpty ? KafkaErrorCode.none : fetchFaults.removeFirst()
         for topic in request.topics {
-            response.append(topic: topic.name, partitions: request.partitions[topic.partitions].map { wanted in
-                guard let partition = topics[topic.nameText]?[Int(wanted.index)] else {
-                    return failed(wanted.index, .unknownTopicOrPartition)
+            let (stored, asked) = (topics.first { id(of: $0.key) == topic.id }, request.partitions[topic.partitions])
+            response.append(topic: topic.name, id: topic.id, partitions: asked.map { wanted in
+                guard let partition = stored?.value[Int(wanted.index)] else {
+                    return failed(wanted.index, .unknownTopicId)
                 }
                 if fault.isError { return failed(wanted.index, fault) }
-                if node != leader { return failed(wanted.index, .notLeaderOrFollower) }
+                if node != partition.leader ?? leader { return failed(wanted.index, .notLeaderOrFollower) }
                 if wanted.fetchOffset < partition.start || wanted.fetchOffset > partition.end {
                     return failed(wanted.index, .offsetOutOfRange)
                 }
@@ -282,7 +293,9 @@ final class FakeCluster {
                 if bytes.count > limit { bytes.removeLast(bytes.count - limit) }
                 return .init(
                     index: wanted.index, highWatermark: partition.end, lastStableOffset: partition.end,
-                    logStartOffset: partition.start, records: .inline(ByteSlice(bytes)))
+                    logStartOffset: partition.start,
+                    abortedTransactions: request.isolationLevel == 1 ? partition.aborted : nil,
+                    records: .inline(ByteSlice(bytes)))
             })
         }
         return response
@@ -298,7 +311,7 @@ final class FakeCluster {
                 guard let partition = topics[topic.name]?[Int(wanted.partitionIndex)] else {
                     return .init(partitionIndex: wanted.partitionIndex, errorCode: .unknownTopicOrPartition)
                 }
-                if node != leader {
+                if node != partition.leader ?? leader {
                     return .init(partitionIndex: wanted.partitionIndex, errorCode: .notLeaderOrFollower)
                 }
                 let offset: Int64

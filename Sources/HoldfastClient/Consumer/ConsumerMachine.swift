@@ -148,6 +148,8 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
     private var isAtEnd: Bool {
         guard let initial, until != .never, claims.allSatisfy(\.isAtEnd) else { return false }
         guard let member else { return true }
+        let assigned = member.target.values.reduce(0) { $0 + $1.count }
+        guard fetcher.claims.count == assigned, claims.count == assigned else { return false }
         // Partitions of other members need a few heartbeats to arrive.
         return member.quietBeats > 3 || claims.count >= initial.values.reduce(0) { $0 + $1.partitions.count }
     }

@@ -181,7 +181,7 @@ final class Fetcher {
             var claims = Dictionary(asked.map { ($0.key.partition, $0) }) { first, _ in first }
             for result in response.partitions[topic.partitions] {
                 guard failure == nil, let claim = claims.removeValue(forKey: result.index), claim.isActive,
-                    let position = claim.position, let end = claim.end, position < end
+                    let position = claim.position, case let end = max(claim.end ?? .max, position)
                 else { continue }
                 result.errorCode.isError ? onRefusal(result, claim, position) : take(result, claim, position..<end)
             }

@@ -115,9 +115,11 @@ public struct GroupRecords: AsyncSequence {
 extension Transaction {
     /// Commits a batch if and only if this transaction commits (KIP-447). The consumer needs `commit: .manual`.
     ///
-    /// If the transaction fails, the loop gets the batch again, unless another transaction commits it first. Commit
-    /// every batch, also one without output: a transaction that would pass an uncommitted batch fails, and the loop
-    /// goes back to that batch. The transaction also fails if the member loses the partition.
+    /// If the transaction fails after this call, the loop gets the batch again, unless another transaction commits it
+    /// first. The transaction also fails if the member loses the partition.
+    ///
+    /// A transaction that would pass an uncommitted batch fails, and the loop goes back to that batch. So a batch whose
+    /// transaction has failed before this call is not lost. Commit every batch, also one without output.
     nonisolated(nonsending) public func commit(
         _ batch: ConsumedBatch, of records: GroupRecords
     ) async throws(HoldfastError) {

@@ -59,7 +59,8 @@ package final class PartitionClaim: @unchecked Sendable {
 
     var name: String { "\(key.topic)-\(key.partition)" }
     var isActive: Bool { isReadable.load(ordering: .relaxed) }
-    var isAtEnd: Bool { position ?? .min >= end ?? .max }
+    /// A position after the end may be out of range, which only a fetch can tell.
+    var isAtEnd: Bool { position ?? .min >= end ?? .max && (position == end || available >= 0) }
     var deletion: HoldfastError { HoldfastError(.notFound, "topic '\(key.topic)' was deleted while it was read") }
 
     /// Whether a response means this topic. It has the id or the name, depending on its version.
