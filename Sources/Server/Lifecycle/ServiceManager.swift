@@ -25,6 +25,7 @@ struct ServiceManager {
         let status = context.hub.node.status
         leaderlessSince = status.leader == nil ? leaderlessSince ?? now : nil
         if isStopping { return send("STOPPING=1\nSTATUS=stopping") }
+        if let reason = context.credentials?.outage { return reportStarted("not ready: \(reason)") }
         if context.isReady { return reportStarted("ready, \(status.role)") }
         guard let leaderlessSince else { return send("STATUS=not ready: catching up") }
         if now - leaderlessSince >= Self.leaderTimeout { reportStarted("not ready: waiting for a leader") }

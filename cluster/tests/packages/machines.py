@@ -10,12 +10,14 @@ This file also stands in for four programs, because neither sshd nor systemd run
   EnvironmentFile, UMask, NoNewPrivileges and the empty CapabilityBoundingSet. As ProtectSystem=strict demands, it makes
   those four folders read-only, except StateDirectory. It stops the process with SIGTERM, and fails unless that ends
   with 0. It applies no other setting of the unit: no restart after a fault, no limits and no filter of system calls.
+  As Type=notify demands, a start waits for READY=1.
 """
 
 import configparser
 import os
 import shlex
 import signal
+import socket
 import string
 import subprocess
 import sys
@@ -111,7 +113,7 @@ def log_in(target):
 
 def ssh_keygen(flag, name):
     assert flag == "-R"
-    (home(name) / "changed-host-key").unlink()
+    (home(name) / "changed-host-key").unlink(missing_ok=True)
 
 
 def ssh(target, *words):
@@ -124,11 +126,18 @@ def scp(*words):
 
 
 def start_unit(name):
+    if Path("node").exists():
+        return
     unit = configparser.ConfigParser(strict=False, interpolation=None)
     unit.read_string(Path(f"/lib/systemd/system/{name}.service").read_text())
     service = unit["Service"]
     assert (service["ProtectSystem"], service["NoNewPrivileges"]) == ("strict", "true")
-    assert service["CapabilityBoundingSet"] == ""
+    assert service["CapabilityBoundingSet"] == "" and service["Type"] == "notify"
+    Path("/run/notify").unlink(missing_ok=True)
+    notices = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    notices.bind("/run/notify")
+    notices.settimeout(PATIENCE)
+    os.chmod("/run/notify", 0o777)
     state = f"/var/lib/{service['StateDirectory']}"
     lines = Path(service["EnvironmentFile"]).read_text().splitlines() if "EnvironmentFile" in service else []
     variables = dict(line.split("=", 1) for line in lines if line and not line.startswith("#"))
@@ -141,13 +150,15 @@ def start_unit(name):
         umask {service['UMask']}
         cd /
         setpriv --reuid {service['User']} --regid {service['Group']} --init-groups --no-new-privs --bounding-set -all \
-            env -i {service['Environment']} {command} 3>&- 4>&- &
+            env -i NOTIFY_SOCKET=/run/notify {service['Environment']} {command} 3>&- 4>&- &
         echo $! >&4
         wait $! && echo 0 >&3 || echo $? >&3"""
     with open("journal", "ab") as journal:
         subprocess.Popen(["unshare", "--mount", "sh", "-ec", script], stdin=subprocess.DEVNULL, stdout=journal,
                          stderr=journal, start_new_session=True)
     wait_for(lambda: Path("node").exists() and Path("node").read_text(), "the start of the node")
+    while b"READY=1" not in notices.recv(4096).split():
+        pass
 
 
 def stop_unit(_):

@@ -106,21 +106,35 @@ def make_older_package(packages, folder):
     return level
 
 
+def provide_clients(folder):
+    """The machines have no internet. So `pip` only checks that the Python of the tests has these versions."""
+    folder.mkdir(parents=True)
+    installed = shlex.quote(str(REPOSITORY / "cluster" / "lib" / "requirements.txt"))
+    for name, script in (("pip", f'shift; for one; do grep -Fx "$one" {installed}; done'),
+                         ("python3", f'exec {shlex.quote(sys.executable)} "$@"')):
+        (folder / name).write_text(f"#!/bin/sh -e\n{script}\n")
+        (folder / name).chmod(0o755)
+
+
 def checks(level):
     """Commands that are not on the page, by the heading before which they run. They cause events or check results."""
     def level_is(number):
         return f"""[ "$(holdfast status --json | grep -o '"level": *{number}' | wc -l)" = 3 ]"""
 
     return {
-        "6. Prometheus": """
+        "5. A client of each protocol": """
+            [ "$(ssh root@node1 ss -Hltn | grep -o ':[0-9]\\+' | sort | xargs)" = ':5671 :7001 :8081 :9093 :9876' ]""",
+        "7. Prometheus": """
+            holdfast verify backups
+            [ "$(holdfast consume jobs | xargs)" = 'amqp amqp' ]
             holdfast topic list --bootstrap node1:9092 --timeout 0.2 && exit 1
             holdfast topic delete orders --login shop --password-file shop.password && exit 1
-            [ "$(curl -s -o /dev/null -w '%{http_code}' http://node1:8081/metrics)" = 401 ]""",
-        "8. An upgrade": level_is(level - 1),
-        "9. A lost machine": "replace-machine node3",
+            [ "$(curl -s --cacert ca.crt -o /dev/null -w '%{http_code}' https://node1:8081/metrics)" = 401 ]""",
+        "9. An upgrade": level_is(level - 1),
+        "10. A lost machine": "replace-machine node3",
         "What the package contains": f"""
             {level_is(level)}
-            [ "$(holdfast consume orders | xargs)" = 'first second third' ]
+            [ "$(holdfast consume orders | xargs)" = 'kafka kafka rocketmq rocketmq later later' ]
             [ "$(ssh root@node3 'ps -o user= -p "$(cat node)"')" = holdfast ]
             until curl -fsS http://127.0.0.1:9091/api/v1/query?query=holdfast_ready | grep -q node1; do sleep 0.2; done
             # The test runs as root. Other users cannot write to the folder that Debian's Prometheus has by default.
@@ -133,10 +147,10 @@ def checks(level):
             ssh root@node3 systemctl stop holdfast
             ssh root@node3 systemctl enable --now holdfast-spool
             ssh root@node3 'echo fourth | holdfast produce orders --bootstrap 127.0.0.1:9192 --timeout 60'
-            [ "$(holdfast consume orders --from 3 --follow --count 1)" = fourth ]
+            [ "$(holdfast consume orders --from 6 --follow --count 1)" = fourth ]
             spool_user="$(ssh root@node3 'ps -o user:32= -p "$(cat node)"')"
             [ "$spool_user" = holdfast-spool ]
-            for key in /var/lib/holdfast/cluster.key /etc/holdfast/node.key; do
+            for key in /etc/holdfast/cluster.key /etc/holdfast/node3.key /etc/holdfast/first-user; do
                 ssh root@node3 "test -f $key && runuser -u $spool_user -- test ! -r $key"
             done
             ssh root@node3 systemctl stop holdfast-spool
@@ -156,14 +170,19 @@ def test_every_command_of_three_machines_in_ten_minutes_works(packages, promethe
     (scratch / "new").mkdir()
     shutil.copy(packages.deb, scratch / "new")
     shutil.copy(packages.archive, scratch)
+    provide_clients(scratch / "clients" / "bin")
     added = checks(make_older_package(packages, scratch))
     script = [f"PATH={shlex.quote(str(prometheus))}:$PATH"]
-    parts = re.findall(r"^## (.*?)$|^ *```\w*\n(.*?)^ *```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
-    script += [commands or added.pop(heading, "") for heading, commands in parts]
+    for step in PAGE.read_text().split("\n## "):
+        commands = re.findall(r"^ *```\w*\n(.*?)^ *```$", step, re.MULTILINE | re.DOTALL)
+        script += [added.pop(step.splitlines()[0], ""), *commands, *commands]
+    # The older package lacks the level for gRPC clients, so that example runs after the upgrade.
+    place = script.index("replace-machine node3")
+    script[:place] = sorted(script[:place], key=lambda commands: "import rocketmq" in commands)
     assert not added, "the page has lost these headings"
     (scratch / "script").write_text("\n".join(script) + "\n")
     # The output goes to a file, so that it is there after a timeout, too.
     with open(scratch / "output", "w") as log:
-        command = ["timeout", "--signal=KILL", "200", *namespaces, sys.executable, MACHINES, "run", scratch]
+        command = ["timeout", "--signal=KILL", "280", *namespaces, sys.executable, MACHINES, "run", scratch]
         code = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log).returncode
     assert code == 0, (scratch / "output").read_text()[-12000:]
