@@ -34,6 +34,7 @@ from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
 from bench.sections import AGAINST, ANY_BROKER, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
 from bench.share_groups import ShareGroups
+from bench.swift_client import SwiftClient
 from bench.tls import TLS
 from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as, wait_until
 from wire import WireError, create_topic, leader_port
@@ -73,7 +74,7 @@ def compile_programs(directory):
 
 
 class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
-            Policies, Remedies, RocketMQ, ShareGroups, TLS):
+            Policies, Remedies, RocketMQ, ShareGroups, SwiftClient, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"

@@ -2,12 +2,13 @@
 // The time runs from the first record given to the library to the last acknowledgement of the broker.
 // Usage: producer BROKERS TOPIC RECORDS BYTES [NAME=VALUE …]      (settings of librdkafka)
 // BENCH_SECONDS ends the run after that time. BENCH_KEYS gives each key to two records.
+// BENCH_AWAIT waits for each acknowledgement before the next record.
 #include "common.h"
 
 #include <librdkafka/rdkafka.h>
 
 static size_t acknowledged, refused;
-static int has_keys;
+static int has_keys, awaits;
 static uint64_t deadline = UINT64_MAX;
 
 static void on_delivery(rd_kafka_t *client, const rd_kafka_message_t *message, void *opaque) {
@@ -44,6 +45,7 @@ static size_t produce(rd_kafka_t *client, rd_kafka_topic_t *topic, size_t record
             if (error != RD_KAFKA_RESP_ERR__QUEUE_FULL) fail("produce: %s", rd_kafka_err2str(error));
             rd_kafka_poll(client, 10);
         }
+        while (awaits && acknowledged + refused <= i) rd_kafka_poll(client, 1000);
         if ((i & 1023) != 0) continue;
         rd_kafka_poll(client, 0);
         if (now_nanoseconds() >= deadline) records = i + 1;
@@ -73,6 +75,7 @@ int main(int count, char **arguments) {
     uint8_t *value = malloc(size);
     if (!topic || !value) fail("no memory, or a bad topic name");
     for (size_t i = 0; i < size; i++) value[i] = (uint8_t)('a' + i % 26);
+    awaits = getenv("BENCH_AWAIT") != NULL;
     has_keys = getenv("BENCH_KEYS") != NULL;
     // This record sets up connections and metadata before the measurement.
     produce(client, topic, 1, value, size);

@@ -120,6 +120,9 @@ SECTIONS = {
     "share-groups": Section(
         "100 share consumers on one partition, beside AMQP; memory while 10 million records pass an unacknowledged one",
         lambda arguments: stored(one_run(arguments, 1.1))),
+    "swift-client": Section(
+        "HoldfastClient beside librdkafka: throughput, one awaited send, an idle client and a stalled loop",
+        lambda arguments: stored(one_run(arguments, 0.6))),
     "memory": Section(
         "resident memory: idle, and after many records were written", lambda arguments: stored(arguments.gigabytes)),
     "transactions": Section(
