@@ -68,7 +68,7 @@ final class GroupMember {
         for claim in owner.claims { owned[claim.topicID, default: []].insert(claim.key.partition) }
         return ConsumerGroupHeartbeatRequest(
             groupId: group, memberId: id, memberEpoch: epoch, rebalanceTimeoutMs: rebalanceTimeout,
-            subscribedTopicNames: topics,
+            subscribedTopicNames: topics, subscribedTopicRegex: "",
             topicPartitions: owned.sorted { ($0.key.high, $0.key.low) < ($1.key.high, $1.key.low) }.map {
                 KafkaTopicPartitions(topicId: $0.key, partitions: $0.value.sorted())
             })

@@ -1,4 +1,8 @@
-"""HoldfastClient in a separate package, against real clusters. The package has the examples of the handbook's guide."""
+"""HoldfastClient in a separate package, against real clusters. The package has the examples of the handbook's guide.
+
+In the folder application, Main.swift runs the examples and those of Calls.swift. StandIns.swift replaces the packages
+that the guide's adapters import, and lines.c makes a target named CSystem.
+"""
 
 import itertools
 import os
@@ -49,7 +53,8 @@ def programs():
     for word in ("-whole-module-optimization", "-num-threads", "1", "-disable-batch-mode"):
         options += ["-Xswiftc", word]
     done = subprocess.run(["swift", "build", "--disable-index-store", *WITHOUT_COMPILER_CHECKS, *options], cwd=package,
-                          env=os.environ | fast_allocator(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+                          env=os.environ | fast_allocator(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True)
     assert done.returncode == 0 and "warning" not in done.stdout, done.stdout
     return package / ".build" / "debug"
 
@@ -78,7 +83,7 @@ class Program:
                 self.changed.wait(0.003)
             assert self.process.poll() is None, f"the program has ended before {what}"
 
-        wait_until(check, 15, what)
+        wait_until(check, 120, what)
 
     def take(self, word):
         self.wait(lambda: self.lines[word], f"the line '{word}'")

@@ -29,12 +29,12 @@ from bench.neighbours import Neighbours
 from bench.open_pages import OpenPages
 from bench.outage import Outage
 from bench.peers.brokers import CHOICES, parse_brokers
+from bench.peers.swift_client import SwiftClient
 from bench.policies import Policies
 from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
 from bench.sections import AGAINST, ANY_BROKER, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
 from bench.share_groups import ShareGroups
-from bench.swift_client import SwiftClient
 from bench.tls import TLS
 from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as, wait_until
 from wire import WireError, create_topic, leader_port
