@@ -22,12 +22,16 @@ case "$purpose $module" in
     "fuzzer Server") optimisation=-Onone ;;
 esac
 
-arguments=()
+arguments=() previous=''
 for argument in "$@"; do
+    # SwiftPM reads only the index of the test modules. Writing the others takes time.
+    pair="$previous $argument" previous="$argument"
+    [[ "$module" == *Tests || "$pair" != *-index-store-path* ]] || continue
     case "$purpose $argument" in
         *" -O") arguments+=("$optimisation") ;;
         # No test imports the planted modules. Without this flag the compiler drops their unused functions early.
         "planted -enable-testing") ;;
+        *" -index-system-modules") ;;
         *) arguments+=("$argument") ;;
     esac
 done
