@@ -59,7 +59,7 @@ let package = Package(
         .target(name: "SimulatedIO", dependencies: ["Bytes", "Ports", "LogStore"]),
         .target(name: "Simulator", dependencies: ["Founding", "SimulatedIO", "Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway", "AMQPWire", "AMQPGateway", "RocketMQWire", "RocketMQGateway"]),
         .target(name: "SpoolSimulator", dependencies: ["Simulator", "Spool"]),
-        .target(name: "CLICore", dependencies: ["BlockingClient", "KafkaWire", "SystemIO", "Ports", "Bytes"]),
+        .target(name: "CLICore", dependencies: ["BlockingClient", "HoldfastClient", "Digests", "KafkaWire", "SystemIO", "Ports", "Bytes"]),
         .target(name: "CLI", dependencies: ["CLICore", "Compression", "Records", "Server", "Spool", "BlockingClient", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports"]),
         .executableTarget(name: "holdfast", dependencies: ["CLI"]),
         .executableTarget(name: "holdfast-devtools", dependencies: ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"]),
@@ -83,7 +83,7 @@ let package = Package(
         .testTarget(name: "RocketMQGatewayTests", dependencies: ["RocketMQGateway", "RocketMQWire", "GatewayCore", "Node", "Simulator", "SimulatedIO", "Broker", "Records", "Compression", "Digests", "Bytes", "TestSupport"]),
         .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "Bytes", "Ports", "TestSupport"]),
         .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "KafkaWire", "Records", "Compression", "Digests", "CPosix", "Bytes", "TestSupport"]),
-        .testTarget(name: "CLITests", dependencies: ["CLI", "CLICore", "Server", "BlockingClient", "SystemIO", "Bytes"]),
+        .testTarget(name: "CLITests", dependencies: ["CLI", "CLICore", "Server", "HoldfastClient", "SystemIO", "Bytes"]),
         .testTarget(
             name: "SimulatorTests",
             dependencies: ["Simulator", "KafkaGateway", "KafkaWire", "Node", "Records", "Ports", "Bytes", "TestSupport"]),

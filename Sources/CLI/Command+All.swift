@@ -15,5 +15,13 @@ extension CommandLineTool {
     package static let holdfast = CommandLineTool(
         program: "holdfast",
         title: "Holdfast \(Version.text): a message broker that keeps every acknowledged message.",
-        commands: Command.all)
+        commands: Command.all,
+        sections: [
+            "Messages": "produce consume publish find trace outcome bench", "Topics": "topic group half",
+            "Queues": "queue exchange vhost policy definitions", "Clients": "connection channel quota",
+            "Access": "token user acl permission", "Cluster": "status health alarm cluster",
+            "Nodes": "dev format serve spool", "Backups": "backup verify restore restore-topic recover",
+            "Setup": "completion version help context",
+        ]
+    ) { Setting.namesOfAllKinds }
 }

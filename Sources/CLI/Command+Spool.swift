@@ -59,9 +59,9 @@ extension Command {
             throw .usage("--to is required: the Kafka addresses of the cluster")
         }
         if let text = arguments.given("bootstrap") { _ = try Arguments.addresses(text, "--to") }
-        let cluster = try KafkaCluster(arguments)
+        let cluster = try KafkaCluster(named: arguments)
         var settings = SpoolSettings()
-        (settings.cluster, settings.client) = (cluster.bootstrap, cluster.settings)
+        (settings.cluster, settings.client) = (cluster.bootstrap, try cluster.blockingSettings())
         (settings.client.clientID, settings.client.onRetry) = ("holdfast-spool", nil)
         settings.client.connectTimeoutMilliseconds = 2_000
         if let limit = cluster.timeoutMilliseconds { settings.client.requestTimeoutMilliseconds = limit }
@@ -131,6 +131,7 @@ extension Command {
         let address = AdminAddress(host: given.host, port: given.port, tls: nil)
         let report = ClusterStatus.query([address], token: nil, timeoutMilliseconds: 5_000)[0]
         if case .unreachable(_, let reason) = report { throw .failed("no spool answers: \(reason)") }
+        if case .refused(_, let response) = report { throw .failed(response.message) }
         guard let spool = report.document?["spool"], spool != .null else {
             throw .failed("\(address) is a node of a cluster, not a spool; use 'holdfast status'")
         }

@@ -29,6 +29,9 @@ package final class KafkaGateway: Gateway {
     /// spool (a store-and-forward node) uses this hook to copy the definitions of these topics from its cluster.
     package var beforeCreating: (_ names: [String], _ proceed: @escaping () -> Void) -> Void = { $1() }
 
+    /// The node's other ports as JSON, for Holdfast's command line.
+    package var portDirectory = "null"
+
     /// Empty request whose memory the next Produce request uses.
     var spareProduce = ProduceRequest()
     package internal(set) var metrics = KafkaMetrics()

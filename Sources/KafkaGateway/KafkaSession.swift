@@ -135,7 +135,7 @@ package final class KafkaSession: ClientSession {
         case .listOffsets(let body): listOffsets(header, body)
         case .metadata(let body): metadata(header, body, frame: frame)
         case .findCoordinator(let body): findCoordinator(header, body)
-        case .apiVersions: respond(header, gateway.apiVersions)
+        case .apiVersions(let request): respond(header, gateway.apiVersions(for: request))
         case .saslHandshake(let body): saslHandshake(header, body)
         case .saslAuthenticate(let body): saslAuthenticate(header, body)
         case .describeAcls(let body): respondFromLeader(header, frame: frame) { $0.describeAcls(body) }

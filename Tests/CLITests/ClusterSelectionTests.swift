@@ -1,4 +1,4 @@
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastServer
 import HoldfastSystemIO
 import Testing
@@ -21,20 +21,17 @@ struct ClusterChoiceTests {
         admin = three:4
         """
 
-    private static let kafka = Command("k", "", flags: Flag.kafkaCluster) { _ throws(CommandError) in 0 }
-    private static let admin = Command("a", "", flags: Flag.adminCluster) { _ throws(CommandError) in 0 }
-
     private func choice(
-        _ words: String..., environment: [String: String] = [:], file: String = Self.contexts,
-        port: ClusterSelection.Port = .kafka
+        _ words: String..., environment: [String: String] = [:], file: String = Self.contexts
     ) throws -> ClusterSelection {
-        let command = port == .kafka ? Self.kafka : Self.admin
-        return try ClusterSelection(try Arguments(words, for: command), port, environment: environment) {
+        try ClusterSelection(try Arguments(words, for: .status), environment: environment) {
             () throws(CommandError) in try ContextFile(parsing: file, path: "contexts")
         }
     }
 
-    private func addresses(_ choice: ClusterSelection) throws -> [String] { try choice.addresses().map(\.description) }
+    private func addresses(_ choice: ClusterSelection, _ kind: PortKind = .kafka) throws -> [String] {
+        try choice.namedPorts(kind).map(\.address.description)
+    }
 
     @Test func addressesComeFromTheFlagThenTheEnvironmentThenTheContext() throws {
         let environment = ["HOLDFAST_BOOTSTRAP": "env:1"]
@@ -51,26 +48,51 @@ struct ClusterChoiceTests {
     }
 
     @Test func adminPortsFollowTheSameOrder() throws {
-        #expect(try addresses(choice("--context", "test", port: .admin)) == ["three:4"])
-        #expect(try addresses(choice("--admin", "a:1", port: .admin)) == ["a:1"])
-        #expect(try addresses(choice(file: "", port: .admin)).first == "127.0.0.1:8081")
-        #expect(throws: CommandError.usage("context 'production' has no admin addresses; give --admin")) {
-            try choice(port: .admin).addresses()
-        }
-        // The variable may belong to another cluster than the context.
-        #expect(throws: CommandError.self) {
-            try choice("--context", "production", environment: ["HOLDFAST_ADMIN": "x:1"], port: .admin).addresses()
+        #expect(try addresses(choice("--context", "test"), .admin) == ["three:4"])
+        #expect(try addresses(choice("--admin", "a:1"), .admin) == ["a:1"])
+        #expect(try addresses(choice(file: ""), .admin).first == "127.0.0.1:8081")
+    }
+
+    /// The other source may name another cluster.
+    @Test func addressesOfTwoSourcesAreNeverMixed() throws {
+        let admin = ["HOLDFAST_ADMIN": "x:1"]
+        let choices = try [
+            choice(), choice("--context", "production", environment: admin),
+            choice("--bootstrap", "a", environment: admin), choice("--bootstrap", "a", "--context", "test"),
+            choice(environment: ["HOLDFAST_BOOTSTRAP": "a"], file: ""),
+        ]
+        for one in choices { #expect(try addresses(one, .admin) == []) }
+    }
+
+    @Test func addressesMayBeURLsWithoutPorts() throws {
+        let ports = try PortKind.admin.ports("a, https://[::1]/#/queues,http://c:1/", "")
+            + PortKind.kafka.ports("SASL_SSL://d", "") + PortKind.amqp.ports("amqps://e", "")
+        let found = ports.map { "\($0.address) \($0.usesTLS)" }
+        #expect(found == ["a:8081 true", "[::1]:8081 true", "c:1 false", "d:9092 true", "e:5671 true"])
+        for wrong in ["", "9092", "http://a", "a:b", "a/b", "kafka://u:p@a"] {
+            #expect(throws: CommandError.self) { try PortKind.kafka.ports(wrong, "") }
         }
     }
 
-    @Test func aContextSuppliesTLSAndLogin() throws {
+    @Test(arguments: [
+        ("https://a", true, true), ("http://a", true, true), ("localhost", false, true), ("a", false, false),
+        ("localhost", true, false),
+    ])
+    func aPasswordIsReadableOnlyByChoice(_ address: String, _ hasTLS: Bool, _ isSent: Bool) throws {
+        let environment = ["HOLDFAST_PASSWORD": "p", "HOLDFAST_TLS": "\(hasTLS)"]
+        let one = try choice("--admin", address, "--login", "u", environment: environment)
+        #expect(try one.credentials(for: one.namedPorts(.admin)).token?.text == (isSent ? "dTpw" : nil))
+    }
+
+    @Test func aContextSuppliesTLSAndLogin() async throws {
         let settings = try choice().clientSettings()
-        #expect(settings.login == LoginSettings(user: "alice", password: "s e = c ret "))
+        #expect(try await settings.login?.password() == "s e = c ret " && settings.login?.user == "alice")
         #expect(settings.tls?.authorities == "ca.crt" && settings.tls?.verifiesBrokers == true)
-        #expect(try choice(environment: ["HOLDFAST_PASSWORD": "other"]).clientSettings().login?.password == "other")
+        let other = try choice(environment: ["HOLDFAST_PASSWORD": "other"])
+        #expect(try await other.clientSettings().login?.password() == "other")
     }
 
-    @Test func aPasswordIsUsedOnlyForItsClusterAndUser() throws {
+    @Test func aPasswordIsUsedOnlyForItsClusterAndUser() async throws {
         #expect(try choice("--bootstrap", "flag:1").clientSettings().login == nil)
         #expect(try choice(environment: ["HOLDFAST_BOOTSTRAP": "env:1"]).clientSettings().login == nil)
         let named = ["HOLDFAST_CONTEXT": "production"]
@@ -78,7 +100,7 @@ struct ClusterChoiceTests {
         let both = ["HOLDFAST_BOOTSTRAP": "env:1", "HOLDFAST_PASSWORD": "other"]
         let production = try choice("--context", "production", environment: both)
         #expect(try addresses(production) == ["one:1", "two:2"])
-        #expect(try production.clientSettings().login?.password == "s e = c ret ")
+        #expect(try await production.clientSettings().login?.password() == "s e = c ret ")
         let together = try choice("--bootstrap", "flag:1", "--context", "production")
         #expect(try together.clientSettings().login?.user == "alice")
         #expect(throws: CommandError.self) { try choice("--login", "bob").clientSettings() }
@@ -86,9 +108,9 @@ struct ClusterChoiceTests {
 
     @Test func theTimeoutFlagTakesSeconds() throws {
         let usual = try choice().clientSettings()
-        #expect(usual.reachTimeoutMilliseconds == 5_000 && usual.operationTimeoutMilliseconds == 30_000)
+        #expect(usual.reachTimeout == .milliseconds(5_000) && usual.operationTimeout == .milliseconds(30_000))
         let given = try choice("--timeout", "0.5").clientSettings()
-        #expect(given.reachTimeoutMilliseconds == 500 && given.operationTimeoutMilliseconds == 500)
+        #expect(given.reachTimeout == .milliseconds(500) && given.operationTimeout == .milliseconds(500))
         for wrong in ["0", "soon", "-1", "nan", "inf"] {
             #expect(throws: CommandError.self) { try choice("--timeout", wrong).clientSettings() }
         }
@@ -100,12 +122,12 @@ struct ClusterChoiceTests {
     }
 
     @Test func errorsComeWithAdvice() throws {
-        let timeout = HoldfastError.timedOut(operation: "listing the topics", reason: "no leader is known")
+        let timeout = HoldfastError(.timedOut, "no leader is known")
         #expect(try choice().advice(on: timeout)?.contains("holdfast status --admin") == true)
         #expect(try choice().advice(on: .unreachable(""))?.contains("context 'production'") == true)
         #expect(try choice("--bootstrap", "a:1").advice(on: .unreachable("")) == nil)
-        #expect(try choice("--bootstrap", "a:1").advice(on: .tlsMismatch(""))?.contains("Add --tls") == true)
-        #expect(try choice().advice(on: .tlsMismatch(""))?.contains("--client-certificate") == true)
+        #expect(try choice("--bootstrap", "a:1").advice(on: .init(.tlsMismatch, ""))?.contains("Add --tls") == true)
+        #expect(try choice().advice(on: .init(.tlsMismatch, ""))?.contains("--client-certificate") == true)
     }
 
     // MARK: The file
@@ -143,4 +165,8 @@ struct ClusterChoiceTests {
         #expect(try file.context("local").values["bootstrap"] == "x:1")
         #expect(file.all.count { $0.name == "local" } == 1)
     }
+}
+
+extension ClusterSelection {
+    fileprivate func clientSettings() throws -> ClientSettings { try clientSettings(namedPorts(.kafka)) }
 }

@@ -98,7 +98,7 @@ struct CommandLineTests {
             let page = try tool.help(for: command.name.split(separator: " ").map(String.init))
             #expect(page.contains("usage: holdfast \(command.name)") && page.contains(command.summary))
             for flag in command.flags { #expect(page.contains("--\(flag.name)"), "\(command.name) \(flag.name)") }
-            #expect(tool.overview.contains(command.name))
+            #expect(tool.fullList.contains(command.name))
         }
         #expect(try tool.help(for: ["topic"]).contains("topic describe"))
         #expect(throws: CommandError.self) { try tool.help(for: ["nonsense"]) }
@@ -110,7 +110,7 @@ struct CommandLineTests {
     ])
     func summariesNameTheTask(_ name: String, _ expected: String) {
         #expect(Command.all.first { $0.name == name }?.summary == expected)
-        #expect(CommandLineTool.holdfast.overview.contains("\(name)  "))
+        #expect(CommandLineTool.holdfast.fullList.contains("\(name)  "))
     }
 
     @Test func theExitCodeTellsFailuresFromWrongArguments() {
@@ -154,6 +154,38 @@ struct CommandLineTests {
         #expect(NumberText.grouped(1_234_567) == "1,234,567")
         #expect(NumberText.grouped(-999) == "-999")
         #expect(NumberText.milliseconds(.nanoseconds(1_500_000)) == "1.500 ms")
+    }
+
+    @Test func theOverviewHasEveryCommandOnOneScreen() {
+        let lines = CommandLineTool.holdfast.overview.split(separator: "\n", omittingEmptySubsequences: false)
+        #expect(lines.count <= 30 && lines.allSatisfy { $0.count <= 100 })
+        let rows = lines.dropFirst(4).dropLast().map { Set($0.split { " ,|".contains($0) }) }
+        for command in Command.all {
+            #expect(rows.contains { $0.isSuperset(of: command.name.split(separator: " ")) }, "\(command.name)")
+        }
+    }
+
+    @Test func valuesTakeTheUnitOfTheirSetting() {
+        let cases = [
+            "retention.ms 7d 604800000", "x-message-ttl 1h30m 5400000", "wait-s 2m 120", "wait-s 5ms 5ms",
+            "segment.bytes 1.5GiB 1610612736", "producer_byte_rate 1MB 1000000", "retention.ms -1 -1",
+            "retention.ms 1GiB 1GiB", "retention.ms 1M 1M", "retention.ms 0.1ms 0.1ms", "cleanup.policy 7d 7d",
+            "retention.bytes 99999999999TiB 99999999999TiB",
+        ]
+        for words in cases.map({ $0.split(separator: " ").map(String.init) }) {
+            #expect(Command.withoutUnit(words[1], of: words[0]) == words[2])
+        }
+    }
+
+    @Test func timesAreAgesOrDates() throws {
+        let cases: [String: Int64] = [
+            "10m": 400_000, "now": 1_000_000, "@5": 5, "2001-09-09T01:46:40.5Z": 1_000_000_000_500,
+            "1970-01-02 01:30+01:30": 86_400_000, "1970-01-01-01:00": 3_600_000,
+        ]
+        for (text, time) in cases { #expect(try TimeText.parse(text, "since", now: 1_000_000) == time) }
+        for wrong in ["10", "2026-02-30", "2026-03-01T25:00", "2026-03-01T10:00+1", "@1700000000", "-1h", "soon"] {
+            #expect(throws: CommandError.self) { try TimeText.parse(wrong, "since") }
+        }
     }
 
     @Test func tableColumnsAreAligned() {

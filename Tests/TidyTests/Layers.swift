@@ -59,7 +59,7 @@ enum Layers {
         "SpoolSimulator": cores.union(codecs).union(gateways).union([
             "GatewayCore", "SimulatedIO", "Simulator", "Spool", "BlockingClient", "SystemIO",
         ]),
-        "CLICore": codecs.union(["BlockingClient", "SystemIO", "Records", "Ports", "Bytes"]),
+        "CLICore": codecs.union(["Digests", "BlockingClient", "HoldfastClient", "SystemIO", "Records", "Bytes"]),
         "CLI": cores.union(codecs).union(["CLICore", "Compression", "Server", "Spool", "SystemIO", "BlockingClient"]),
         "holdfast": ["CLI", "CLICore"],
         "holdfast-devtools": ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"],

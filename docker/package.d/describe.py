@@ -97,7 +97,7 @@ def command_section(command, page, shared):
 
 
 def manual(program):
-    title, usage, commands, *_ = help_of(program)
+    title, usage, commands, *_ = help_of(program, "--all")
     version, purpose = title.split(": ", 1)
     yield f'.TH HOLDFAST 1 {datetime.date.today()} "{version}"\n.nh\n.ad l'
     yield f".SH NAME\nholdfast \\- {roff(purpose.rstrip('.'))}"
@@ -108,8 +108,7 @@ def manual(program):
     yield ".PD\n.SH COMMANDS\nDefaults are in square brackets."
     pages = {command: help_of(program, command) for command, _ in rows(commands)}
     tables = Counter(part for page in pages.values() for part in page if part.startswith("cluster flags"))
-    shared = {table: f"CLUSTER FLAGS WITH {roff(rows(table)[0][0].split()[0])}"
-              for table, count in tables.items() if count > 1}
+    shared = {table: "CLUSTER FLAGS" for table, count in tables.items() if count > 1}
     for command, page in pages.items():
         yield from command_section(command, page, shared)
     for table, title in shared.items():

@@ -11,7 +11,7 @@ extension Command {
             Flag("to", "DIR", "empty directory or unfinished backup; created if missing", need: .required),
             Flag("keep", "N", "add an incremental backup to those in DIR, and keep the newest N"),
             Flag("bytes-per-second", "N", "copy records at most this fast [no limit]"),
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: """
             The backup has everything that a majority had acknowledged when the command began: records, topics, groups,
             transactions, users, ACLs and quotas. It is not encrypted. The command needs --key-file or --token-file.

@@ -16,7 +16,7 @@ extension Command {
             Flag(switch: "accept-loss", "recover; without this flag, only print what may be lost"),
             Flag("to", "DIR", "write the new cluster into this empty directory, and keep --data as it is"),
             NewDirectory.giveUpFlag, NewDirectory.segmentFlag,
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: """
             Use this only if half of the voters or more are lost permanently. Acknowledged records may be lost.
               1. Stop one surviving node. Let the other survivors run.
@@ -99,7 +99,7 @@ extension Command {
         let voters = survivor.voters.filter { $0 != own.node.rawValue }
         if voters.isEmpty, survivor.isDamaged { return }
         if voters.isEmpty { throw BackupError("node \(own.node) is alone in cluster \(own.cluster); start it") }
-        let selection = try ClusterSelection(arguments, .admin)
+        let selection = try ClusterSelection(arguments)
         let addresses = try selection.adminAddresses()
         // Require explicit addresses: silence at the default addresses says nothing about this cluster.
         guard arguments.has("admin") || arguments.has("context"), Set(addresses.map { "\($0)" }).count >= voters.count

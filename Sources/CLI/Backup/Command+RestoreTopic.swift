@@ -14,7 +14,7 @@ extension Command {
             Flag("as", "NAME", "name of the new topic or queue [the old name]"),
             Flag("vhost", "NAME", "virtual host of the queue", default: "/"),
             Flag("bytes-per-second", "N", "copy records at most this fast [no limit]"),
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: """
             The command creates the topic or queue, and never overwrites one. A topic gets its settings and its
             committed records, with new offsets. A queue gets its arguments and its unacknowledged messages.

@@ -40,7 +40,8 @@ final class BenchMeter {
         let took = max(SystemClock.now - started, .nanoseconds(1)).fractional(.seconds)
         let rate = NumberText.grouped(Int(Double(records) / took))
         let megabytes = NumberText.fixed(Double(bytes) / took / Self.megabyte, 1)
-        let line = "\(NumberText.grouped(records)) records \(verb) in \(NumberText.fixed(took, 2)) s: "
+        let noun = records == 1 ? "record" : "records"
+        let line = "\(NumberText.grouped(records)) \(noun) \(verb) in \(NumberText.fixed(took, 2)) s: "
             + "\(rate) records/s, \(megabytes) MB/s\n"
         let snapshot = latencies.snapshot()
         let columns: [(String, UInt64)] = [

@@ -1,4 +1,4 @@
-import HoldfastBlockingClient
+import HoldfastClient
 
 struct BenchPlan {
     enum Mode: String, CaseIterable { case produce, consume, latency, pipeline }
@@ -22,7 +22,7 @@ struct BenchPlan {
         Flag("acks", "none|leader|quorum", "nodes that must confirm a record", default: "quorum"),
         Flag("batch", "BYTES", "largest size of a batch", default: "1000000"),
         Flag("partitions", "N", "number of partitions, if the topic is created", default: "1"),
-    ] + Flag.kafkaCluster
+    ] + Flag.cluster
 
     init(_ arguments: Arguments) throws(CommandError) {
         mode = try arguments.choice("mode", Mode.self)
@@ -39,11 +39,11 @@ struct BenchPlan {
 
     var producerSettings: ProducerSettings {
         var settings = cluster.producerSettings
-        settings.acknowledgement = acks.acknowledgement
+        settings.acks = acks.acknowledgement
         settings.maximumInFlight = inFlight
         settings.isIdempotent = inFlight <= 5
         settings.batchBytes = batchBytes
-        settings.lingerMilliseconds = mode == .produce ? 5 : 0
+        settings.linger = .milliseconds(mode == .produce ? 5 : 0)
         if mode == .pipeline { settings.batchRecords = 1 }
         return settings
     }

@@ -1,31 +1,17 @@
 import HoldfastBytes
-import HoldfastBlockingClient
-import HoldfastKafkaWire
-import HoldfastRecords
+import HoldfastClient
 import HoldfastSystemIO
 
 struct BenchRun {
     let plan: BenchPlan
 
-    func run() throws(CommandError) -> String {
-        switch plan.mode {
-        case .consume: return try consume()
-        case .produce, .latency, .pipeline:
-            try createTopic()
-            return try produce()
-        }
-    }
-
-    private func createTopic() throws(CommandError) {
-        let admin = try plan.cluster.admin()
-        do throws(CommandError) {
-            try Command.withProgress { () throws(HoldfastError) in
-                try admin.createTopic(plan.topic, partitions: plan.partitions)
-            }
-        } catch {
-            if case .cluster(.refused(KafkaErrorCode.topicAlreadyExists.rawValue, _, _)) = error { return }
-            throw error
-        }
+    func run() async throws -> String {
+        let client = try await plan.cluster.connect()
+        if plan.mode == .consume { return try await consume(client) }
+        try await client.admin.createTopic(plan.topic, partitions: plan.partitions, ifMissing: true)
+        let summary = try await produce(client.producer(plan.producerSettings))
+        await client.shutdown()
+        return summary
     }
 
     /// Builds a record value of pseudo-random bytes. Constant bytes would inflate the results if disks or networks
@@ -42,69 +28,40 @@ struct BenchRun {
 
     // MARK: Producing
 
-    private func produce() throws(CommandError) -> String {
+    private func produce(_ producer: Producer) async throws -> String {
+        let record = ProducerRecord(topic: plan.topic, value: Payload(sharing: payload()))
+        let limit = plan.pendingLimit(plan.producerSettings)
+        var pending = [(receipt: Receipt, sentAt: Instant)?](repeating: nil, count: limit)
         let meter = BenchMeter("produced")
-        let tally = DeliveryTally()
-        let settings = plan.producerSettings
-        let times = SendTimes(capacity: plan.pendingLimit(settings))
-        let producer = try Command.withProgress { () throws(HoldfastError) in
-            try HoldfastProducer(bootstrap: plan.cluster.bootstrap, settings: settings) { delivery in
-                tally.count(delivery)
-                guard delivery.isDelivered else { return }
-                meter.count(bytes: plan.size)
-                meter.record(latency: SystemClock.now - times[delivery.ticket])
-            }
-        }
-        let value = payload()
-        let limit = plan.pendingLimit(settings)
         for number in 0..<plan.records {
-            while producer.pendingRecords >= limit {
-                producer.poll(timeoutMilliseconds: 100)
-                meter.report()
-            }
-            times.record(UInt64(number), SystemClock.now)
-            try Command.translatingErrors { () throws(HoldfastError) in
-                _ = try producer.send(topic: plan.topic, key: nil, value: value)
+            let now = SystemClock.now
+            pending[number % limit] = (try await producer.enqueue(record), now)
+            while meter.records <= number, let oldest = pending[meter.records % limit] {
+                let mustWait = number + 1 - meter.records == limit || number + 1 == plan.records
+                guard mustWait || oldest.receipt.result != nil else { break }
+                try await oldest.receipt.wait()
+                meter.count(bytes: plan.size)
+                meter.record(latency: SystemClock.now - oldest.sentAt)
             }
             if number % 256 == 0 { meter.report() }
         }
-        while producer.pendingRecords > 0 {
-            producer.flush(forMilliseconds: 500)
-            meter.report()
-        }
-        producer.close()
-        if tally.failed > 0 { throw .failed(tally.summary) }
         return meter.summary(of: "send to delivery")
     }
 
     // MARK: Consuming
 
-    private func consume() throws(CommandError) -> String {
-        var settings = plan.cluster.consumerSettings
-        settings.maximumPartitionBytes = max(plan.batchBytes, 4 << 20)
-        let consumer = try Command.withProgress { () throws(HoldfastError) in
-            let consumer = try HoldfastConsumer(bootstrap: plan.cluster.bootstrap, settings: settings)
-            try consumer.assign(topic: plan.topic)
-            return consumer
-        }
+    private func consume(_ client: Holdfast) async throws -> String {
+        var settings = ConsumerSettings()
+        (settings.partitionBytes, settings.maximumRecords) = (max(plan.batchBytes, 4 << 20), plan.records)
         let meter = BenchMeter("consumed")
-        while meter.records < plan.records {
-            let polledAt = SystemClock.now
-            let batches = try Command.translatingErrors { () throws(HoldfastError) in
-                try consumer.pollBatches(timeoutMilliseconds: 500)
-            }
-            if !batches.isEmpty { meter.record(latency: SystemClock.now - polledAt) }
-            for part in batches {
-                try Command.translatingErrors { () throws(HoldfastError) in
-                    try part.forEachRecord(limit: settings.maximumDecompressedBytes) { record in
-                        if meter.records < plan.records { meter.count(bytes: record.value?.count ?? 0) }
-                    }
-                }
-            }
+        var askedAt = SystemClock.now
+        for try await batch in client.read(plan.topic, until: .end, settings: settings).batches {
+            meter.record(latency: SystemClock.now - askedAt)
+            for record in batch { meter.count(bytes: record.value?.count ?? 0) }
             meter.report()
-            if batches.isEmpty, consumer.isAtEnd { break }
+            askedAt = SystemClock.now
         }
-        return meter.summary(of: "per poll")
+        return meter.summary(of: "per batch")
     }
 }
 
@@ -116,21 +73,4 @@ extension BenchPlan {
         case .produce, .consume: max(settings.bufferBytes / (size + 64), 1)
         }
     }
-}
-
-extension Delivery {
-    var isDelivered: Bool {
-        if case .failed = outcome { return false }
-        return true
-    }
-}
-
-/// Sending times of the pending records, by ticket: the number that `HoldfastProducer.send` returns for a record.
-private final class SendTimes {
-    private var ring: [Instant]
-
-    init(capacity: Int) { ring = [Instant](repeating: .zero, count: capacity + 1) }
-
-    func record(_ ticket: UInt64, _ time: Instant) { ring[Int(ticket % UInt64(ring.count))] = time }
-    subscript(ticket: UInt64) -> Instant { ring[Int(ticket % UInt64(ring.count))] }
 }

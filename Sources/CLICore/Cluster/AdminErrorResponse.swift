@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastSystemIO
 
 /// Error that the admin port has returned. `code` is for programs, `message` for people.
-package struct AdminErrorResponse {
+package struct AdminErrorResponse: Sendable {
     package let code: String
     package let message: String
 

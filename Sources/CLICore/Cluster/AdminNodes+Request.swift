@@ -25,6 +25,7 @@ extension AdminNodes {
         while true {
             var isReached = false
             for admin in addresses {
+                var refused: AdminErrorResponse?
                 do throws(BlockingError) {
                     let response = try send(Self.apiPrefix + path, body, to: admin)
                     isReached = true
@@ -32,7 +33,7 @@ extension AdminNodes {
                     let failure = AdminErrorResponse(response)
                     last = failure.message
                     let mayBeDone = body != nil && failure.isOutcomeUnknown
-                    if response.status < 500 || mayBeDone { throw .badResponse(last) }
+                    if response.status < 500 || mayBeDone { refused = failure }
                 } catch {
                     if case .badResponse(let message) = error { throw .failed(message) }
                     if body != nil, error.wasConnected { throw .failed("\(error); the change may have been made") }
@@ -40,6 +41,7 @@ extension AdminNodes {
                     if !isReached { last = error.description }
                     isReached = isReached || error.wasConnected
                 }
+                if let refused { throw refusal(refused) }
             }
             try pause(last, isReached: isReached)
         }

@@ -13,25 +13,34 @@ package struct AdminNodes {
     private static let retryDelay = Duration.milliseconds(100)
 
     package let addresses: [AdminAddress]
-    /// Token to send with every request; nil if the user has none.
+    /// Token or login to send with every request; nil if the user has none.
     package let token: AdminToken?
     /// Maximum time to connect to one node: the time limit for unreachable nodes, divided by the number of nodes.
     package let connectMilliseconds: Int
-    private let selection: ClusterSelection
+    /// Reason why the user's password is not sent; nil if it is, or if there is none.
+    private let withheld: String?
+    let selection: ClusterSelection
     private let timeout: Duration
     private let unreachableTimeout: Duration
     private var startedAt = SystemClock.now
     private var reachedAt = SystemClock.now
 
     package init(_ arguments: Arguments) throws(CommandError) {
-        selection = try ClusterSelection(arguments, .admin)
-        addresses = try selection.adminAddresses()
-        token = try selection.adminToken()
+        selection = try ClusterSelection(arguments)
+        let ports = try Discovery(selection: selection).find(.admin).ports
+        addresses = try selection.adminAddresses(of: ports)
+        (token, withheld) = try selection.credentials(for: ports)
         let given = try selection.timeoutMilliseconds()
         let reach = given ?? Self.defaultUnreachableMilliseconds
         connectMilliseconds = max(reach / addresses.count, 1)
         timeout = .milliseconds(given ?? Self.defaultTimeoutMilliseconds)
         unreachableTimeout = .milliseconds(reach)
+    }
+
+    /// Error for a request that a node has refused.
+    package func refusal(_ response: AdminErrorResponse) -> CommandError {
+        if response.code == "not-found" { return .missing(response.message) }
+        return .failed(response.code == "no-token" ? withheld ?? response.message : response.message)
     }
 
     /// Starts the time limits again, for the next request.

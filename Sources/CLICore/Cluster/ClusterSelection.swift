@@ -1,23 +1,10 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastSystemIO
 
 /// Addresses, TLS and login for the cluster that a command uses. Each value comes from a flag, an environment variable,
 /// a cluster saved with `holdfast context`, or the default, in this order.
-package struct ClusterSelection {
-    package enum Port: String {
-        case kafka = "bootstrap"
-        case admin
-
-        /// Addresses of the cluster that `cluster/up` starts on this machine.
-        var local: String {
-            switch self {
-            case .kafka: "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
-            case .admin: "127.0.0.1:8081,127.0.0.1:8082,127.0.0.1:8083"
-            }
-        }
-    }
-
+package struct ClusterSelection: Sendable {
     static let passwordVariable = "HOLDFAST_PASSWORD"
 
     /// Environment variable for a flag: HOLDFAST_TLS_CA for "tls-ca".
@@ -27,11 +14,15 @@ package struct ClusterSelection {
 
     /// Environment variables for all commands that use a cluster. `holdfast serve` has its own variables.
     package static var variables: Set<String> {
-        Set((Flag.kafkaCluster + Flag.adminCluster).map { variable($0.name) } + [passwordVariable])
+        Set(Flag.cluster.map { variable($0.name) } + [passwordVariable])
     }
 
+    private enum Source { case flags, environment, context(String), local }
+
     private let arguments: Arguments
-    private let port: Port
+    /// Lists of addresses by the names of their flags. All come from `source`: two sources may name two clusters.
+    private let addresses: [String: String]
+    private let source: Source
     private let environment: [String: String]
     /// Saved cluster that the command uses; nil if a flag or a variable has the addresses instead.
     private let context: Context?
@@ -41,22 +32,30 @@ package struct ClusterSelection {
     /// Selects the cluster. If a flag or an environment variable gives the addresses, the saved cluster is ignored
     /// unless the user names it explicitly. This keeps a saved password from being sent to another cluster.
     package init(
-        _ arguments: Arguments, _ port: Port, environment: [String: String] = Environment.variables,
+        _ arguments: Arguments, environment: [String: String] = Environment.variables,
         contexts: () throws(CommandError) -> ContextFile = ContextFile.read
     ) throws(CommandError) {
         self.arguments = arguments
-        self.port = port
-        self.environment = environment.filter { !$0.value.isEmpty }
-        let isGiven = arguments.has(port.rawValue)
-        let inEnvironment = self.environment[Self.variable("context")]
-        let named = arguments.given("context") ?? (isGiven ? nil : inEnvironment)
+        let environment = environment.filter { !$0.value.isEmpty }
+        self.environment = environment
+        let lists = { (value: (String) -> String?) in
+            PortKind.allCases.reduce(into: [String: String]()) { $0[$1.rawValue] = value($1.rawValue) }
+        }
+        let (flags, variables) = (lists(arguments.given), lists { environment[Self.variable($0)] })
+        let named = arguments.given("context") ?? (flags.isEmpty ? environment[Self.variable("context")] : nil)
         isContextExplicit = named != nil
         if let named {
             context = try contexts().context(named)
-        } else if isGiven || self.environment[Self.variable(port.rawValue)] != nil {
-            context = nil
         } else {
-            context = try contexts().chosenContext
+            context = flags.isEmpty && variables.isEmpty ? try contexts().chosenContext : nil
+        }
+        if !flags.isEmpty {
+            (source, addresses) = (.flags, flags)
+        } else if let saved = context {
+            (source, addresses) = (.context(saved.name), lists { saved.values[$0] })
+            if addresses.isEmpty { throw .failed("context '\(saved.name)' has no addresses") }
+        } else {
+            (source, addresses) = variables.isEmpty ? (.local, Context.local.values) : (.environment, variables)
         }
     }
 
@@ -77,66 +76,90 @@ package struct ClusterSelection {
 
     // MARK: Addresses
 
-    package func addresses() throws(CommandError) -> [Address] {
-        let (text, source) = try addressList()
-        if port == .admin { return try Arguments.adminAddresses(text, source).map(\.address) }
-        return try Arguments.addresses(text, source)
+    /// Ports of one kind that the user has named.
+    func namedPorts(_ kind: PortKind) throws(CommandError) -> [NodePort] {
+        guard let text = addresses[kind.rawValue] else { return [] }
+        let name =
+            switch source {
+            case .flags, .local: "--" + kind.rawValue
+            case .environment: Self.variable(kind.rawValue)
+            case .context(let name): "context '\(name)'"
+            }
+        // Only a TLS flag on the command line implies HTTPS: a saved one may be meant for the Kafka ports.
+        let hasFlag = ["tls", "tls-ca", "tls-insecure", "client-certificate"].contains(where: arguments.has)
+        return try kind.ports(text, name, prefersTLS: kind == .admin ? hasFlag : try tls() != nil)
     }
 
-    /// Admin ports. Only a TLS flag on the command line implies HTTPS: a saved one may be meant for the Kafka ports.
+    func requiredPorts(_ kind: PortKind) throws(CommandError) -> [NodePort] {
+        let ports = try namedPorts(kind)
+        if ports.isEmpty { throw .usage("this command needs the \(kind.title) addresses; give --\(kind.rawValue)") }
+        return ports
+    }
+
+    /// Admin ports that the user has named. No node is asked for others.
     package func adminAddresses() throws(CommandError) -> [AdminAddress] {
-        let (text, source) = try addressList()
-        let prefersTLS = arguments.has("tls-ca") || arguments.has("tls-insecure")
-        let list = try Arguments.adminAddresses(text, source, prefersTLS: prefersTLS)
-        let context = try list.contains(where: \.usesTLS) ? adminTLS() : nil
-        return list.map { AdminAddress(host: $0.host, port: $0.port, tls: $1 ? context : nil) }
+        try adminAddresses(of: try requiredPorts(.admin))
     }
 
-    private func adminTLS() throws(CommandError) -> TLSContext {
-        let verifies = try !isOn("tls-insecure")
+    func adminAddresses(of ports: [NodePort]) throws(CommandError) -> [AdminAddress] {
+        let context = try ports.contains(where: \.usesTLS) ? tlsContext() : nil
+        return ports.map { AdminAddress(host: $0.address.host, port: $0.address.port, tls: $0.usesTLS ? context : nil) }
+    }
+
+    func tlsContext() throws(CommandError) -> TLSContext {
+        let tls = try tls() ?? .system
         do {
-            return try TLSContext(authorities: value("tls-ca"), certificate: nil, key: nil, verifiesServer: verifies)
+            return try TLSContext(
+                authorities: tls.authorities, certificate: tls.certificate, key: tls.key,
+                verifiesServer: tls.verifiesBrokers)
         } catch {
             throw .failed(error.description)
         }
     }
 
-    private func addressList() throws(CommandError) -> (text: String, source: String) {
-        let name = port.rawValue
-        if arguments.has(name) { return (try arguments.text(name), "--\(name)") }
-        if let context {
-            guard let text = context.values[name] else {
-                throw .usage("context '\(context.name)' has no \(name) addresses; give --\(name)")
-            }
-            return (text, "context '\(context.name)'")
+    /// Whether the user has chosen TLS, by a flag or by the scheme of an address.
+    var wantsTLS: Bool {
+        get throws(CommandError) {
+            let ports = try PortKind.allCases.map(namedPorts).joined()
+            return try tls() != nil || ports.contains(where: \.usesTLS)
         }
-        let variable = Self.variable(name)
-        return (environment[variable] ?? port.local, variable)
+    }
+
+    /// The cluster, as a question names it.
+    var title: String {
+        let list = PortKind.allCases.compactMap { addresses[$0.rawValue] }.joined(separator: " and ")
+        return switch source {
+        case .flags: list
+        case .environment: "\(list), from the environment"
+        case .context(let name): "'\(name)' at \(list)"
+        case .local: "'local', on this machine"
+        }
     }
 
     /// Sentence that says where the addresses come from; nil if they are on the command line.
     private var origin: String? {
-        let name = port.rawValue
-        let variable = Self.variable(name)
-        if arguments.has(name) { return nil }
-        if let context { return "The addresses are those of context '\(context.name)'." }
-        if let text = environment[variable] { return "\(variable) is \(text)." }
-        return "No cluster was named, so the command tried the default addresses on this machine.\n"
-            + "Start a local cluster with 'cluster/up', or name a cluster with --\(name) HOST:PORT,\n"
-            + "\(variable) or 'holdfast context use'."
+        switch source {
+        case .flags: nil
+        case .context(let name): "The addresses are those of context '\(name)'."
+        case .environment: addresses.map { "\(Self.variable($0)) is \($1)." }.sorted().joined(separator: " ")
+        case .local:
+            "No cluster was named, so the command tried the default addresses on this machine.\n"
+                + "Start a local cluster with 'holdfast dev' or 'cluster/up', or name a cluster with\n"
+                + "--bootstrap HOST:PORT, --admin HOST:PORT, HOLDFAST_BOOTSTRAP or 'holdfast context use'."
+        }
     }
 
     /// Error for admin ports that cannot be reached. It also says where their addresses come from.
-    func unreachable(_ reason: String) -> CommandError { .failed(reason + (origin.map { "\n" + $0 } ?? "")) }
+    func unreachable(_ reason: String) -> CommandError {
+        guard let origin, !reason.hasSuffix(origin) else { return .failed(reason) }
+        return .failed(reason + "\n" + origin)
+    }
 
     // MARK: Admin ports
 
-    /// Token for the admin ports; nil if none is found. It comes from a token file or a key file, or else from the key
-    /// of the local cluster that `cluster/up` has started.
+    /// Token from a token file or a key file; nil if the user has named neither.
     package func adminToken() throws(CommandError) -> AdminToken? {
-        if arguments.has("key-file"), arguments.has("token-file") {
-            throw .usage("give --key-file or --token-file, not both")
-        }
+        try arguments.allowOne(of: "key-file", "token-file")
         let flags = (arguments.given("token-file"), arguments.given("key-file"))
         let variables = (environment[Self.variable("token-file")], environment[Self.variable("key-file")])
         let saved = (context?.values["token-file"], context?.values["key-file"])
@@ -144,22 +167,51 @@ package struct ClusterSelection {
             if let tokenFile { return try KeyFile.readToken(tokenFile) }
             if let keyFile { return AdminToken(.admin, key: try KeyFile.read(keyFile)) }
         }
-        guard let file = KeyFile.ofLocalCluster(at: try addresses(), environment: environment) else { return nil }
-        return AdminToken(.admin, key: try KeyFile.read(file))
+        return nil
     }
 
-    // MARK: Kafka clients
+    /// Credentials for admin ports: a token, or else the login, or else the key of a cluster on this machine.
+    /// `withheld` explains why a login is not used.
+    func credentials(for ports: [NodePort]) throws(CommandError) -> (token: AdminToken?, withheld: String?) {
+        if let token = try adminToken() { return (token, nil) }
+        if let user {
+            if let reason = try objection(toPasswordAt: ports) { return (nil, reason) }
+            return (AdminToken(user: user, password: try password(of: user)), nil)
+        }
+        let file = KeyFile.ofLocalCluster(at: ports.map(\.address), environment: environment)
+        return (try file.map(KeyFile.read).map { AdminToken(.admin, key: $0) }, nil)
+    }
 
-    func clientSettings() throws(CommandError) -> ClientSettings {
-        var settings = ClientSettings()
+    /// HTTP and AMQP send the password itself. Returns why one of `ports` must not get it; nil if all may.
+    func objection(toPasswordAt ports: [NodePort]) throws(CommandError) -> String? {
+        let wantsTLS = try wantsTLS
+        let unsafe = ports.first { !$0.usesTLS && !$0.isClear && (wantsTLS || !isLoopback($0.address.host)) }
+        return unsafe.map {
+            "the password was not sent, because \($0.address) is used without TLS; to send it anyway, give "
+                + "--\($0.kind.rawValue) \($0.kind == .admin ? "http" : "amqp")://\($0.address)"
+        }
+    }
+
+    // MARK: The client library
+
+    var user: String? { value("login") }
+
+    /// Settings for either Kafka ports or AMQP ports.
+    func clientSettings(_ ports: [NodePort]) throws(CommandError) -> ClientSettings {
+        let list = { (kind: PortKind) in ports.filter { $0.kind == kind }.map(\.address.description) }
+        var settings = ClientSettings(bootstrap: list(.kafka), amqp: list(.amqp))
         settings.clientID = "holdfast-cli"
-        settings.tls = try tls()
-        settings.login = try login()
-        settings.onRetry = { Progress.note($0) }
+        if ports.contains(where: \.usesTLS) { settings.tls = try tls() ?? .system }
+        if ports.first?.needsLogin != false { settings.login = try login() }
+        if settings.login != nil, !settings.amqp.isEmpty, let reason = try objection(toPasswordAt: ports) {
+            throw .failed(reason)
+        }
         if let limit = try timeoutMilliseconds() {
-            settings.operationTimeoutMilliseconds = limit
-            settings.reachTimeoutMilliseconds = limit
-            settings.requestTimeoutMilliseconds = min(limit, settings.requestTimeoutMilliseconds)
+            settings.operationTimeout = .milliseconds(limit)
+            settings.reachTimeout = .milliseconds(limit)
+            // A connection fails before the whole call, so that the error can name its address.
+            settings.connectTimeout = min(.milliseconds(limit - limit / 10), settings.connectTimeout)
+            settings.requestTimeout = min(.milliseconds(limit), settings.requestTimeout)
         }
         return settings
     }
@@ -176,8 +228,9 @@ package struct ClusterSelection {
     }
 
     private static func milliseconds(_ text: String) throws(CommandError) -> Int {
+        if Int(text) == nil, let time = Quantity.milliseconds.parse(text), 1...3_600_000 ~= time { return time }
         guard let seconds = Double(text), seconds >= 0.001, seconds <= 3600 else {
-            throw .usage("--timeout '\(text)' is not a number of seconds, such as 5 or 0.5")
+            throw .usage("--timeout '\(text)' is not a time of up to an hour, such as 5, 0.5 or 2m")
         }
         return Int(seconds * Duration.seconds(1).fractional(.milliseconds))
     }
@@ -192,14 +245,15 @@ package struct ClusterSelection {
         return try isOn("tls") || tls != TLSSettings() ? tls : nil
     }
 
-    private func login() throws(CommandError) -> LoginSettings? {
-        guard let user = value("login") else { return nil }
-        let name = value("sasl-mechanism") ?? LoginSettings.Mechanism.scramSHA512.rawValue
-        guard let mechanism = LoginSettings.Mechanism(rawValue: name) else {
-            let names = LoginSettings.Mechanism.allCases.map(\.rawValue).joined(separator: ", ")
+    private func login() throws(CommandError) -> Login? {
+        guard let user else { return nil }
+        let name = value("sasl-mechanism") ?? Login.Mechanism.scramSHA512.name
+        guard let mechanism = Login.Mechanism.allCases.first(where: { $0.name == name }) else {
+            let names = Login.Mechanism.allCases.map(\.name).joined(separator: ", ")
             throw .usage("--sasl-mechanism '\(name)' is not one of \(names)")
         }
-        return LoginSettings(user: user, password: try password(of: user), mechanism: mechanism)
+        let password = try password(of: user)
+        return Login(user: user, mechanism: mechanism) { password }
     }
 
     /// Password for `user`. The saved cluster's password is used only if it belongs to the same user.
@@ -210,23 +264,24 @@ package struct ClusterSelection {
         if let file = environment[Self.variable("password-file")] { return try Password.read(file: file) }
         if let password = environment[Self.passwordVariable] { return password }
         if let password = try own?.password() { return password }
-        if let password = Password.prompt("password of \(user): ") { return password }
+        if let password = Password.promptOnce("password of \(user): ") { return password }
         throw .usage(
             "there is no password for '\(user)': set \(Self.passwordVariable), or name a file with --password-file")
     }
 
     /// Next step for the user after a connection error or a timeout; nil if there is none.
     func advice(on error: HoldfastError) throws(CommandError) -> String? {
-        switch error {
+        switch error.code {
         case .unreachable: return origin
         case .untrusted:
             return "If your own authority signed the brokers' certificates, name its certificate with --tls-ca FILE."
         case .tlsMismatch:
-            return try tls() == nil
+            return try !wantsTLS
                 ? "Add --tls to connect with TLS."
                 : "Check the TLS flags: the port may have no TLS, or require --client-certificate."
         case .timedOut: return "'holdfast status --admin HOST:PORT,...' shows which nodes run and which one leads."
-        case .refused, .malformed, .unsupported, .invalidArgument: return nil
+        case .notAuthorized: return MissingRight.sentence(for: error, arguments, user: user)
+        default: return nil
         }
     }
 }

@@ -5,6 +5,10 @@ import HoldfastSystemIO
 package enum NodeReport: Sendable {
     case responded(AdminAddress, JSONValue)
     case unreachable(AdminAddress, String)
+    /// The node at the address gets no report from this member.
+    case silent(Int64, via: AdminAddress)
+    /// The node runs, but has responded with an error.
+    case refused(AdminAddress, AdminErrorResponse)
 
     package var document: JSONValue? {
         guard case .responded(_, let document) = self else { return nil }
@@ -67,6 +71,16 @@ package struct ClusterStatus {
             ]
             if case .object(let own) = document { members += own.filter { $0.0 != "node" } }
             return .object(members)
+        case .refused(let address, let response):
+            return .object([
+                ("id", .null), ("address", .string("\(address)")), ("reachable", .bool(true)),
+                ("error", .string(response.message)),
+            ])
+        case .silent(let id, let address):
+            return .object([
+                ("id", .integer(id)), ("address", .null), ("reachable", .bool(false)),
+                ("error", .string("no connection to the node at \(address)")),
+            ])
         case .unreachable(let address, let reason):
             return .object([
                 ("id", .null), ("address", .string("\(address)")), ("reachable", .bool(false)),
@@ -119,12 +133,12 @@ package struct ClusterStatus {
     }
 
     private var summary: String {
-        let answered = nodes.count { $0.document != nil }
+        let answered = "\(nodes.count { $0.document != nil }) of " + NumberText.count(nodes.count, "node")
         guard let leader else {
-            return "no leader is known to a majority: \(answered) of \(nodes.count) nodes answered"
+            return "no leader is known to a majority: \(answered) answered"
         }
         let isStopped = best?["intakeStopped"]?.flag == true
-        return "leader: node \(leader), term \(term); \(answered) of \(nodes.count) nodes answered"
+        return "leader: node \(leader), term \(term); \(answered) answered"
             + (isStopped ? "\nrecords are refused: disks are low on space" : "") + upgradeAdvice
     }
 
@@ -142,6 +156,10 @@ package struct ClusterStatus {
 
     private func row(_ report: NodeReport) -> [String] {
         switch report {
+        case .refused(let address, let response):
+            return ["?", "refuses", "-", "-", "-", "-", "-", "-", "-", "\(address) (\(response.message))"]
+        case .silent(let id, let address):
+            return ["\(id)", "unreachable", "-", "-", "-", "-", "-", "no", "-", "via \(address)"]
         case .unreachable(let address, let reason):
             return ["?", "unreachable", "-", "-", "-", "-", "-", "no", "-", "\(address) (\(reason))"]
         case .responded(let address, let document):
@@ -149,7 +167,8 @@ package struct ClusterStatus {
             return [
                 Self.number(document["node"]), role(of: document), Self.number(document["term"]),
                 Self.number(document["leader"]), Self.number(document["commit"]), Self.number(document["applied"]),
-                lag(of: document), ready ? "yes" : "no", free(of: document), "\(address)",
+                lag(of: document), ready ? "yes" : "no", free(of: document),
+                (document["relayed"] == nil ? "" : "via ") + "\(address)",
             ]
         }
     }

@@ -3,13 +3,10 @@ struct Context: Equatable {
     /// The cluster that `cluster/up` starts. This context exists even if the file of contexts does not have it.
     static let local = Context(
         name: "local",
-        values: ["bootstrap": ClusterSelection.Port.kafka.local, "admin": ClusterSelection.Port.admin.local])
+        values: ["bootstrap": PortKind.kafka.local, "admin": PortKind.admin.local])
 
     /// Names of the settings that a context can have, in the order in which the file lists them.
-    static let settings: [String] = {
-        let flags = Flag.kafkaCluster.map(\.name).filter { $0 != "context" && $0 != "timeout" }
-        return flags + ["admin", "key-file", "token-file", "password"]
-    }()
+    static let settings = Flag.cluster.map(\.name).filter { $0 != "context" && !$0.hasPrefix("timeout") } + ["password"]
 
     let name: String
     /// Values of the settings that are given, by their names in `settings`.

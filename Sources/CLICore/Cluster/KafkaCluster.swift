@@ -1,35 +1,46 @@
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastSystemIO
 
-package struct KafkaCluster {
-    package let bootstrap: [BrokerAddress]
-    package let settings: ClientSettings
+/// Settings of the client library for the cluster that a command names.
+package struct KafkaCluster: Sendable {
+    package var settings: ClientSettings
     /// Value of `--timeout`; nil if it is not given.
     package let timeoutMilliseconds: Int?
 
-    package init(_ arguments: Arguments) throws(CommandError) {
-        let selection = try ClusterSelection(arguments, .kafka)
-        bootstrap = try selection.addresses().map { BrokerAddress(host: $0.host, port: $0.port) }
-        settings = try selection.clientSettings()
+    /// Uses the named Kafka addresses, and contacts no node.
+    package init(named arguments: Arguments) throws(CommandError) {
+        let selection = try ClusterSelection(arguments)
+        settings = try selection.clientSettings(try selection.requiredPorts(.kafka))
+        timeoutMilliseconds = try selection.timeoutMilliseconds()
+    }
+
+    /// Finds the Kafka or AMQP ports from any address of the cluster.
+    init(_ arguments: Arguments, _ kind: PortKind = .kafka) throws(CommandError) {
+        let selection = try ClusterSelection(arguments)
+        let found = try Discovery(selection: selection).find(kind)
+        settings = try selection.clientSettings(found.ports)
+        settings.clusterID = found.cluster
+        settings.observer = { if $0.kind == .retry { Progress.note($0.description) } }
         timeoutMilliseconds = try selection.timeoutMilliseconds()
     }
 
     var producerSettings: ProducerSettings {
         var producer = ProducerSettings()
-        producer.client = settings
-        if let timeoutMilliseconds { producer.deliveryTimeoutMilliseconds = timeoutMilliseconds }
+        if let timeoutMilliseconds { producer.deliveryTimeout = .milliseconds(timeoutMilliseconds) }
         return producer
     }
 
-    var consumerSettings: ConsumerSettings {
-        var consumer = ConsumerSettings()
-        consumer.client = settings
-        return consumer
+    func admin() throws -> Admin {
+        Progress.show("waiting for the cluster")
+        return try Holdfast(settings).admin
     }
 
-    func admin() throws(CommandError) -> HoldfastAdmin {
-        try Command.withProgress { () throws(HoldfastError) in
-            try HoldfastAdmin(bootstrap: bootstrap, settings: settings)
-        }
+    /// Returns a client that has reached a node. Producers and consumers would wait much longer for a wrong address.
+    func connect() async throws -> Holdfast {
+        Progress.show("waiting for the cluster")
+        defer { Progress.show(nil) }
+        let client = try Holdfast(settings)
+        _ = try await client.admin.describeCluster()
+        return client
     }
 }

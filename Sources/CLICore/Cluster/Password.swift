@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastBytes
+import Synchronization
 
 /// Reads passwords from files, standard input or the terminal, but not from arguments, which other users can see.
 enum Password {
@@ -27,6 +28,20 @@ enum Password {
             throw .usage("there is no password on standard input")
         }
         return password
+    }
+
+    private final class Answers: Sendable {
+        let byQuestion = Mutex<[String: String]>([:])
+    }
+
+    private static let answers = Answers()
+
+    /// Like `prompt`, but asks only once, although a command may log in at several ports.
+    static func promptOnce(_ question: String) -> String? {
+        answers.byQuestion.withLock { known in
+            known[question] = known[question] ?? prompt(question)
+            return known[question]
+        }
     }
 
     /// Prompts for a password at the terminal, without echo. Returns nil if there is no terminal or the input is empty.

@@ -1,3 +1,5 @@
+import HoldfastSystemIO
+
 /// Arguments of a command, divided into flags and operands. Unknown flags are refused.
 package struct Arguments: Sendable {
     let command: String
@@ -6,6 +8,7 @@ package struct Arguments: Sendable {
     package let operands: [String]
     private let values: [String: [String]]
     private let defaults: [String: String]
+    private let quantities: [String: Quantity]
 
     package init(_ words: [String], for command: Command) throws(CommandError) {
         var operands: [String] = []
@@ -45,6 +48,9 @@ package struct Arguments: Sendable {
         self.operands = operands
         self.values = values
         defaults = command.flags.reduce(into: [:]) { $0[$1.name] = $1.defaultValue }
+        quantities = command.flags.reduce(into: [:]) {
+            $0[$1.name] = Quantity(of: $1.name) ?? $1.placeholder.flatMap(Quantity.init)
+        }
     }
 
     private static func flag(_ word: String, of command: Command) throws(CommandError) -> Flag {
@@ -83,20 +89,42 @@ package struct Arguments: Sendable {
 
     package func integer(_ name: String, in range: ClosedRange<Int>) throws(CommandError) -> Int {
         let value = try text(name)
-        guard let number = Int(value), range.contains(number) else {
-            throw .usage("--\(name) '\(value)' is not a number from \(range.lowerBound) to \(range.upperBound)")
+        guard let number = Int(value) ?? quantities[name]?.parse(value), range.contains(number) else {
+            let allowed = "from \(range.lowerBound) to \(range.upperBound)" + (quantities[name]?.advice ?? "")
+            throw .usage("--\(name) '\(value)' is not a number \(allowed)")
         }
         return number
+    }
+
+    /// Value of a flag in milliseconds since 1970; nil if the flag is not given.
+    func time(_ name: String) throws(CommandError) -> Int64? {
+        has(name) ? try TimeText.parse(try text(name), name) : nil
+    }
+
+    /// Values of a repeated flag of the form NAME=VALUE.
+    func pairs(_ name: String) throws(CommandError) -> [(name: String, value: String)] {
+        try all(name).map { text throws(CommandError) in
+            guard let pair = Command.setting(text) else { throw .usage("--\(name) '\(text)' is not NAME=VALUE") }
+            return pair
+        }
+    }
+
+    func allowOne(of names: String...) throws(CommandError) {
+        let found = names.filter(has)
+        if found.count > 1 { throw .usage("give --\(found[0]) or --\(found[1]), not both") }
     }
 
     package func choice<Choice: RawRepresentable & CaseIterable>(
         _ name: String, _ type: Choice.Type
     ) throws(CommandError) -> Choice where Choice.RawValue == String {
+        try choice(name, among: Choice.allCases.map { ($0.rawValue, $0) })
+    }
+
+    func choice<Choice>(_ name: String, among choices: [(String, Choice)]) throws(CommandError) -> Choice {
         let value = try text(name)
-        guard let choice = Choice(rawValue: value) else {
-            let names = Choice.allCases.map(\.rawValue).joined(separator: ", ")
-            throw .usage("--\(name) '\(value)' is not one of \(names)")
+        guard let choice = choices.first(where: { $0.0 == value }) else {
+            throw .usage("--\(name) '\(value)' is not one of \(choices.map(\.0).joined(separator: ", "))")
         }
-        return choice
+        return choice.1
     }
 }

@@ -1,5 +1,6 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
+import HoldfastSystemIO
 
 extension Command {
     /// Parses `NAME=VALUE`. The value may be empty.
@@ -9,20 +10,18 @@ extension Command {
         return (String(sides[0]), String(sides[1]))
     }
 
-    /// Runs `body`, which sends requests to the cluster, and shows that the command waits.
-    @discardableResult
-    static func withProgress<Result>(_ body: () throws(HoldfastError) -> Result) throws(CommandError) -> Result {
-        Progress.show("waiting for the cluster")
-        defer { Progress.show(nil) }
-        return try translatingErrors(body)
+    /// Replaces a value such as `7d` or `1GiB` by a number in the unit of the setting `name`.
+    static func withoutUnit(_ value: String, of name: String) -> String {
+        Quantity(of: name)?.parse(value).map { "\($0)" } ?? value
     }
 
-    /// Runs `body` and turns its error into a `CommandError`. Shows no progress, so it suits many short requests.
-    static func translatingErrors<Result>(_ body: () throws(HoldfastError) -> Result) throws(CommandError) -> Result {
-        do throws(HoldfastError) {
-            return try body()
-        } catch {
-            throw .cluster(error)
+    /// Makes a command that uses the async client.
+    static func awaiting(
+        _ name: String, _ summary: String, operands: String = "", flags: [Flag], details: String = "",
+        run: @escaping @Sendable (Arguments) async throws -> Int32
+    ) -> Command {
+        Command(name, summary, operands: operands, flags: flags, details: details) { arguments throws(CommandError) in
+            try ThreadExecutor.run { try await run(arguments) }
         }
     }
 

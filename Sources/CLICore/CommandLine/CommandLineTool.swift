@@ -1,6 +1,6 @@
 import Glibc
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastSystemIO
 
 /// Runs the command that the arguments name and prints errors. Exit codes: 0 success, 1 failure, 2 wrong arguments.
@@ -10,8 +10,16 @@ package struct CommandLineTool: Sendable {
     /// First line of the list of commands.
     private let title: String
     private let commands: [Command]
+    /// Groups of the overview: a title, and the first words of its commands. Without groups, it lists every command.
+    private let sections: KeyValuePairs<String, String>
+    /// Names of settings, to correct a wrong one.
+    private let settings: @Sendable () -> [String]
 
-    package init(program: String, title: String, commands: [Command]) {
+    package init(
+        program: String, title: String, commands: [Command], sections: KeyValuePairs<String, String> = [:],
+        settings: @escaping @Sendable () -> [String] = { [] }
+    ) {
+        (self.sections, self.settings) = (sections, settings)
         self.program = program
         self.title = title
         self.commands = commands
@@ -21,6 +29,10 @@ package struct CommandLineTool: Sendable {
     package func main() -> Never {
         // Ignore SIGPIPE: otherwise, writing to a closed pipe or connection would end the process without a message.
         signal(SIGPIPE, SIG_IGN)
+        // A socket must not get the number of a closed standard stream. The wrong mode lets each use of it fail.
+        for stream in STDIN_FILENO...STDERR_FILENO where fcntl(stream, F_GETFD) < 0 {
+            _ = open("/dev/null", stream == STDIN_FILENO ? O_WRONLY : O_RDONLY)
+        }
         // Read the raw arguments, because `CommandLine.arguments` would lose bytes that are not UTF-8.
         let words = (0..<Int(CommandLine.argc)).dropFirst().compactMap { CommandLine.unsafeArgv[$0] }.map {
             String(escapingInvalid: Array(UnsafeRawBufferPointer(start: $0, count: strlen($0))))
@@ -37,7 +49,7 @@ package struct CommandLineTool: Sendable {
             case .usage(let reason):
                 Console.error("\(program): \(reason)")
                 return 2
-            case .failed, .cluster:
+            case .failed, .missing, .cluster:
                 // Escape unprintable characters: the reason may quote a name that a client has chosen.
                 let lines = error.reason.split(separator: "\n", omittingEmptySubsequences: false)
                 Console.error("\(program): " + lines.map { String($0).printable }.joined(separator: "\n"))
@@ -72,26 +84,40 @@ package struct CommandLineTool: Sendable {
             parsed = arguments
             return try command.run(arguments)
         } catch {
-            switch error {
-            case .usage(let reason):
+            var reason = error.reason + settingSuggestion(for: error.reason)
+            switch (error, parsed) {
+            case (.outputClosed, _): throw error
+            case (.usage, _):
                 let synopsis = command.synopsis(in: program)
                 throw .usage("\(reason)\nusage: \(synopsis)\n'\(program) \(command.name) --help' explains it")
-            case .cluster(let clusterError):
-                let advice = try parsed.flatMap { arguments throws(CommandError) in
-                    try ClusterSelection(arguments, .kafka).advice(on: clusterError)
-                }
-                throw .failed(clusterError.description + (advice.map { "\n" + $0 } ?? ""))
-            case .failed, .outputClosed: throw error
+            case (.cluster(let cause), let arguments?):
+                if cause.code == .notFound { reason += Command.suggestion(for: reason, arguments) }
+                if let advice = try ClusterSelection(arguments).advice(on: cause) { reason += "\n" + advice }
+            case (.missing, let arguments?): reason += Command.suggestion(for: reason, arguments)
+            default: break
             }
+            throw .failed(reason)
         }
+    }
+
+    private func settingSuggestion(for reason: String) -> String {
+        let parts = reason.split(separator: "'")
+        // Nodes write "unknown setting 'NAME'" or "'NAME' is not one of …".
+        let named = reason.hasPrefix("'") ? parts.first : parts.drop { !$0.hasSuffix("setting ") }.dropFirst().first
+        guard !reason.hasSuffix("?"), let name = named,
+            let near = Spelling.nearest(to: String(name), among: settings()), near != name
+        else { return "" }
+        return "; did you mean '\(near)'?"
     }
 
     /// Help page of a command, or of a group of commands such as `topic`.
     func help(for words: [String]) throws(CommandError) -> String {
         let name = words.joined(separator: " ")
+        if name == "--all" { return fullList + "\n" }
         let group = commands.filter { $0.name.hasPrefix(name + " ") }
         if !group.isEmpty && !commands.contains(where: { $0.name == name }) {
-            return group.map { $0.helpPage(in: program) }.joined(separator: "\n")
+            return TextTable(rows: group.map { [$0.name, $0.summary] }).text
+                + "\n'\(program) \(name) COMMAND --help' explains one of them.\n"
         }
         let (command, rest) = try find(words)
         if let extra = rest.first { throw .usage("there is no command '\(command.name) \(extra)'") }
@@ -114,14 +140,42 @@ package struct CommandLineTool: Sendable {
         if !group.isEmpty {
             let choices = group.map { "'\($0.name)'" }.joined(separator: ", ")
             guard words.count > 1, !words[1].hasPrefix("-") else { return "'\(first)' needs one more word: \(choices)" }
-            return "unknown command '\(first) \(words[1])'; there is \(choices)"
+            let verbs = group.map { String($0.name.dropFirst(first.count + 1)) }
+            let near = Spelling.nearest(to: words[1], among: verbs).map { "did you mean '\(first) \($0)'?" }
+            return "unknown command '\(first) \(words[1])'; " + (near ?? "there is \(choices)")
         }
         let names = commands.map(\.name)
-        let near = Spelling.nearest(to: first, among: names).map { "; did you mean '\($0)'?" } ?? ""
+        // "create topic" means "topic create".
+        let swapped = words.prefix(2).reversed().joined(separator: " ")
+        let best = names.first { Spelling.distance(swapped, $0) <= 1 }
+            ?? Spelling.nearest(to: first, among: names.map { String($0.prefix { $0 != " " }) })
+        let near = best.map { "; did you mean '\($0)'?" } ?? ""
         return "unknown command '\(first)'\(near)\n'\(program) help' lists the commands"
     }
 
+    /// All commands on one screen.
     var overview: String {
+        if sections.isEmpty { return fullList }
+        let names = commands.map(\.name)
+        let rows = sections.flatMap { title, words -> [[String]] in
+            let nouns = words.split(separator: " ").map(String.init)
+            let lines = [nouns.filter(names.contains).joined(separator: ", ")] + nouns.map { noun in
+                let verbs = names.filter { $0.hasPrefix(noun + " ") }.map { $0.dropFirst(noun.count + 1) }
+                return verbs.isEmpty ? "" : noun + " " + verbs.joined(separator: "|")
+            }
+            return lines.filter { !$0.isEmpty }.enumerated().map { [$0 == 0 ? title + ":" : "", $1] }
+        }
+        return """
+            \(title)
+
+            usage: \(program) COMMAND [flags]
+
+            \(TextTable(rows: rows).text)
+            '\(program) help COMMAND' explains one command, and '\(program) help --all' sums up each.
+            """
+    }
+
+    var fullList: String {
         let rows = commands.map { ["  " + $0.name, $0.summary] }
         return """
             \(title)

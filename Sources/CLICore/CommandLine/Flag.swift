@@ -52,7 +52,7 @@ package struct Flag: Sendable {
     }
 
     /// Words in a placeholder that stand for any value, such as N for a number. They are not offered as completions.
-    private static let variables: Set<Substring> = ["N", "OFFSET", "@MILLISECONDS"]
+    private static let variables: Set<Substring> = ["N", "OFFSET", "TIME"]
 
     /// Values that the placeholder lists, as in `none|leader|quorum`; empty if it is not a list.
     var choices: [String] {

@@ -39,7 +39,7 @@ package struct ClusterChange {
             if failure.isOutcomeUnknown { mayBeDone = true }
             if mayBeDone, failure.code == doneCode { return }
             let isRetriable = failure.isTemporary || failure.isOutcomeUnknown
-            guard isRetriable else { throw .failed(failure.message) }
+            guard isRetriable else { throw nodes.refusal(failure) }
             try nodes.pause(failure.message, isReached: failure.code != "unreachable")
         }
     }
@@ -76,7 +76,7 @@ package struct ClusterChange {
             guard let failure = request("promote", body), failure.code != "already-member" else { return }
             let isWaiting = failure.code == "not-caught-up" || failure.isTemporary
                 || failure.isOutcomeUnknown
-            guard isWaiting else { throw .failed(failure.message) }
+            guard isWaiting else { throw nodes.refusal(failure) }
             guard SystemClock.now < deadline else {
                 throw .failed(
                     "\(failure.message)\nnode \(node) stays a learner; check that it runs, then use "

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 
 extension Command {
     private static let ruleFlags = [
@@ -17,11 +17,11 @@ extension Command {
     private static let needsAuthorization =
         "Access rules need the setting 'authorization = true' on every node. Without it, nodes refuse this command."
 
-    static let aclList = Command(
-        "acl list", "list the access rules (ACLs)", flags: [.json] + Flag.kafkaCluster, details: needsAuthorization
-    ) { arguments throws(CommandError) in
+    static let aclList = Command.awaiting(
+        "acl list", "list the access rules (ACLs)", flags: [.json] + Flag.cluster, details: needsAuthorization
+    ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
-        let rules = try withProgress { () throws(HoldfastError) in try admin.listAccessRules() }
+        let rules = try await admin.listAccessRules()
         try list(
             rules, arguments, titles: ["PERMISSION", "USER", "HOST", "OPERATION", "RESOURCE", "NAME"],
             row: { rule in
@@ -41,29 +41,29 @@ extension Command {
         return 0
     }
 
-    static let aclAdd = Command(
-        "acl add", "allow or deny a user an operation", flags: ruleFlags + Flag.kafkaCluster,
+    static let aclAdd = Command.awaiting(
+        "acl add", "allow or deny a user an operation", flags: ruleFlags + Flag.cluster,
         details: """
             Example: holdfast acl add --user alice --operation write --topic orders
 
             \(needsAuthorization)
             """
-    ) { arguments throws(CommandError) in
+    ) { arguments in
         let rule = try rule(arguments)
         let admin = try KafkaCluster(arguments).admin()
-        try withProgress { () throws(HoldfastError) in try admin.addAccessRule(rule) }
+        try await admin.addAccessRule(rule)
         try Output.printAll("added\n")
         return 0
     }
 
-    static let aclRemove = Command(
-        "acl remove", "remove an access rule", flags: ruleFlags + Flag.kafkaCluster,
+    static let aclRemove = Command.awaiting(
+        "acl remove", "remove an access rule", flags: ruleFlags + Flag.cluster,
         details: "Give the same flags as for 'holdfast acl add'. \(needsAuthorization)"
-    ) { arguments throws(CommandError) in
+    ) { arguments in
         let rule = try rule(arguments)
         let admin = try KafkaCluster(arguments).admin()
-        let existed = try withProgress { () throws(HoldfastError) in try admin.removeAccessRule(rule) }
-        guard existed else { throw .failed("there is no such rule; 'holdfast acl list' prints all of them") }
+        let existed = try await admin.removeAccessRule(rule)
+        if !existed { throw CommandError.failed("there is no such rule; 'holdfast acl list' prints all of them") }
         try Output.printAll("removed\n")
         return 0
     }

@@ -1,5 +1,5 @@
 extension Command {
-    static let bench = Command(
+    static let bench = Command.awaiting(
         "bench", "measure throughput and latency of a cluster", flags: BenchPlan.flags,
         details: """
             Modes:
@@ -10,8 +10,8 @@ extension Command {
 
             With more than 5 unanswered requests, a retry can store a record twice.
             """
-    ) { arguments throws(CommandError) in
-        let result = try BenchRun(plan: try BenchPlan(arguments)).run()
+    ) { arguments in
+        let result = try await BenchRun(plan: try BenchPlan(arguments)).run()
         try Output.printAll(result)
         return 0
     }

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 extension Command {
     static let channelList = Command(
-        "channel list", "list the AMQP channels with the most unacked messages", flags: [.json] + Flag.adminCluster
+        "channel list", "list the AMQP channels with the most unacked messages", flags: [.json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let channels = try admin.getAll("/channels", rows: "channels", total: "total")["channels"]?.elements ?? []
@@ -11,12 +11,33 @@ extension Command {
         return try admin.print(.array(channels), or: TextTable(rows: [columns.map { $0.uppercased() }] + rows).text)
     }
 
+    static let connectionList = Command(
+        "connection list", "list the clients of all nodes and protocols",
+        flags: [Flag("search", "TEXT", "only clients whose name, user, host or listener has this text"), .json]
+            + Flag.cluster,
+        details: "Connections that differ only in their ports share one row."
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments)
+        let search = [("search", arguments.given("search") ?? ""), ("limit", "1000")]
+        let list = try admin.getAll("/connections", search, rows: "connections", total: "total")
+        for node in list["missing"]?.elements ?? [] { Console.error("node \(node.encoded) has not answered") }
+        if list["cut"]?.flag == true { Console.error("there are more clients; narrow the list with --search") }
+        let clients = list["connections"]?.elements ?? []
+        let columns = ["node", "protocol", "client", "user", "host", "tls", "count"]
+        let rows = clients.map { client -> [String] in
+            let sizes = ["bytesIn", "bytesOut"].map { NumberText.bytes(client[$0]?.int ?? 0) }
+            return columns.map { QueueText.cell(client[$0]) } + sizes + [TimeText.iso(client["since"]?.int ?? -1)]
+        }
+        let titles = columns.map { $0.uppercased() } + ["IN", "OUT", "SINCE"]
+        return try admin.print(.array(clients), or: TextTable(rows: [titles] + rows).text)
+    }
+
     static let connectionClose = Command(
         "connection close", "close an AMQP connection, and requeue its unacked messages",
         flags: [
             Flag("connection", "HOST:PORT", "the client, as in 'channel list'", need: .required, isOperand: true),
             Flag("node", "ID", "node that has the connection", need: .required), .json,
-        ] + Flag.adminCluster
+        ] + Flag.cluster
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let (connection, node) = (try arguments.text("connection"), try arguments.text("node"))

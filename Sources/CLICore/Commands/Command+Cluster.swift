@@ -10,7 +10,7 @@ extension Command {
             Flag("kafka", "HOST:PORT", "its address for Kafka clients [the one in its own settings]"),
             Flag(switch: "learner", "only copy the data to it; it does not vote"),
             Flag("wait-s", "SECONDS", "longest time to wait until it has copied the data", default: "3600"),
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: """
             Prepare the new node first:
               1. 'holdfast format --join --key-file FILE' prepares an empty data directory with the cluster's key.
@@ -35,7 +35,7 @@ extension Command {
 
     static let clusterPromote = Command(
         "cluster promote", "make a learner a voting member",
-        flags: [Flag("node", "N", "number of the learner", need: .required)] + Flag.adminCluster,
+        flags: [Flag("node", "N", "number of the learner", need: .required)] + Flag.cluster,
         details: """
             'holdfast cluster add --learner' adds a learner: a node that copies the data but does not vote. It must have
             copied nearly all data before it can vote.
@@ -50,7 +50,7 @@ extension Command {
 
     static let clusterRemove = Command(
         "cluster remove", "remove a node from the cluster",
-        flags: [Flag("node", "N", "number of the node", need: .required)] + Flag.adminCluster,
+        flags: [Flag("node", "N", "number of the node", need: .required)] + Flag.cluster,
         details: """
             The removed node stops with exit code 0. If it is down now, it stops at its next start. Its data directory
             cannot be used again. The leader can be removed, too: another node takes over.
@@ -68,7 +68,7 @@ extension Command {
     static let clusterTransfer = Command(
         "cluster transfer", "make another node the leader",
         flags: [Flag("to", "N", "number of the new leader, a voting member that has caught up", need: .required)]
-            + Flag.adminCluster
+            + Flag.cluster
     ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let node = try number("to", arguments)
@@ -80,7 +80,7 @@ extension Command {
 
     static let clusterUpgrade = Command(
         "cluster upgrade", "raise the cluster level after all nodes have got a new build",
-        flags: Flag.adminCluster,
+        flags: Flag.cluster,
         details: """
             The cluster level says which formats and features the cluster uses. This command raises it to the highest
             level that all nodes support. All nodes must be running.

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 
 /// Commands for contexts. A context is a cluster whose addresses and login are saved under a name.
 extension Command {
@@ -67,8 +67,10 @@ extension Command {
         guard Context.isName(name) else {
             throw .usage("'\(name)' is not a valid name: use only letters, digits, '-', '_' and '.'")
         }
-        _ = try arguments.addresses("bootstrap")
-        if let text = arguments.given("admin") { _ = try Arguments.adminAddresses(text, "--admin") }
+        guard arguments.has("bootstrap") || arguments.has("admin") else { throw .usage("give --bootstrap or --admin") }
+        for kind in PortKind.allCases where arguments.has(kind.rawValue) {
+            _ = try kind.ports(try arguments.text(kind.rawValue), "--" + kind.rawValue)
+        }
         var context = Context(name: name, values: [:])
         for flag in addFlags { context.values[flag.name] = arguments.given(flag.name) }
         for file in ["tls-ca", "client-certificate", "client-key", "password-file", "key-file", "token-file"] {
@@ -92,14 +94,9 @@ extension Command {
     }
 
     /// Cluster flags that a context can save, without their defaults: `context add` saves only given values.
-    private static let addFlags: [Flag] = {
-        let flags = (Flag.kafkaCluster + Flag.adminCluster).filter { Context.settings.contains($0.name) }
-        var names: Set<String> = []
-        return flags.filter { names.insert($0.name).inserted }.map { flag in
-            guard let placeholder = flag.placeholder else { return Flag(switch: flag.name, flag.help) }
-            return Flag(flag.name, placeholder, flag.help, need: flag.name == "bootstrap" ? .required : .optional)
-        }
-    }()
+    private static let addFlags = Flag.cluster.filter { Context.settings.contains($0.name) }.map { flag in
+        flag.placeholder.map { Flag(flag.name, $0, flag.help) } ?? Flag(switch: flag.name, flag.help)
+    }
 }
 
 extension Context {

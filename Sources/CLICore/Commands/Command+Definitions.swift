@@ -10,7 +10,7 @@ extension Command {
             Flag(switch: "skip-problems", "leave out what cannot be taken over"),
             Flag(switch: "yes", "go on even if policies remove messages, or queues expire"),
             Flag("vhost", "NAME", "import into this virtual host, without users"), .json,
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: """
             Everything is checked first. If there is a problem, nothing changes, and the exit code is 1.
             An import deletes nothing, and can be repeated. Users, permissions and policies replace those of their name.
@@ -40,7 +40,7 @@ extension Command {
         flags: [
             Flag("file", "FILE", "new file, or - for standard output", need: .required, isOperand: true),
             Flag("vhost", "NAME", "only this virtual host, without users"),
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: "The file contains password hashes, so only its owner can read it. It has no messages and no ACLs."
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
@@ -87,6 +87,6 @@ extension QueueText {
         let problems = report["problems"]?.elements ?? []
         for problem in problems { text += "problem: \(cell(problem))\n" }
         let more = Int(report["problemCount"]?.int ?? 0) - problems.count
-        return more > 0 ? text + "and \(more) more problems\n" : text
+        return more > 0 ? text + "and \(NumberText.count(more, "more problem"))\n" : text
     }
 }

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 extension Command {
     private static let exchangeFlag = Flag("exchange", "NAME", "name of the exchange", need: .required, isOperand: true)
-    private static let exchangeFlags = [.vhost, .json] + Flag.adminCluster
+    private static let exchangeFlags = [.vhost, .json] + Flag.cluster
     private static let bindingFlags = [
         exchangeFlag, Flag("queue", "QUEUE", "queue that gets the messages"),
         Flag("to-exchange", "EXCHANGE", "exchange that gets the messages, instead of a queue"),
@@ -53,11 +53,32 @@ extension Command {
         details: "Key and arguments must be those of the binding. It is not an error if there is no such binding."
     ) { arguments throws(CommandError) in try changeBinding("unbind", arguments, done: "removed") }
 
-    static let exchangeDelete = Command(
-        "exchange delete", "delete an exchange and its bindings",
-        flags: [exchangeFlag, Flag(switch: "if-unused", "refuse if the exchange has bindings")] + exchangeFlags
+    static let exchangeRoute = Command(
+        "exchange route", "list the queues that a message would reach",
+        flags: [
+            exchangeFlag, Flag("key", "KEY", "routing key [empty]"),
+            Flag("header", "NAME=VALUE", "header; write a text of digits in double quotes", need: .repeated),
+        ] + exchangeFlags, details: "Nothing is sent. The exit code is 1 if the message would reach no queue."
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
+        let headers = try admin.declaredArguments("header").1.encoded
+        let route = try admin.get("/exchange/route", [("key", arguments.given("key") ?? ""), ("headers", headers)])
+        let queues = route["queues"]?.elements ?? []
+        _ = try admin.print(route, or: queues.map { QueueText.cell($0) + "\n" }.joined())
+        if let all = route["total"]?.int, all > queues.count { Console.error("these are \(queues.count) of \(all)") }
+        if queues.isEmpty { throw .failed("the message would reach no queue") }
+        return 0
+    }
+
+    static let exchangeDelete = Command(
+        "exchange delete", "delete an exchange and its bindings",
+        flags: [exchangeFlag, Flag(switch: "if-unused", "refuse if the exchange has bindings"), .yes] + exchangeFlags
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments, about: "exchange")
+        if arguments.asksFirst {
+            let bindings = NumberText.count(try admin.get("/exchange")["bindingCount"]?.int ?? 0, "binding")
+            try arguments.confirm("Delete exchange '\(try arguments.text("exchange"))' with \(bindings)")
+        }
         let response = try admin.post("/exchange/delete", [("ifUnused", .bool(arguments.has("if-unused")))])
         return try admin.print(response, or: "deleted exchange '\(try arguments.text("exchange"))'\n")
     }

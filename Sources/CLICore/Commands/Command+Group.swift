@@ -1,14 +1,14 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 
 extension Command {
-    private static let groupFlag = Flag("group", "NAME", "name of the group", need: .required, isOperand: true)
+    static let groupFlag = Flag("group", "NAME", "name of the group", need: .required, isOperand: true)
 
-    static let groupList = Command(
-        "group list", "list the consumer groups", flags: [.json] + Flag.kafkaCluster
-    ) { arguments throws(CommandError) in
+    static let groupList = Command.awaiting(
+        "group list", "list the consumer groups", flags: [.json] + Flag.cluster
+    ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
-        let groups = try withProgress { () throws(HoldfastError) in try admin.listGroups() }
+        let groups = try await admin.listGroups()
         try list(
             groups, arguments, titles: ["GROUP", "STATE", "PROTOCOL"],
             row: { [shown(group: $0.name), $0.state, $0.protocolType.isEmpty ? "-" : $0.protocolType] },
@@ -16,21 +16,21 @@ extension Command {
         return 0
     }
 
-    static let groupDescribe = Command(
+    static let groupDescribe = Command.awaiting(
         "group describe", "show a group's members, committed offsets and lag",
-        flags: [groupFlag, .json] + Flag.kafkaCluster,
+        flags: [groupFlag, .json] + Flag.cluster,
         details: "This command sees only Kafka's members. 'holdfast group status' shows those of RocketMQ, too."
-    ) { arguments throws(CommandError) in
+    ) { arguments in
         let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
-        let group = try withProgress { () throws(HoldfastError) in try admin.describeAnyGroup(name) }
+        let group = try await admin.describeAnyGroup(name)
         try Output.printAll(arguments.has("json") ? group.json.encoded + "\n" : page(group))
         return 0
     }
 
     static let groupStatus = Command(
         "group status", "show a group of any protocol, with its subscriptions, locks, retries and dead letters",
-        flags: [groupFlag, .json] + Flag.adminCluster
+        flags: [groupFlag, .json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let parameters = [("name", try groupName(arguments)), ("limit", "1000")]
@@ -41,7 +41,7 @@ extension Command {
     static let groupConfigure = Command(
         "group configure", "change settings of a share group, also of RocketMQ's", operands: "[SETTING=VALUE]...",
         flags: [groupFlag, Flag("delete", "SETTING", "reset this setting to its default", need: .repeated)]
-            + Flag.adminCluster,
+            + Flag.cluster,
         details: """
             The group need not exist yet. 'holdfast group status' shows the settings of one that does.
 
@@ -62,7 +62,7 @@ extension Command {
     static let groupRedrive = Command(
         "group redrive", "give a RocketMQ group or a share group its dead letters again",
         flags: [groupFlag, Flag("limit", "N", "move at most this many messages [all that are there now]"), .json]
-            + Flag.adminCluster,
+            + Flag.cluster,
         details: "Only this group gets the messages, the oldest first. Each has all its retries again.\n"
             + "A share group's dead letter stays if its topic no longer keeps the original."
     ) { arguments throws(CommandError) in
@@ -80,61 +80,32 @@ extension Command {
         return try admin.print(.object([("moved", .integer(moved)), ("left", .integer(left))]), or: text)
     }
 
-    static let groupDelete = Command(
-        "group delete", "delete a stopped group and its committed offsets", flags: [groupFlag] + Flag.kafkaCluster,
+    static let groupDelete = Command.awaiting(
+        "group delete", "delete a stopped group and its committed offsets", flags: [groupFlag, .yes] + Flag.cluster,
         details: "Stop all consumers of the group first."
-    ) { arguments throws(CommandError) in
+    ) { arguments in
         let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
-        try withProgress { () throws(HoldfastError) in try admin.deleteGroup(name) }
+        if arguments.asksFirst {
+            let lag = try await admin.describeAnyGroup(name).progress.reduce(0) { $0 + ($1.lag ?? 0) }
+            try arguments.confirm("Delete group '\(shown(group: name))' with \(NumberText.count(lag, "unread record"))")
+        }
+        try await admin.deleteGroup(name)
         try Output.printAll("deleted group '\(shown(group: name))'\n")
-        return 0
-    }
-
-    static let groupResetOffsets = Command(
-        "group reset-offsets", "reset a stopped group's offsets",
-        flags: [
-            groupFlag, Flag("topic", "NAME", "topic whose offsets are reset", need: .required),
-            Flag("partition", "N", "reset only this partition [all partitions]"),
-            Flag("to", "earliest|latest|OFFSET|@MS", "next record that the group will read", need: .required),
-            .json,
-        ] + Flag.kafkaCluster,
-        details: "Stop all consumers of the group first. When they start again, they read from the new offsets.\n"
-            + "--to @MS means the first record that is not older than this time, in milliseconds since 1970."
-    ) { arguments throws(CommandError) in
-        let name = try groupName(arguments)
-        let topic = try arguments.topic()
-        let target = try OffsetTarget(arguments.text("to"))
-        let only = arguments.has("partition") ? try arguments.integer("partition", in: 0...1_000_000) : nil
-        let admin = try KafkaCluster(arguments).admin()
-        let ranges = try withProgress { () throws(HoldfastError) in try admin.offsets(of: topic) }
-        if let only, !ranges.indices.contains(only) {
-            throw .failed("topic '\(topic)' has no partition \(only), only 0 to \(ranges.count - 1)")
-        }
-        var offsets: [TopicPartition: Int64] = [:]
-        for (number, range) in ranges.enumerated() where only == nil || only == number {
-            let key = TopicPartition(topic: topic, partition: Int32(number))
-            offsets[key] = try target.offset(in: range, of: key, admin)
-        }
-        try withProgress { () throws(HoldfastError) in try admin.resetOffsets(offsets, in: topic, of: name) }
-        try list(
-            offsets.sorted { $0.key < $1.key }, arguments, titles: ["TOPIC", "PARTITION", "NEXT OFFSET"],
-            row: { [$0.key.topic, "\($0.key.partition)", "\($0.value)"] },
-            json: { $0.key.json + [("nextOffset", .number($0.value))] })
         return 0
     }
 
     /// Escapes the name of a group for printing. The commands accept this form, too.
     static func shown(group name: String) -> String { ByteString(name).escaped.printable }
 
-    private static func groupName(_ arguments: Arguments) throws(CommandError) -> String {
+    static func groupName(_ arguments: Arguments) throws(CommandError) -> String {
         ByteString(escaped: try arguments.text("group")).description
     }
 
     private static func page(_ group: GroupDescription) -> String {
         var text = "group '\(shown(group: group.name))': \(group.state)"
         if !group.assignor.isEmpty { text += ", assigned by '\(group.assignor.printable)'" }
-        text += ", \(group.members.count) members\n"
+        text += ", \(NumberText.count(group.members.count, "member"))\n"
         if !group.progress.isEmpty {
             let titles = ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"]
             text += "\n" + TextTable(rows: [titles] + group.progress.map { row($0, group.members) }).text
@@ -163,7 +134,7 @@ extension Command {
 }
 
 extension TopicPartition {
-    fileprivate var json: [(String, JSONValue)] { [("topic", .text(topic)), ("partition", .number(partition))] }
+    var json: [(String, JSONValue)] { [("topic", .text(topic)), ("partition", .number(partition))] }
 }
 
 extension GroupDescription {
@@ -183,43 +154,5 @@ extension GroupDescription {
                 ])
             })),
         ])
-    }
-}
-
-/// Value of `--to` in `holdfast group reset-offsets`: where the group continues to read.
-private enum OffsetTarget {
-    case earliest
-    case latest
-    case offset(Int64)
-    /// A time, in milliseconds since 1970.
-    case time(Int64)
-
-    init(_ text: String) throws(CommandError) {
-        switch text {
-        case "earliest": self = .earliest
-        case "latest": self = .latest
-        default:
-            guard let number = Int64(text.dropFirst(text.hasPrefix("@") ? 1 : 0)), number >= 0 else {
-                throw .usage("--to '\(text)' is neither earliest, latest, an offset nor @MILLISECONDS")
-            }
-            if text.hasPrefix("@"), 1_000_000_000..<10_000_000_000 ~= number {
-                throw .usage("--to '\(text)' is in 1970; give milliseconds, not seconds")
-            }
-            self = text.hasPrefix("@") ? .time(number) : .offset(number)
-        }
-    }
-
-    func offset(in range: OffsetRange, of key: TopicPartition, _ admin: HoldfastAdmin) throws(CommandError) -> Int64 {
-        switch self {
-        case .earliest: return range.start
-        case .latest: return range.end
-        case .time(let time):
-            return try Command.withProgress { () throws(HoldfastError) in try admin.offset(of: key, at: time) }
-        case .offset(let offset):
-            guard offset >= range.start, offset <= range.end else {
-                throw .failed("partition \(key.partition) has offsets \(range.start) to \(range.end), not \(offset)")
-            }
-            return offset
-        }
     }
 }

@@ -6,7 +6,7 @@ extension Command {
         flags: [
             Flag(switch: "parked", "list those that no producer has decided in time, instead of the open ones"),
             Flag("limit", "N", "list at most this many", default: "1000"), .json,
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: """
             AGE counts from the send of an open message, and from the parking of a parked one.
 
@@ -45,7 +45,7 @@ extension Command {
             flags: [
                 Flag("offset", "OFFSET", "offset in 'holdfast half list --parked'", need: .required, isOperand: true),
                 Flag("transaction", "ID", "transaction id in the same row", need: .required), .json,
-            ] + Flag.adminCluster,
+            ] + Flag.cluster,
             details: "This cannot be undone. First look the transaction up in the producer's database."
         ) { arguments throws(CommandError) in
             var admin = try QueueAdmin(arguments)

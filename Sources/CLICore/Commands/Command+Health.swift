@@ -6,13 +6,13 @@ extension Command {
     static let health = Command(
         "health", "check whether nodes are ready for clients",
         flags: [Flag("wait-s", "SECONDS", "longest time to wait until the nodes are ready", default: "0")]
-            + Flag.adminCluster,
+            + Flag.cluster,
         details: """
             A node is ready when it knows the leader and has processed all committed data. The exit code is 0 if every
-            node in --admin is ready, otherwise 1.
+            named node is ready, otherwise 1.
             """
     ) { arguments throws(CommandError) in
-        let selection = try ClusterSelection(arguments, .admin)
+        let selection = try ClusterSelection(arguments)
         let timeout = Duration.seconds(try arguments.integer("wait-s", in: 0...1_000_000))
         let deadline = SystemClock.now + timeout
         var problems = try unreadyNodes(selection)
@@ -28,8 +28,17 @@ extension Command {
     /// Returns one message for each node that is not ready.
     private static func unreadyNodes(_ selection: ClusterSelection) throws(CommandError) -> [String] {
         let timeout = try selection.timeoutMilliseconds() ?? 2_000
+        let ports: [NodePort]
+        do { ports = try Discovery(selection: selection).find(.admin).ports } catch {
+            guard case .failed(let reason) = error else { throw error }
+            return [reason]
+        }
         var problems: [String] = []
-        for address in try selection.adminAddresses() {
+        let named = try selection.namedPorts(.kafka).count
+        if try selection.namedPorts(.admin).isEmpty, ports.count < named {
+            problems.append("only \(ports.count) of \(named) nodes answer at their admin port")
+        }
+        for address in try selection.adminAddresses(of: ports) {
             Progress.show("asking \(address)")
             do throws(BlockingError) {
                 let response = try BlockingHTTP.get(

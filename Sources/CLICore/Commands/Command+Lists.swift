@@ -1,19 +1,20 @@
 extension Command {
     /// Commands that only talk to a running cluster, in the order in which `holdfast help` lists them.
     package static let clientCommands: [Command] = [
-        health, status, clusterAdd, clusterPromote, clusterRemove, clusterTransfer, clusterUpgrade, topicCreate,
-        topicList, topicDescribe, topicConfigure, topicDelete, groupList, groupDescribe, groupStatus, groupConfigure,
-        groupResetOffsets, groupRedrive, groupDelete, halfList, halfCommit, halfRollback, queueList, queueDescribe,
-        queueDeclare, queuePurge, queueRedrive, queueResumeExpiry, queueDelete, exchangeList, exchangeDescribe,
-        exchangeDeclare, exchangeBind, exchangeUnbind, exchangeDelete, vhostList, vhostSet, vhostDelete, policyList,
-        policySet, policyDelete, channelList, connectionClose, quotaList, quotaSet, userList, userSet, userDelete,
-        userListKeys, userSetKey, userDeleteKey, userSetTags, permissionList, permissionSet, permissionDelete,
-        definitionsImport, definitionsExport, aclList, aclAdd, aclRemove, produce, consume, find, outcome, bench,
-        contextList, contextUse, contextShow, contextAdd, contextRemove,
+        health, status, alarmList, alarmMute, alarmUnmute, clusterAdd, clusterPromote, clusterRemove, clusterTransfer,
+        clusterUpgrade, topicCreate, topicList, topicDescribe, topicConfigure, topicAddPartitions, topicDelete,
+        groupList, groupDescribe, groupStatus, groupConfigure, groupResetOffsets, groupRedrive, groupDelete, halfList,
+        halfCommit, halfRollback, queueList, queueDescribe, queueDeclare, queueConsumers, queuePeek, queueTake,
+        queuePurge, queueRedrive, queueResumeExpiry, queueDelete, exchangeList, exchangeDescribe, exchangeDeclare,
+        exchangeBind, exchangeUnbind, exchangeRoute, exchangeDelete, vhostList, vhostSet, vhostDelete, policyList,
+        policySet, policyDelete, channelList, connectionList, connectionClose, quotaList, quotaSet, userList, userSet,
+        userDelete, userListKeys, userSetKey, userDeleteKey, userSetTags, permissionList, permissionSet,
+        permissionDelete, definitionsImport, definitionsExport, aclList, aclAdd, aclRemove, produce, consume, publish,
+        find, trace, outcome, bench, contextList, contextUse, contextShow, contextAdd, contextRemove,
     ]
 
     /// Entry for `help` in the list of commands. `CommandLineTool` itself prints the help.
     package static let help = Command(
-        "help", "explain a command", operands: "[COMMAND]"
+        "help", "explain a command", operands: "[COMMAND|--all]"
     ) { _ throws(CommandError) in 0 }
 }

@@ -6,7 +6,7 @@ extension Command {
     static let userSetTags = Command(
         "user set-tags", "set a user's roles in RabbitMQ's management API",
         flags: [userFlag, Flag("tags", "TAG,...", "the new tags; '' for none", need: .required, isOperand: true)]
-            + Flag.adminCluster,
+            + Flag.cluster,
         details: "The tags with a meaning are administrator, monitoring, policymaker and management."
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "name")
@@ -15,7 +15,7 @@ extension Command {
     }
 
     static let permissionList = Command(
-        "permission list", "list the users with their tags and permissions", flags: [.json] + Flag.adminCluster
+        "permission list", "list the users with their tags and permissions", flags: [.json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let users = try admin.getAll("/users", rows: "users", total: "total")["users"]?.elements ?? []
@@ -35,7 +35,7 @@ extension Command {
         "permission set", "let a user use the queues and exchanges whose names match",
         flags: [userFlag] + patternNames.map {
             Flag($0, $0.uppercased(), "regular expression for the names to \($0)", need: .required, isOperand: true)
-        } + [.vhost] + Flag.adminCluster,
+        } + [.vhost] + Flag.cluster,
         details: """
             The patterns work as in RabbitMQ: '.*' matches all names, and '' none. They apply only to RabbitMQ clients.
 
@@ -47,7 +47,7 @@ extension Command {
 
     static let permissionDelete = Command(
         "permission delete", "delete a user's permission in a virtual host",
-        flags: [userFlag, .vhost] + Flag.adminCluster
+        flags: [userFlag, .vhost] + Flag.cluster
     ) { arguments throws(CommandError) in try changePermission("delete", arguments, []) }
 
     private static func changePermission(

@@ -5,11 +5,11 @@ extension Command {
     private static let policyFlags = [
         Flag(switch: "dry-run", "only say what would happen"),
         Flag(switch: "yes", "go on even if messages leave their queues, or queues expire"), .vhost, .json,
-    ] + Flag.adminCluster
+    ] + Flag.cluster
 
     static let policyList = Command(
         "policy list", "list the policies, the strongest first",
-        flags: [Flag("vhost", "NAME", "only this virtual host [all]"), .json] + Flag.adminCluster
+        flags: [Flag("vhost", "NAME", "only this virtual host [all]"), .json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let policies = try admin.getAll("/policies", rows: "policies", total: "total")["policies"]?.elements ?? []

@@ -1,12 +1,12 @@
 import HoldfastBytes
 
 extension Command {
-    private static let queueFlag = Flag("queue", "NAME", "name of the queue", need: .required, isOperand: true)
-    private static let queueFlags = [.vhost, .json] + Flag.adminCluster
+    static let queueFlag = Flag("queue", "NAME", "name of the queue", need: .required, isOperand: true)
+    private static let queueFlags = [.vhost, .json] + Flag.cluster
 
     static let queueList = Command(
         "queue list", "list the queues",
-        flags: [Flag("vhost", "NAME", "only this virtual host [all]"), .json] + Flag.adminCluster,
+        flags: [Flag("vhost", "NAME", "only this virtual host [all]"), .json] + Flag.cluster,
         details: """
             READY        messages that wait for a consumer
             UNACKED      messages that consumers hold, or that wait to become dead letters
@@ -34,7 +34,7 @@ extension Command {
 
     static let queueDeclare = Command(
         "queue declare", "create a durable queue, unless it exists", flags: [queueFlag, .argument] + queueFlags,
-        details: "Example: holdfast queue declare jobs --argument x-message-ttl=60000"
+        details: "Example: holdfast queue declare jobs --argument x-message-ttl=10m"
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let response = try admin.post("/queue/declare", [try admin.declaredArguments()])
@@ -42,10 +42,16 @@ extension Command {
     }
 
     static let queuePurge = Command(
-        "queue purge", "delete the ready messages of a queue", flags: [queueFlag] + queueFlags,
+        "queue purge", "delete the ready messages of a queue", flags: [queueFlag, .yes] + queueFlags,
         details: "Dead letters that have raised an alarm are deleted, too. Messages that consumers hold stay."
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
+        if arguments.asksFirst {
+            let queue = try admin.get("/queue", QueueAdmin.consistent)
+            let dead = queue["deadLettersWaiting"]?.int ?? 0
+            let more = dead > 0 ? " and up to " + NumberText.count(dead, "dead letter") : ""
+            try arguments.confirm("Delete \(messages(queue["ready"]?.int))\(more) of \(title(of: queue))")
+        }
         let response = try admin.post("/queue/purge")
         let count = messages(response["messages"]?.int)
         return try admin.print(response, or: "deleted \(count) of queue '\(try arguments.text("queue"))'\n")
@@ -55,10 +61,14 @@ extension Command {
         "queue delete", "delete a queue, its messages and its bindings",
         flags: [
             queueFlag, Flag(switch: "if-unused", "refuse if the queue has consumers"),
-            Flag(switch: "if-empty", "refuse if the queue has messages"),
+            Flag(switch: "if-empty", "refuse if the queue has messages"), .yes,
         ] + queueFlags
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
+        if arguments.asksFirst {
+            let queue = try admin.get("/queue", QueueAdmin.consistent)
+            try arguments.confirm("Delete \(title(of: queue)) with \(messages(in: [queue]))")
+        }
         let response = try admin.post(
             "/queue/delete",
             [("ifUnused", .bool(arguments.has("if-unused"))), ("ifEmpty", .bool(arguments.has("if-empty")))])
@@ -98,7 +108,7 @@ extension Command {
 
     static let queueResumeExpiry = Command(
         "queue resume-expiry", "let the queues and messages of a restored backup expire",
-        flags: [.json] + Flag.adminCluster,
+        flags: [.json] + Flag.cluster,
         details: """
             After 'holdfast restore', messages stay beyond their time to live, and unused queues are not deleted. This
             command ends that. Messages that are too old then expire within seconds.
@@ -111,5 +121,24 @@ extension Command {
         return 0
     }
 
-    private static func messages(_ count: Int64?) -> String { count == 1 ? "1 message" : "\(count ?? 0) messages" }
+    static let queueConsumers = Command(
+        "queue consumers", "list the consumers of a queue", flags: [queueFlag] + queueFlags
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments, about: "queue")
+        let queue = try admin.get("/queue", QueueAdmin.consistent)
+        let rows = queue["subscribers"]?.elements ?? []
+        if let all = queue["consumers"]?.int, all > rows.count { Console.error("these are \(rows.count) of \(all)") }
+        let columns = ["tag", "client", "user", "host", "acknowledges"].map { ($0.uppercased(), $0) }
+        return try admin.print(.array(rows), or: GroupText.table(rows, columns))
+    }
+
+    private static func title(of queue: JSONValue) -> String {
+        "queue '\(QueueText.cell(queue["name"]))' in vhost '\(QueueText.cell(queue["vhost"]))'"
+    }
+
+    static func messages(in queues: [JSONValue]) -> String {
+        messages(queues.flatMap { [$0["ready"], $0["unacked"]] }.compactMap { $0?.int }.reduce(0, +))
+    }
+
+    private static func messages(_ count: Int64?) -> String { NumberText.count(count ?? 0, "message") }
 }

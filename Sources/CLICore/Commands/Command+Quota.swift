@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 
 extension Command {
     private static let ownerFlags = [
@@ -9,11 +9,11 @@ extension Command {
         Flag(switch: "any-user", "limit each user that has no quota of their own"),
     ]
 
-    static let quotaList = Command(
-        "quota list", "list the quotas of users and clients", flags: [.json] + Flag.kafkaCluster
-    ) { arguments throws(CommandError) in
+    static let quotaList = Command.awaiting(
+        "quota list", "list the quotas of users and clients", flags: [.json] + Flag.cluster
+    ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
-        let quotas = try withProgress { () throws(HoldfastError) in try admin.listQuotas() }
+        let quotas = try await admin.listQuotas()
         try list(
             quotas, arguments, titles: ["USER", "CLIENT", "QUOTA", "VALUE"],
             row: { [cell($0.owner.user), cell($0.owner.client), $0.name, number($0.value)] },
@@ -24,10 +24,10 @@ extension Command {
         return 0
     }
 
-    static let quotaSet = Command(
+    static let quotaSet = Command.awaiting(
         "quota set", "limit how much users or clients can send and read",
         operands: "[QUOTA=VALUE]...",
-        flags: ownerFlags + [Flag("delete", "QUOTA", "remove this quota", need: .repeated)] + Flag.kafkaCluster,
+        flags: ownerFlags + [Flag("delete", "QUOTA", "remove this quota", need: .repeated)] + Flag.cluster,
         details: """
             Each quota applies to every node separately:
               producer_byte_rate   bytes per second that clients may send
@@ -37,20 +37,20 @@ extension Command {
             A user and a client.id together limit that client.id of that user. If several quotas fit a client, only the
             most specific one applies. Clients without a login are the user ANONYMOUS.
 
-            Example: holdfast quota set --client reports consumer_byte_rate=1048576
+            Example: holdfast quota set --client reports consumer_byte_rate=1MiB
             """
-    ) { arguments throws(CommandError) in
+    ) { arguments in
         let owner = QuotaOwner(
             user: try ownerName("user", arguments), client: try ownerName("client", arguments))
         if owner.user == nil && owner.client == nil {
-            throw .usage("no user or client is named: give --client, --any-client, --user or --any-user")
+            throw CommandError.usage("no user or client is named: give --client, --any-client, --user or --any-user")
         }
         var changes: [(name: String, value: Double?)] = []
         for text in arguments.operands { changes.append(try quota(text)) }
         changes += arguments.all("delete").map { ($0, nil) }
-        if changes.isEmpty { throw .usage("nothing to change: give QUOTA=VALUE or --delete QUOTA") }
+        if changes.isEmpty { throw CommandError.usage("nothing to change: give QUOTA=VALUE or --delete QUOTA") }
         let admin = try KafkaCluster(arguments).admin()
-        try withProgress { () throws(HoldfastError) in try admin.setQuotas(of: owner, changes) }
+        try await admin.setQuotas(of: owner, changes)
         try Output.printAll("changed \(changes.count) \(changes.count == 1 ? "quota" : "quotas")\n")
         return 0
     }
@@ -66,7 +66,7 @@ extension Command {
 
     private static func quota(_ text: String) throws(CommandError) -> (name: String, value: Double?) {
         guard let setting = setting(text) else { throw .usage("'\(text)' is not QUOTA=VALUE") }
-        guard let value = Double(setting.value), value > 0, value.isFinite else {
+        guard let value = Double(withoutUnit(setting.value, of: setting.name)), value > 0, value.isFinite else {
             throw .usage("\(setting.name): '\(setting.value)' is not a number above 0")
         }
         return (setting.name, value)

@@ -1,13 +1,12 @@
 import HoldfastBytes
 import HoldfastSystemIO
-import Synchronization
 
 extension Command {
     static let status = Command(
         "status", "show nodes, leader, topics, consumer groups and queues",
         flags: [
             .json
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: """
             COMMIT   last log entry that a majority of the nodes has stored
             APPLIED  last log entry that the node has processed
@@ -16,61 +15,68 @@ extension Command {
 
             'holdfast help queue list' explains the columns of the queues.
 
-            The exit code is 0 if a majority of the nodes in --admin agree on a leader, otherwise 1.
+            One address is enough: that node asks the others. The exit code is 0 if a majority of the nodes agree on a
+            leader, otherwise 1.
             """
     ) { arguments throws(CommandError) in
-        let selection = try ClusterSelection(arguments, .admin)
-        let timeout = try selection.timeoutMilliseconds() ?? 2_000
+        let nodes = try AdminNodes(arguments)
+        let timeout = try nodes.selection.timeoutMilliseconds() ?? 2_000
         Progress.show("asking the nodes")
-        let status = ClusterStatus(nodes: ClusterStatus.query(
-            try selection.adminAddresses(), token: try selection.adminToken(), timeoutMilliseconds: timeout))
+        let reports = ClusterStatus.query(nodes.addresses, token: nodes.token, timeoutMilliseconds: timeout)
+        let isAnswered = reports.contains { $0.document != nil }
+        for case .refused(_, let response) in reports where !isAnswered { throw nodes.refusal(response) }
+        let status = ClusterStatus(nodes: ClusterStatus.complete(reports, token: nodes.token, timeout: timeout))
         Progress.show(nil)
         try Output.printAll(arguments.has("json") ? status.json.encoded + "\n" : status.table)
-        if !status.nodes.contains(where: { $0.document != nil }) { throw selection.unreachable("no node answers") }
+        if !isAnswered { throw nodes.selection.unreachable("no node answers") }
+        if Set(reports.compactMap { $0.document?["cluster"]?.text }).count > 1 {
+            throw .failed("the addresses belong to different clusters")
+        }
         return status.leader == nil ? 1 : 0
     }
 }
 
 extension ClusterStatus {
-    /// Reports of the nodes, in the order of their addresses. One thread per node fills in its report.
-    private final class Reports: Sendable {
-        let values: Mutex<[NodeReport]>
-        init(_ addresses: [AdminAddress]) { values = Mutex(addresses.map { .unreachable($0, "not asked") }) }
-    }
-
-    /// Asks all nodes at the same time. If several are down, the call still takes only one timeout.
+    /// Asks all nodes at the same time. The reports have the order of the addresses.
     package static func query(
         _ addresses: [AdminAddress], token: AdminToken?, timeoutMilliseconds: Int
     ) -> [NodeReport] {
-        let reports = Reports(addresses)
-        let threads = addresses.enumerated().compactMap { index, address -> WorkerThread? in
-            let fill: @Sendable () -> Void = {
-                let report = query(address, token: token, timeoutMilliseconds: timeoutMilliseconds)
-                reports.values.withLock { $0[index] = report }
-            }
-            do throws(SystemError) {
-                return try WorkerThread("status", fill)
-            } catch {
-                fill()
-                return nil
-            }
-        }
-        for thread in threads { thread.join() }
-        return reports.values.withLock { $0 }
+        addresses.mapInThreads { query($0, "/status", token, timeoutMilliseconds) }
     }
 
-    private static func query(_ address: AdminAddress, token: AdminToken?, timeoutMilliseconds: Int) -> NodeReport {
-        do {
-            let response = try BlockingHTTP.get(
-                address, path: "/status", token: token,
-                timeoutMilliseconds: timeoutMilliseconds)
-            guard response.status == 200 else {
-                return .unreachable(address, AdminErrorResponse(response).message.filter { !$0.isNewline })
+    /// Adds the other members if there are fewer addresses than members. One node relays their reports, because the
+    /// user may be unable to reach them.
+    fileprivate static func complete(_ reports: [NodeReport], token: AdminToken?, timeout: Int) -> [NodeReport] {
+        let best = reports.first { $0.document?["leader"]?.int != nil } ?? reports.first { $0.document != nil }
+        guard case .responded(let address, let own)? = best,
+            reports.count < ["voters", "learners"].flatMap({ own[$0]?.elements ?? [] }).count
+        else { return reports }
+        // The node itself waits a second for the others.
+        guard let members = query(address, "/status?all=true", token, timeout + 2_000).document?["members"] else {
+            Console.error("\(address) does not report on the other nodes; name them all with --admin")
+            return reports
+        }
+        for case .unreachable(_, let reason) in reports { Console.error(reason) }
+        for case .refused(let other, let response) in reports { Console.error("\(other): \(response.message)") }
+        return members.elements.compactMap { member in
+            if let direct = reports.first(where: { $0.document?["node"] == member["id"] }) { return direct }
+            if case .object(let fields)? = member["status"] {
+                return .responded(address, .object(fields + [("relayed", .bool(true))]))
             }
-            let text = response.body.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
-            return .responded(address, try JSONValue(parsing: text))
+            let id = member["id"]?.int ?? 0
+            guard member["connected"]?.flag == true else { return .silent(id, via: address) }
+            Console.error("node \(id) is connected, but sends no report; it is slow, or has an older build")
+            return nil
+        }
+    }
+
+    private static func query(_ node: AdminAddress, _ path: String, _ token: AdminToken?, _ limit: Int) -> NodeReport {
+        do {
+            let response = try BlockingHTTP.get(node, path: path, token: token, timeoutMilliseconds: limit)
+            guard response.status == 200 else { return .refused(node, AdminErrorResponse(response)) }
+            return .responded(node, try JSONValue(parsing: response.body.text))
         } catch {
-            return .unreachable(address, "\(error)")
+            return .unreachable(node, "\(error)")
         }
     }
 }

@@ -1,58 +1,73 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 
 extension Command {
     private static let topicFlag = Flag(
         "topic", "NAME", "name of the topic", need: .required, isOperand: true, alias: "name")
 
-    static let topicCreate = Command(
+    static let topicCreate = Command.awaiting(
         "topic create", "create a topic",
         flags: [
             topicFlag,
             Flag("partitions", "N", "number of partitions [the cluster's default]"),
-            Flag("config", "NAME=VALUE", "setting of the topic, such as retention.ms=60000", need: .repeated),
-        ] + Flag.kafkaCluster
-    ) { arguments throws(CommandError) in
+            Flag("config", "NAME=VALUE", "setting of the topic, such as retention.ms=7d", need: .repeated),
+        ] + Flag.cluster
+    ) { arguments in
         let name = try arguments.topic()
         let count = arguments.has("partitions") ? try arguments.integer("partitions", in: 1...1_000_000) : nil
         let partitions = count.map { Int32($0) }
-        let configs = try arguments.all("config").map { text throws(CommandError) in
-            guard let config = setting(text) else { throw .usage("--config '\(text)' is not NAME=VALUE") }
-            return config
+        var configs: [String: String] = [:]
+        for (name, value) in try arguments.pairs("config") {
+            if configs[name] != nil { throw CommandError.usage("--config \(name) is given twice") }
+            configs[name] = withoutUnit(value, of: name)
         }
         let admin = try KafkaCluster(arguments).admin()
-        try withProgress { () throws(HoldfastError) in
-            try admin.createTopic(name, partitions: partitions, configs: configs)
-        }
+        try await admin.createTopic(name, partitions: partitions, configs: configs)
         try Output.printAll("created topic '\(name)'\n")
         return 0
     }
 
-    static let topicDelete = Command(
-        "topic delete", "delete a topic and its records", flags: [topicFlag] + Flag.kafkaCluster
-    ) { arguments throws(CommandError) in
+    static let topicDelete = Command.awaiting(
+        "topic delete", "delete a topic and its records", flags: [topicFlag, .yes] + Flag.cluster
+    ) { arguments in
         let name = try arguments.topic()
         let admin = try KafkaCluster(arguments).admin()
-        try withProgress { () throws(HoldfastError) in try admin.deleteTopic(name) }
+        if arguments.asksFirst {
+            // Markers of transactions and compacted records have offsets, too.
+            let count = try await admin.offsets(of: name).reduce(0) { $0 + $1.count }
+            try arguments.confirm("Delete topic '\(name)' with up to \(NumberText.count(count, "record"))")
+        }
+        try await admin.deleteTopic(name)
         try Output.printAll("deleted topic '\(name)'\n")
         return 0
     }
 
-    static let topicConfigure = Command(
+    static let topicAddPartitions = Command.awaiting(
+        "topic add-partitions", "raise the number of a topic's partitions",
+        flags: [topicFlag, Flag("total", "N", "number of partitions afterwards", need: .required)] + Flag.cluster,
+        details: "Keys then go to other partitions than before. Partitions cannot be removed."
+    ) { arguments in
+        let (name, total) = (try arguments.topic(), try arguments.integer("total", in: 2...1_000_000))
+        try await KafkaCluster(arguments).admin().addPartitions(to: name, total: Int32(total))
+        try Output.printAll("topic '\(name)' has \(total) partitions\n")
+        return 0
+    }
+
+    static let topicConfigure = Command.awaiting(
         "topic configure", "change settings of a topic",
         operands: "[SETTING=VALUE]...",
         flags: [topicFlag, Flag("delete", "SETTING", "reset this setting to its default", need: .repeated)]
-            + Flag.kafkaCluster,
+            + Flag.cluster,
         details: """
             Settings that you do not name stay as they are.
 
-            Example: holdfast topic configure orders retention.ms=60000 --delete max.message.bytes
+            Example: holdfast topic configure orders retention.ms=7d --delete max.message.bytes
             """
-    ) { arguments throws(CommandError) in
+    ) { arguments in
         let name = try arguments.topic()
         let changes = try settingChanges(arguments)
         let admin = try KafkaCluster(arguments).admin()
-        try withProgress { () throws(HoldfastError) in try admin.setTopicConfigs(name, changes) }
+        try await admin.setTopicConfigs(name, changes)
         try Output.printAll("configured topic '\(name)'\n")
         return 0
     }
@@ -62,18 +77,18 @@ extension Command {
         var changes: [(name: String, value: String?)] = []
         for text in arguments.operands {
             guard let config = setting(text) else { throw .usage("'\(text)' is not SETTING=VALUE") }
-            changes.append((config.name, config.value))
+            changes.append((config.name, withoutUnit(config.value, of: config.name)))
         }
         changes += arguments.all("delete").map { ($0, nil) }
         if changes.isEmpty { throw .usage("nothing to change: give SETTING=VALUE or --delete SETTING") }
         return changes
     }
 
-    static let topicList = Command(
-        "topic list", "list the topics", flags: [.json] + Flag.kafkaCluster
-    ) { arguments throws(CommandError) in
+    static let topicList = Command.awaiting(
+        "topic list", "list the topics", flags: [.json] + Flag.cluster
+    ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
-        let topics = try withProgress { () throws(HoldfastError) in try admin.listTopics() }
+        let topics = try await admin.listTopics()
         try list(
             topics, arguments, titles: [], row: { [$0.name] },
             json: { topic in
@@ -85,15 +100,15 @@ extension Command {
         return 0
     }
 
-    static let topicDescribe = Command(
+    static let topicDescribe = Command.awaiting(
         "topic describe", "show a topic's partitions, leaders, offsets and changed settings",
-        flags: [topicFlag, .json] + Flag.kafkaCluster
-    ) { arguments throws(CommandError) in
+        flags: [topicFlag, .json] + Flag.cluster
+    ) { arguments in
         let name = try arguments.topic()
         let admin = try KafkaCluster(arguments).admin()
-        let topic = try withProgress { () throws(HoldfastError) in try admin.describeTopic(name) }
-        let ranges = try withProgress { () throws(HoldfastError) in try admin.offsets(of: name) }
-        let configs = try withProgress { () throws(HoldfastError) in try admin.topicConfigs(name) }
+        let topic = try await admin.describeTopic(name)
+        let ranges = try await admin.offsets(of: name)
+        let configs = try await admin.topicConfigs(name)
         try Output.printAll(
             arguments.has("json") ? json(topic, ranges, configs).encoded + "\n" : page(topic, ranges, configs))
         return 0
@@ -123,7 +138,7 @@ extension Command {
     private static func page(_ topic: TopicDescription, _ ranges: [OffsetRange], _ configs: [TopicConfig]) -> String {
         let rows = topic.partitions.map { row($0, ranges) }
         let titles = ["PARTITION", "LEADER", "EPOCH", "REPLICAS", "IN SYNC", "START", "END"]
-        var text = "topic '\(topic.name)', id \(topic.id), \(topic.partitions.count) partitions\n\n"
+        var text = "topic '\(topic.name)', id \(topic.id), \(NumberText.count(rows.count, "partition"))\n\n"
         text += TextTable(rows: [titles] + rows).text
         if let voters = topic.partitions.first?.replicas.count {
             let minimum = configs.first { $0.name == "min.insync.replicas" }?.value.flatMap(Int.init) ?? 1

@@ -1,49 +1,50 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 
 extension Command {
     static let userFlag = Flag("name", "NAME", "name of the user", need: .required, isOperand: true)
 
-    static let userList = Command(
-        "user list", "list the users", flags: [.json] + Flag.kafkaCluster
-    ) { arguments throws(CommandError) in
+    static let userList = Command.awaiting(
+        "user list", "list the users", flags: [.json] + Flag.cluster
+    ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
-        let users = try withProgress { () throws(HoldfastError) in try admin.listUsers() }
+        let users = try await admin.listUsers()
         try list(users, arguments, titles: [], row: { [$0] }, json: { [("name", .text($0))] })
         return 0
     }
 
-    static let userSet = Command(
-        "user set", "create a user, or change the password", flags: [userFlag] + Flag.kafkaCluster,
+    static let userSet = Command.awaiting(
+        "user set", "create a user, or change the password", flags: [userFlag] + Flag.cluster,
         details: """
             The command asks for the new password, or reads it from the first line of standard input.
 
             Users log in at separate ports of the nodes: see --sasl-port-offset and --sasl-ssl-port-offset in
             'holdfast serve --help'.
             """
-    ) { arguments throws(CommandError) in
+    ) { arguments in
         let name = try arguments.text("name")
         let cluster = try KafkaCluster(arguments)
         let password = try Password.readInput("new password of \(name): ")
         let admin = try cluster.admin()
-        try withProgress { () throws(HoldfastError) in try admin.setPassword(of: name, to: password) }
+        try await admin.setPassword(of: name, to: password)
         try Output.printAll("\(name) can log in\n")
         return 0
     }
 
-    static let userDelete = Command(
-        "user delete", "delete a user", flags: [userFlag] + Flag.kafkaCluster,
+    static let userDelete = Command.awaiting(
+        "user delete", "delete a user", flags: [userFlag, .yes] + Flag.cluster,
         details: "The user cannot log in any more, and loses the access key. The user's open connections are closed."
-    ) { arguments throws(CommandError) in
+    ) { arguments in
         let name = try arguments.text("name")
         let admin = try KafkaCluster(arguments).admin()
-        try withProgress { () throws(HoldfastError) in try admin.deleteUser(name) }
+        try arguments.confirm("Delete user '\(name)'")
+        try await admin.deleteUser(name)
         try Output.printAll("deleted \(name)\n")
         return 0
     }
 
     static let userListKeys = Command(
-        "user list-keys", "list the users who have an access key", flags: [.json] + Flag.adminCluster
+        "user list-keys", "list the users who have an access key", flags: [.json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var nodes = try AdminNodes(arguments)
         let users = try nodes.request("/user/keys")["users"]?.elements.compactMap(\.text) ?? []
@@ -52,7 +53,7 @@ extension Command {
     }
 
     static let userSetKey = Command(
-        "user set-key", "give a user an access key for RocketMQ clients", flags: [userFlag] + Flag.adminCluster,
+        "user set-key", "give a user an access key for RocketMQ clients", flags: [userFlag] + Flag.cluster,
         details: """
             The command asks for the secret, or reads it from the first line of standard input. Clients use the user's
             name as their access key, and the secret as their secret key. 'holdfast user set' creates the user.
@@ -69,7 +70,7 @@ extension Command {
     }
 
     static let userDeleteKey = Command(
-        "user delete-key", "delete a user's access key", flags: [userFlag] + Flag.adminCluster,
+        "user delete-key", "delete a user's access key", flags: [userFlag] + Flag.cluster,
         details: "Connections that have used the key are closed."
     ) { arguments throws(CommandError) in
         let name = try arguments.text("name")

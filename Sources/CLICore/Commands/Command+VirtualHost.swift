@@ -4,7 +4,7 @@ extension Command {
     private static let hostFlag = Flag("name", "NAME", "name of the virtual host", need: .required, isOperand: true)
 
     static let vhostList = Command(
-        "vhost list", "list the virtual hosts", flags: [.json] + Flag.adminCluster
+        "vhost list", "list the virtual hosts", flags: [.json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let hosts = try admin.getAll("/vhosts", rows: "vhosts", total: "total")["vhosts"]?.elements ?? []
@@ -21,7 +21,7 @@ extension Command {
         flags: [
             hostFlag, Flag("default-queue-type", "classic|quorum|stream", "type of new durable queues that name none"),
             Flag("description", "TEXT", "text for other operators"), .json,
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: "Clients can open it on every node at once. Example: holdfast vhost set shop"
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "name")
@@ -34,11 +34,18 @@ extension Command {
 
     static let vhostDelete = Command(
         "vhost delete", "delete a virtual host, and close its connections",
-        flags: [hostFlag, Flag(switch: "with-queues", "also delete its queues and their messages"), .json]
-            + Flag.adminCluster,
+        flags: [hostFlag, Flag(switch: "with-queues", "also delete its queues and their messages"), .yes, .json]
+            + Flag.cluster,
         details: "Its exchanges, bindings and policies are deleted, too."
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "name")
+        if arguments.asksFirst {
+            let name = try arguments.text("name")
+            var all = try QueueAdmin(arguments)
+            let queues = try all.queues([("vhost", name)])
+            let content = "\(NumberText.count(queues.count, "queue")) and \(messages(in: queues))"
+            try arguments.confirm("Delete vhost '\(name)' with \(content)")
+        }
         let response = try admin.post("/vhost/delete", [("withQueues", .bool(arguments.has("with-queues")))])
         return try admin.print(response, or: "deleted vhost '\(try arguments.text("name"))'\n")
     }

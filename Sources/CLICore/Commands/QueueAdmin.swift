@@ -8,7 +8,7 @@ struct QueueAdmin {
     private var nodes: AdminNodes
     private let arguments: Arguments
     /// Parameters of every request of the command: the virtual host and the name.
-    private let commonParameters: [(String, String)]
+    private var commonParameters: [(String, String)]
 
     /// `flag` is the flag that names the queue or exchange; nil if the command is about several.
     init(_ arguments: Arguments, about flag: String? = nil) throws(CommandError) {
@@ -29,12 +29,22 @@ struct QueueAdmin {
         try nodes.request(path, posting: .object(commonParameters.map { ($0.0, .string($0.1)) } + members))
     }
 
+    /// Returns `--topic`, or the topic of `--queue`. Later requests name no virtual host, because topics have none.
+    mutating func selectTopic() throws(CommandError) -> String {
+        defer { commonParameters = [] }
+        guard let queue = arguments.given("queue") else { return try arguments.topic() }
+        guard let topic = try get("/queue", [("name", queue)])["topic"]?.text else {
+            throw .failed("the messages of the exclusive queue '\(queue)' cannot be shown")
+        }
+        return topic
+    }
+
     /// Fetches all queues, page by page.
-    mutating func queues() throws(CommandError) -> [JSONValue] {
+    mutating func queues(_ parameters: [(String, String)] = []) throws(CommandError) -> [JSONValue] {
         var queues: [JSONValue] = []
         var next: String? = ""
         while let from = next {
-            let page = try get("/queue/list", [("from", from)])
+            let page = try get("/queue/list", parameters + [("from", from)])
             queues += page["queues"]?.elements ?? []
             next = page["next"]?.text
         }
@@ -77,11 +87,9 @@ struct QueueAdmin {
     }
 
     /// The values of `--argument` as a member of a request. Numbers, true and false are not sent as strings.
-    func declaredArguments() throws(CommandError) -> (String, JSONValue) {
-        let members = try arguments.all("argument").map { text throws(CommandError) -> (String, JSONValue) in
-            guard let (name, value) = Command.setting(text) else {
-                throw .usage("--argument '\(text)' is not NAME=VALUE")
-            }
+    func declaredArguments(_ flag: String = "argument") throws(CommandError) -> (String, JSONValue) {
+        let members = try arguments.pairs(flag).map { name, text -> (String, JSONValue) in
+            let value = arguments.command == "queue declare" ? Command.withoutUnit(text, of: name) : text
             if value.count >= 2, value.hasPrefix("\""), value.hasSuffix("\"") {
                 return (name, .string(String(value.dropFirst().dropLast())))
             }

@@ -10,7 +10,8 @@ enum GroupText {
     static func page(ofGroup group: JSONValue) -> String {
         let cell = { (name: String) in QueueText.cell(group[name]) }
         let (members, progress) = (group["members"]?.elements ?? [], group["progress"]?.elements ?? [])
-        var text = "group '\(cell("name"))': \(cell("state")), protocol \(cell("protocol")), \(members.count) members\n"
+        var text = "group '\(cell("name"))': \(cell("state")), protocol \(cell("protocol")), "
+            + NumberText.count(members.count, "member") + "\n"
         if group["fromLeader"]?.flag == false { text += "No leader has responded, so this may be out of date.\n" }
         if group["retries"] != nil {
             if group["shared"] == nil || group["retries"]?.int != 0 { text += "retries due: \(cell("retries")); " }

@@ -9,15 +9,9 @@ struct LineInput {
     private var rest = ByteSlice.empty
     private(set) var isAtEnd = false
 
-    init() {}
+    let isTerminal = isatty(STDIN_FILENO) == 1
 
-    /// True if `next` would not block, because there is input or the input has ended.
-    func isReady(timeoutMilliseconds: Int32) throws(CommandError) -> Bool {
-        var request = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
-        let ready = poll(&request, 1, timeoutMilliseconds)
-        if ready < 0 && errno != EINTR { throw Self.failure() }
-        return ready > 0
-    }
+    init() {}
 
     /// Blocks until there is input. Returns complete lines, without newlines. The input may end without a newline.
     mutating func next() throws(CommandError) -> [ByteSlice] {

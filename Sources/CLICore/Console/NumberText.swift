@@ -30,6 +30,11 @@ package enum NumberText {
         return fixed(value, unit == 0 ? 0 : 1) + " " + units[unit]
     }
 
+    /// Number with a noun: "1 record", "2 records".
+    package static func count(_ number: some BinaryInteger, _ noun: String) -> String {
+        "\(number) \(noun)" + (number == 1 ? "" : "s")
+    }
+
     /// Number with a comma after every three digits: "1,234,567".
     package static func grouped(_ number: Int) -> String {
         var text = ""

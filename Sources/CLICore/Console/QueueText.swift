@@ -22,7 +22,9 @@ enum QueueText {
     static func warnings(_ totals: JSONValue) -> String {
         let alarms = totals["alarms"]?["first"]?.elements ?? []
         var lines = alarms.map { "ALARM: \(cell($0["text"])) \(cell($0["advice"]))" }
-        if let others = totals["alarms"]?["others"]?.int, others > 0 { lines.append("ALARM: \(others) more queues") }
+        if let others = totals["alarms"]?["others"]?.int, others > 0 {
+            lines.append("ALARM: " + NumberText.count(others, "more queue"))
+        }
         if totals["expiryHeld"]?.flag == true {
             lines.append("The queues of the restored backup do not expire until 'holdfast queue resume-expiry'.")
         }

@@ -2,6 +2,12 @@ import Glibc
 
 package enum TextFile {
     package static func read(_ path: String, limit: Int = 1 << 20) throws(CommandError) -> String {
+        let content = try bytes(path, limit: limit)
+        guard let text = String(validating: content, as: UTF8.self) else { throw .failed("not UTF-8 text") }
+        return text
+    }
+
+    static func bytes(_ path: String, limit: Int) throws(CommandError) -> [UInt8] {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure() }
         defer { close(descriptor) }
@@ -17,8 +23,7 @@ package enum TextFile {
             bytes += part[..<count]
             if bytes.count > limit { throw .failed("longer than \(limit) bytes") }
         }
-        guard let text = String(validating: bytes, as: UTF8.self) else { throw .failed("not UTF-8 text") }
-        return text
+        return bytes
     }
 
     /// Absolute path of an existing file.

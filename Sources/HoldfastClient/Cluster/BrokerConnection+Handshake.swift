@@ -6,7 +6,10 @@ extension BrokerConnection {
     /// Asks for the broker's API versions (KIP-511), logs in, and checks the id of its cluster.
     func shakeHands(password: String, _ done: @escaping Completion<Void>) {
         hint = engine.settings.tls == nil ? "; it may want TLS, or is no Kafka port" : ""
-        send(ApiVersionsRequest(), ApiVersionsResponse.self) { [self] result in
+        // Version 3 has the features. Kafka serves it since 2.4.
+        if engine.settings.login != nil { versions[ApiKey.apiVersions.rawValue] = 3...3 }
+        let request = ApiVersionsRequest(clientSoftwareName: "holdfast", clientSoftwareVersion: "1")
+        send(request, ApiVersionsResponse.self) { [self] result in
             result.then(done) { response in
                 try response.errorCode.check("\(address) refused to name its API versions")
                 for theirs in response.apiKeys {
@@ -15,6 +18,10 @@ extension BrokerConnection {
                     if low <= high { versions[theirs.apiKey] = low...high }
                 }
                 hint = ""
+                // A Holdfast node names its cluster here already, so a node of another cluster gets no password.
+                let prefix = "holdfast.cluster="
+                let feature = response.supportedFeatures.first { $0.name.hasPrefix(prefix) }
+                try requireOwnCluster(feature.map { String($0.name.dropFirst(prefix.count)) })
                 guard let login = engine.settings.login else { return checkCluster(done) }
                 logIn(login, password) { $0.then(done) { self.checkCluster(done) } }
             }
@@ -28,15 +35,18 @@ extension BrokerConnection {
             ? " at the first request; it may want a login" : cutOff
         send(MetadataRequest(topics: []), MetadataResponse.self) { [self] result in
             result.then(done) { response in
-                if let known = engine.clusterID, let found = response.clusterId, known != found {
-                    throw HoldfastError.unreachable("\(address) belongs to the cluster \(found), not to \(known)")
-                }
+                try requireOwnCluster(response.clusterId)
                 engine.clusterID = engine.clusterID ?? response.clusterId
                 greeting = response
                 hint = response.controllerId < 0 ? "; \(HoldfastError.noLeader)" : cutOff
                 done(.success(()))
             }
         }
+    }
+
+    private func requireOwnCluster(_ found: String?) throws(HoldfastError) {
+        guard let known = engine.clusterID, let found, known != found else { return }
+        throw .unreachable("\(address) belongs to the cluster \(found), not to \(known)")
     }
 
     /// Logs in by SASL (KIP-43, KIP-152).

@@ -23,6 +23,7 @@ package final class BrokerConnection: StreamHandler {
     /// Requests without a response that are not sent completely.
     private var unconfirmed: [Completion<Void>] = []
     private var waiters: [Completion<BrokerConnection>] = []
+    private var hasSent = false
     private var timer: ClientTimer?
     private var cancelPassword: (() -> Void)?
     /// Time since which the oldest request waits for bytes.
@@ -54,7 +55,9 @@ package final class BrokerConnection: StreamHandler {
         stream = engine.network.connect(to: address, handler: self)
         let limit = Duration(engine.settings.connectTimeout)
         timer = engine.after(limit) { [self] in
-            onFailure(.unreachable("connecting to \(address) took longer than \(limit.wholeMilliseconds) ms"))
+            let problem = hasSent ? "\(address) has not answered within" : "connecting to \(address) took longer than"
+            let guess = hasSent && pending.first?.key == .apiVersions ? hint : ""
+            onFailure(.unreachable("\(problem) \(limit.wholeMilliseconds) ms\(guess)"))
         }
         shakeHands(password: password, onHandshake)
     }
@@ -197,6 +200,7 @@ package final class BrokerConnection: StreamHandler {
 
     package func onDrained() {
         unsentBytes = 0
+        hasSent = true
         for completion in exchange(&unconfirmed, with: []) { completion(.success(())) }
     }
 

@@ -1,10 +1,11 @@
 import HoldfastBroker
 import HoldfastKafkaWire
 import HoldfastNode
+import HoldfastPorts
 
 extension KafkaGateway {
     /// Versions of the APIs, and the features that the cluster level (format version) enables (KIP-584).
-    var apiVersions: ApiVersionsResponse {
+    func apiVersions(for request: ApiVersionsRequest) -> ApiVersionsResponse {
         var response = ApiVersionsResponse.served
         // A node that has applied nothing does not know the level yet.
         let level = replica.appliedIndex > 0 ? broker.level : .first
@@ -20,6 +21,11 @@ extension KafkaGateway {
             .init(name: $0.name, maxVersionLevel: $0.finalized, minVersionLevel: $0.finalized)
         }
         response.finalizedFeaturesEpoch = Int64(level.rawValue)
+        // Holdfast's own clients check the cluster before they log in, and no other request is allowed by then.
+        if request.clientSoftwareName == "holdfast" {
+            let facts = ["holdfast.cluster=\(node.identity.cluster)", "holdfast.ports=\(portDirectory)"]
+            response.supportedFeatures += facts.map { .init(name: $0, minVersion: 1, maxVersion: 1) }
+        }
         return response
     }
 }

@@ -3,7 +3,8 @@ import HoldfastSystemIO
 /// Decides who may use the admin port. Every request is checked before routing, so new routes are protected, too.
 struct AdminGuard {
     /// Health probe paths. They need no token, because load balancers and container engines often cannot send one.
-    static let probes = ["/health/live", "/health/ready"]
+    /// Commands read the directory of ports to decide whether the node may get their token.
+    static let probes = ["/health/live", "/health/ready", PortDirectory.path]
 
     /// Keys whose tokens are accepted; nil if the node has no key.
     let keys: KeyRing?

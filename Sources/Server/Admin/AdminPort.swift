@@ -31,6 +31,7 @@ final class AdminPort {
         api = AdminAPI(context, AdminResources(context, status, lags))
         management = ManagementPort(ManagementAPI(context, queues), adminGuard)
         metrics = MetricsReporter(context, lags, queues, disk: disk, port: self)
+        PortDirectory(context).publish(in: context.hub)
         let address = context.configuration.adminListen
         var settings = HTTPServerSettings(host: address.host, port: address.port)
         // Allow more connections if file descriptors permit: each browser keeps up to six open.
@@ -114,7 +115,8 @@ final class AdminPort {
         let serve: (@escaping Responder) -> Void
         switch path {
         case "/metrics": serve = { [metrics] in metrics?.respond($0) }
-        case "/status": serve = status.respond
+        case "/status": serve = request.query("all") == "true" ? status.respondForAll : status.respond
+        case PortDirectory.path: serve = { [context] in $0(PortDirectory(context).document().response) }
         case "/health/live": serve = { $0(.text("alive\n")) }
         case "/health/ready": serve = { [status, api] in $0(api.missingDefinitions ?? status.readiness) }
         default:

@@ -45,6 +45,7 @@ struct AdminRoute: Sendable {
         "/overview": AdminRoute(.get, .allNodes) { $0.overview.describe },
         "/node": AdminRoute(.get, .peer) { $0.overview.report },
         Credentials.proofPath: AdminRoute(.get, .peer) { $0.overview.proveKey },
+        "/node/status": AdminRoute(.get, .peer) { $0.overview.reportStatus },
         "/digest": AdminRoute(.get, .local) { $0.overview.digest },
 
         "/connections": AdminRoute(.get, .allNodes, isScan: true) { $0.connections.list },

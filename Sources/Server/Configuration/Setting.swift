@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastGatewayCore
 
 /// Setting of `holdfast serve`: a flag `--name`, a line `name = value` in the configuration file, and an environment
 /// variable HOLDFAST_NAME. Flags take precedence over the environment, and the environment over the file.
@@ -93,5 +94,12 @@ package struct Setting: Sendable {
             let suffix = setting.defaultValue.map { " [\($0)]" } ?? ""
             return "  \(left)\(padding)\(setting.help)\(suffix)"
         }.joined(separator: "\n")
+    }
+}
+
+extension Setting {
+    /// Names of the settings of nodes, topics and groups.
+    package static var namesOfAllKinds: [String] {
+        all.map(\.name) + (ConfigCatalog.all + ConfigCatalog.ofSubscriptions).map(\.name)
     }
 }

@@ -129,7 +129,7 @@ package struct SettingValues: Sendable {
 
     package func integer(_ name: String, in range: ClosedRange<Int>) throws(ConfigurationError) -> Int {
         let value = try text(name)
-        guard let number = Int(value), range.contains(number) else {
+        guard let number = Int(value) ?? Quantity(of: name)?.parse(value), range.contains(number) else {
             throw ConfigurationError(
                 "\(name) '\(value)' is not a number from \(range.lowerBound) to \(range.upperBound)")
         }

@@ -25,12 +25,23 @@ final class StatusReporter: AdminHandler {
             }
         }
     }
+    private lazy var clusterRequests = RequestCoalescer { [unowned self] respond in
+        context.channel.gather("/node/status", [:], from: nodes) { [self, nodes] documents in
+            let members = zip(nodes, documents).map { id, document -> Document in
+                ["id": id, "connected": node.connectedPeers.contains(id), "status": document]
+            }
+            send(["members": members], respond)
+        }
+    }
 
     init(_ context: AdminContext, _ lags: GroupLagReader, _ queues: QueueTotalsReader) {
         (self.context, self.lags, self.queues) = (context, lags, queues)
     }
 
     func respond(_ respond: @escaping Responder) { requests.request(respond) }
+
+    /// Responds with the status of every member.
+    func respondForAll(_ respond: @escaping Responder) { clusterRequests.request(respond) }
 
     /// Tells load balancers whether clients can use this node. A node with low disk space still counts as ready: it
     /// serves consumers, and must accept requests that free space.

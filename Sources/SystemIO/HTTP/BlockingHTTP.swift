@@ -49,7 +49,7 @@ package enum BlockingHTTP {
     ) throws(BlockingError) -> Response {
         guard path.hasPrefix("/") && !path.contains(where: \.isWhitespace) else { fatalError("path \(path)") }
         var head = "\(method) \(path) HTTP/1.1\r\nHost: \(connection.target)\r\nConnection: close\r\n"
-        if let token { head += "Authorization: Bearer \(token.text)\r\n" }
+        if let token { head += "Authorization: \(token.scheme) \(token.text)\r\n" }
         if let body { head += "Content-Type: \(type)\r\nContent-Length: \(body.count)\r\n" }
         try connection.send([ByteSlice(utf8: head + "\r\n")] + (body.map { [$0] } ?? []))
         var bytes: [UInt8] = []

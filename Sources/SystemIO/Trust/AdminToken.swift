@@ -16,6 +16,14 @@ package struct AdminToken: Sendable, Equatable {
     }
 
     package let text: String
+    /// Scheme of the header `Authorization`.
+    private(set) var scheme = "Bearer"
+
+    /// Makes the credentials of a user (RFC 7617), which a client sends in place of a token.
+    package init(user: String, password: String) {
+        text = Base64.encode(ByteSlice(utf8: "\(user):\(password)"))
+        scheme = "Basic"
+    }
 
     package init(_ scope: Scope, key: ClusterKey) {
         text = scope.rawValue + "-" + key.hexadecimalSignature(ByteSlice(utf8: scope.rawValue), as: .token)

@@ -82,7 +82,8 @@ def test_a_restored_cluster_has_everything_and_goes_on(single, new_cluster, scra
     producer.abort_transaction(30)
     begin(producer, b"open")
     holdfast(single, "user", "set", "alice", "--bootstrap", single.bootstrap, given="secret\n")
-    holdfast(single, "group", "reset-offsets", "readers", "--topic", "t", "--to", 17, "--bootstrap", single.bootstrap)
+    holdfast(single, "group", "reset-offsets", "readers", "--topic", "t", "--to", 17, "--create",
+             "--bootstrap", single.bootstrap)
     with Client(single.leader().amqp_port) as client:
         queue = client.bound_queue("amq.topic", "job.#")
         client.publish(queue, b"held", b"acked", b"ready")

@@ -68,8 +68,8 @@ DATA, NODE, PEERS = "--data nowhere", "--node-id 1", "--peers 1=127.0.0.1:7001"
     ("quota set --bootstrap 127.0.0.1:1 --client c --any-client producer_byte_rate=1", ["client", "any-client"]),
     ("quota set --bootstrap 127.0.0.1:1 --client c producer_byte_rate", ["producer_byte_rate"]),
     ("quota set --bootstrap 127.0.0.1:1 --client c producer_byte_rate=-1", ["producer_byte_rate", "-1"]),
-    ("status --admin nowhere", ["admin", "nowhere"]),
-    ("health --admin nowhere", ["admin", "nowhere"]),
+    ("status --admin nowhere:port", ["admin", "nowhere"]),
+    ("health --admin nowhere:port", ["admin", "nowhere"]),
     ("health --wait-s soon", ["wait-s", "soon"]),
     ("topic create --bootstrap 127.0.0.1:1", ["NAME"]),
     ("topic create --bootstrap 127.0.0.1:1 t u", ["'u'"]),
@@ -177,7 +177,8 @@ def test_commands_take_names_without_a_flag(cluster):
     assert [topic["partitions"] for topic in topics if topic["name"] == "subject"] == [2]
     topic = json.loads(run("topic", "describe", "subject", "--json", *boot)[1])
     assert [(each["start"], each["end"]) for each in topic["partitions"]] == [(0, 0), (0, 2)]
-    code, out, err = run("group", "reset-offsets", "readers", "--topic", "subject", "--to", "latest", "--json", *boot)
+    code, out, err = run("group", "reset-offsets", "readers", "--topic", "subject", "--to", "latest", "--json",
+                         "--create", *boot)
     assert code == 0 and [place["nextOffset"] for place in json.loads(out)] == [0, 2], err
     assert {"name": "readers", "state": "Empty", "protocol": ""}.items() <= next(
         group for group in json.loads(run("group", "list", "--json", *boot)[1]) if group["name"] == "readers").items()

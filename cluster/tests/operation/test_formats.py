@@ -37,7 +37,7 @@ def add_state(cluster, name, level):
     producer.abort_transaction(30)
     ask(cluster, "user", "set", name)
     ask(cluster, "acl", "add", "--user", name, "--operation", "read", "--topic", "t")
-    ask(cluster, "group", "reset-offsets", name, "--topic", "paid", "--to", 1)
+    ask(cluster, "group", "reset-offsets", name, "--topic", "paid", "--to", 1, "--create")
     if level >= 2:
         ask(cluster, "quota", "set", "--user", name, "producer_byte_rate=1000")
     if level >= 3:

@@ -66,6 +66,10 @@ final class OverviewResource: AdminHandler {
         respond(localReport.response)
     }
 
+    func reportStatus(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        status.respond(respond)
+    }
+
     /// Responds to another node with a proof of the cluster key for the link between both.
     func proveKey(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let peer = try parameters.integer("node", in: 1...Int(UInt32.max)).map { NodeID(UInt32($0)) }

@@ -2,14 +2,15 @@ import HoldfastBytes
 
 extension Command {
     static let find = Command(
-        "find", "find messages by key or by RocketMQ's message id",
+        "find", "find messages by key, by text or by RocketMQ's message id",
         flags: [
             Flag("topic", "NAME", "topic to search; an offset message id needs none", isOperand: true),
             Flag("key", "KEY", "the record's key, or one of the keys of a RocketMQ message"),
             Flag("id", "ID", "message id (UNIQ_KEY) or offset message id"),
+            Flag("contains", "TEXT", "text in the message"), Flag("since", "TIME", "leave out older messages"),
             Flag("partition", "N", "search only this partition [the first 64]"),
             Flag("limit", "N", "stop after this many messages", default: "20"), .json,
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: """
             There is no index: one node reads the topic from its end, until it has found enough. Consumers notice
             nothing. The exit code is 1 if no message is found. A delayed or half message is found only after it has
@@ -18,12 +19,34 @@ extension Command {
             Example: holdfast find orders --key 4711
             """
     ) { arguments throws(CommandError) in
-        guard arguments.has("key") || arguments.has("id") else { throw .usage("give --key or --id") }
+        guard ["key", "id", "contains"].contains(where: arguments.has) else {
+            throw .usage("give --key or --id, or --contains")
+        }
         guard arguments.has("topic") || arguments.has("id") else { throw .usage("name the topic to search") }
-        var admin = try QueueAdmin(arguments)
+        return try search(arguments) ? 0 : 1
+    }
+
+    static let queuePeek = Command(
+        "queue peek", "show the newest messages of a queue, and leave them there",
+        flags: [
+            queueFlag, Flag("contains", "TEXT", "only messages with this text"),
+            Flag("limit", "N", "stop after this many messages", default: "20"), .vhost, .json,
+        ] + Flag.cluster,
+        details: "Consumers notice nothing. --json also shows properties, headers, and why a dead letter has died."
+    ) { arguments throws(CommandError) in
+        _ = try search(arguments)
+        return 0
+    }
+
+    /// Prints the messages that the flags describe. Returns whether there are any.
+    private static func search(_ arguments: Arguments) throws(CommandError) -> Bool {
         let limit = try arguments.integer("limit", in: 1...Int.max)
-        var filter = ["key", "id", "partition"].compactMap { name in arguments.given(name).map { (name, $0) } }
-        if arguments.has("topic") { filter.append(("topic", try arguments.topic())) }
+        var filter = ["key", "id", "contains", "partition"].compactMap { name in
+            arguments.given(name).map { (name, $0) }
+        }
+        if let time = try arguments.time("since") { filter.append(("time", "\(time)")) }
+        var admin = try QueueAdmin(arguments)
+        if arguments.has("topic") || arguments.has("queue") { filter.append(("topic", try admin.selectTopic())) }
         var (messages, page) = ([JSONValue](), JSONValue.null)
         repeat {
             let cursor = page["from"]?.text.map { [("before", $0)] } ?? []
@@ -35,7 +58,7 @@ extension Command {
             if page["unreadable"]?.int ?? 0 > 0 { Console.error("some batches cannot be read, and were left out") }
         } while page["more"]?.flag == true && messages.count < limit
         if let count = page["partitionsLeftOut"]?.int, count > 0 {
-            Console.error("\(count) partitions were not searched; name each with --partition")
+            Console.error("the search has left out \(NumberText.count(count, "partition")); use --partition")
         }
         let rows = messages.map { message -> [String] in
             let fields = message["rocketmq"]
@@ -46,6 +69,6 @@ extension Command {
         let titles = ["TOPIC", "PARTITION", "OFFSET", "KEY", "ID", "TAGS", "RETRIES", "VALUE"]
         let text = messages.isEmpty ? "no message is found\n" : TextTable(rows: [titles] + rows).text
         _ = try admin.print(.array(messages), or: text)
-        return messages.isEmpty ? 1 : 0
+        return !messages.isEmpty
     }
 }

@@ -12,7 +12,7 @@ extension Command {
             Flag("partition", "N", "partition of the record"),
             Flag("search-bytes", "BYTES", "how much of the partition to search at most", default: "67108864"),
             .json,
-        ] + Flag.adminCluster,
+        ] + Flag.cluster,
         details: """
             Use this if a producer has not received the acknowledgement of a record. Name the record by
             --message-id, or by --producer-id, --epoch, --sequence and --partition. The answer is one of:

@@ -1,0 +1,146 @@
+import HoldfastBytes
+import HoldfastKafkaWire
+import HoldfastSystemIO
+
+/// Finds the ports that a command needs from the addresses that the user has named.
+///
+/// Every port tells the id of its cluster before any login. So a port of another cluster gets no secret and no change.
+struct Discovery: Sendable {
+    struct Found {
+        let ports: [NodePort]
+        /// Id of the cluster; nil if no port was asked, or none has told it.
+        var cluster: String?
+    }
+
+    private struct Greeting: Sendable {
+        let port: NodePort
+        /// Nil for Apache Kafka, RabbitMQ and older builds.
+        var cluster: String?
+        var others: [JSONValue] = []
+        var failure: String?
+    }
+
+    let selection: ClusterSelection
+
+    func find(_ kind: PortKind) throws(CommandError) -> Found {
+        let named = try PortKind.allCases.map(selection.namedPorts).flatMap { $0 }
+        let own = named.filter { $0.kind == kind }
+        if own.count == named.count { return Found(ports: own) }
+        let greetings = try greet(named, isNeeded: own.isEmpty)
+        let known = greetings.filter { $0.cluster != nil }
+        if let first = known.first, let other = known.first(where: { $0.cluster != first.cluster }) {
+            let lines = [first, other].map { "--\($0.port.kind.rawValue) \($0.port.address): \($0.cluster ?? "")" }
+            throw selection.unreachable("the addresses belong to different clusters:\n" + lines.joined(separator: "\n"))
+        }
+        if !own.isEmpty { return Found(ports: own, cluster: known.first?.cluster) }
+        guard let cluster = known.first?.cluster else {
+            let reasons = greetings.map { $0.failure ?? "\($0.port.address) does not name its other ports" }
+            throw selection.unreachable(missing(kind, reasons).reason)
+        }
+        return Found(ports: try verified(try candidates(kind, known), of: cluster), cluster: cluster)
+    }
+
+    private func missing(_ kind: PortKind, _ reasons: [String]) -> CommandError {
+        let head = "the cluster's \(kind.title) port was not found; you can name it with --\(kind.rawValue) HOST:PORT"
+        return .failed(([head] + reasons).joined(separator: "\n"))
+    }
+
+    /// Ports that the nodes have named and that suit the flags, in classes of equal preference, the best first.
+    private func candidates(_ kind: PortKind, _ greetings: [Greeting]) throws(CommandError) -> [[NodePort]] {
+        let (wantsTLS, hasLogin) = (try selection.wantsTLS, selection.user != nil)
+        var classes: [Int: [NodePort]] = [:]
+        var reason = "the nodes name no such port"
+        for greeting in greetings {
+            let host = greeting.port.address.host
+            for other in greeting.others.prefix(32) where other["protocol"]?.text == kind.title.lowercased() {
+                guard let number = other["port"]?.int.flatMap(UInt16.init(exactly:)) else { continue }
+                let (usesTLS, needsLogin) = (other["tls"]?.flag == true, other["login"]?.flag == true)
+                if wantsTLS, !usesTLS {
+                    if !reason.hasSuffix("--login") { reason = "port \(number) has no TLS, but you have chosen TLS" }
+                    continue
+                }
+                if needsLogin, !hasLogin {
+                    reason = "port \(number) takes no token, and needs --login"
+                    continue
+                }
+                let address = other["advertised"]?.text.flatMap(Address.init) ?? Address(host: host, port: number)
+                let isNear = address.host == host || isLoopback(host) && isLoopback(address.host)
+                let rank = (needsLogin == hasLogin ? 0 : 4) + (usesTLS == wantsTLS ? 0 : 2) + (isNear ? 0 : 1)
+                let port = NodePort(
+                    kind: kind, address: address, usesTLS: usesTLS, isClear: greeting.port.isClear,
+                    needsLogin: needsLogin)
+                if classes[rank]?.contains(port) != true { classes[rank, default: []].append(port) }
+            }
+        }
+        if classes.isEmpty { throw missing(kind, [reason]) }
+        return classes.sorted { $0.key < $1.key }.map(\.value)
+    }
+
+    private func verified(_ classes: [[NodePort]], of cluster: String) throws(CommandError) -> [NodePort] {
+        var reasons: [String] = []
+        for ports in classes {
+            let greetings = try greet(ports, isNeeded: true)
+            let good = greetings.filter { $0.cluster == cluster }
+            if !good.isEmpty { return good.map(\.port) }
+            reasons += greetings.map { $0.failure ?? "\($0.port.address) belongs to another cluster" }
+        }
+        throw missing(classes[0][0].kind, reasons)
+    }
+
+    // MARK: Asking a port
+
+    private func greet(_ ports: [NodePort], isNeeded: Bool) throws(CommandError) -> [Greeting] {
+        let limit = min(try selection.timeoutMilliseconds() ?? 5_000, isNeeded ? .max : 2_000)
+        let context = try ports.contains(where: \.usesTLS) ? selection.tlsContext() : nil
+        Progress.show("asking the nodes")
+        defer { Progress.show(nil) }
+        return ports.mapInThreads { port in
+            do {
+                let document = try Self.ask(port, port.usesTLS ? context : nil, limit)
+                let others = document["ports"]?.elements ?? []
+                return Greeting(port: port, cluster: document["cluster"]?.text, others: others)
+            } catch {
+                let reason = error is BlockingError ? "\(error)" : "\(port.address) is no \(port.kind.title) port"
+                return Greeting(port: port, failure: reason)
+            }
+        }
+    }
+
+    private static func ask(_ port: NodePort, _ tls: TLSContext?, _ limit: Int) throws -> JSONValue {
+        let (host, number) = (port.address.host, port.address.port)
+        if port.kind == .admin {
+            let response = try BlockingHTTP.get(
+                AdminAddress(host: host, port: number, tls: tls), path: "/ports", timeoutMilliseconds: limit)
+            if response.status == 200 { return try JSONValue(parsing: response.body.text) }
+            if response.status == 401 || response.status == 404 { return .null }
+            throw BlockingError.badResponse("\(port.address) refuses: \(AdminErrorResponse(response).message)")
+        }
+        let connection = try BlockingConnection(host: host, port: number, timeoutMilliseconds: limit, tls: tls)
+        if port.kind == .amqp { return try askAMQP(connection) }
+        var writer = ByteWriter(capacity: 64)
+        ApiVersionsRequest(clientSoftwareName: "holdfast", clientSoftwareVersion: "1")
+            .encodeFrame(into: &writer, version: 3, correlationId: 0)
+        try connection.send([writer.finish()])
+        let response = try ApiVersionsResponse.decode(frame: try connection.receiveFrame(maximum: 1 << 20), version: 3)
+        let names = response.body.supportedFeatures.compactMap { Command.setting($0.name) }
+        return try JSONValue(parsing: names.first { $0.name == "holdfast.ports" }?.value ?? "null")
+    }
+
+    /// Reads the cluster's id from `connection.start`, the first frame of an AMQP server.
+    private static func askAMQP(_ connection: BlockingConnection) throws -> JSONValue {
+        try connection.send([ByteSlice(utf8: "AMQP\0\0\u{9}\u{1}")])
+        var frame: [UInt8] = []
+        while frame.last != 0xCE || frame.count < 8, frame.count < 1 << 16 {
+            let part = try connection.receive(upTo: 4_096)
+            if part.isEmpty { throw BlockingError.closedByPeer(target: connection.target) }
+            frame += part.array
+        }
+        // The name of the property, its type, and the first three bytes of its length.
+        let field = Array("cluster_nameS\0\0\0".utf8)
+        guard let start = frame.indices.first(where: { frame[$0...].starts(with: field) }) else { return .null }
+        let rest = frame.dropFirst(start + field.count)
+        return .object([("cluster", .string(ByteSlice(rest.dropFirst().prefix(Int(rest.first ?? 0))).text))])
+    }
+}
+
+func isLoopback(_ host: String) -> Bool { host == "localhost" || isLoopbackAddress(host) }

@@ -1,0 +1,40 @@
+import HoldfastBytes
+
+extension Command {
+    static let alarmList = Command(
+        "alarm list", "show the cluster's health, its alarms with advice, and what is muted",
+        flags: [.json] + Flag.cluster, details: "The exit code is 1 if the health is red: clients are refused."
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments)
+        let (overview, cell) = (try admin.get("/overview"), QueueText.cell)
+        let muted = overview["leader"]?.int == nil ? [] : try admin.get("/muted")["muted"]?.elements ?? []
+        var text = "\(cell(overview["health"])): \(cell(overview["summary"]))\n"
+        for alarm in overview["alarms"]?.elements ?? [] {
+            text += "ALARM: \(cell(alarm["text"])) \(cell(alarm["advice"]))\n"
+        }
+        let place = [("KIND", "kind"), ("VHOST", "vhost")]
+        if let incidents = overview["incidents"]?.elements, !incidents.isEmpty {
+            text += "\n" + GroupText.table(incidents, [("INCIDENT", "code"), ("NAME", "name")] + place)
+        }
+        if !muted.isEmpty { text += "\n" + GroupText.table(muted, [("MUTED", "name")] + place) }
+        let members = ["health", "summary", "alarms", "incidents"].map { ($0, overview[$0] ?? .null) }
+        _ = try admin.print(.object(members + [("muted", .array(muted))]), or: text)
+        return overview["health"]?.text == "red" ? 1 : 0
+    }
+
+    static let alarmMute = muting("mute", "stop the warnings about a queue or an exchange, for everybody")
+    static let alarmUnmute = muting("unmute", "resume the warnings about a queue or an exchange")
+
+    private static func muting(_ verb: String, _ summary: String) -> Command {
+        let names = ["queue", "exchange"].map { Flag($0, "NAME", "name of the \($0)") }
+        return Command("alarm \(verb)", summary, flags: names + [.vhost] + Flag.cluster) {
+            arguments throws(CommandError) in
+            if arguments.has("queue") == arguments.has("exchange") { throw .usage("give either --queue or --exchange") }
+            let kind = arguments.has("queue") ? "queue" : "exchange"
+            let name = arguments.given(kind) ?? ""
+            var admin = try QueueAdmin(arguments)
+            let response = try admin.post("/" + verb, [("kind", .string(kind)), ("name", .string(name))])
+            return try admin.print(response, or: "\(verb)d \(kind) '\(name)'\n")
+        }
+    }
+}

@@ -1,0 +1,21 @@
+import Glibc
+import HoldfastBytes
+
+extension Flag {
+    static let yes = Flag(switch: "yes", "do not ask first; only a command on a terminal asks")
+}
+
+extension Arguments {
+    /// Whether a person can answer a question, and has not given `--yes`.
+    var asksFirst: Bool { !has("yes") && isatty(STDIN_FILENO) == 1 && isatty(STDERR_FILENO) == 1 }
+
+    /// Names the cluster and asks `question`, if `asksFirst`. Throws unless the answer is yes.
+    func confirm(_ question: String) throws(CommandError) {
+        guard asksFirst else { return }
+        Progress.show(nil)
+        Console.error("Cluster: \(try ClusterSelection(self).title)\n\(question.printable)? [y/N]", terminator: " ")
+        guard ["y", "yes"].contains(readLine()?.lowercased().filter { !$0.isWhitespace }) else {
+            throw .failed("nothing was changed")
+        }
+    }
+}

@@ -1,0 +1,65 @@
+import HoldfastBytes
+import HoldfastClient
+
+extension Command {
+    static let produce = Command.awaiting(
+        "produce", "send each line of standard input as a record",
+        flags: [
+            Flag("topic", "NAME", "name of the topic", need: .required, isOperand: true),
+            Flag("key-separator", "TEXT", "text between key and value in each line"),
+            Flag("key", "KEY", "key of the records whose line has none"),
+            Flag(switch: "tombstone", "send an empty value as null, which deletes the key in a compacted topic"),
+            Flag("acks", "none|leader|quorum", "nodes that must confirm a record", default: "quorum"),
+            Flag("partition", "N", "partition for all records [chosen by key, or spread over all]"),
+            Flag("compression", "none|gzip|snappy|lz4|zstd", "compression of the records", default: "none"),
+        ] + MessageInput.flags + Flag.cluster,
+        details: """
+            Prints the number of delivered records on standard error. The exit code is 1 if a record was not delivered.
+
+            \(TimeText.help)
+
+            Example: holdfast consume orders --json | holdfast produce copy --json
+            """
+    ) { arguments in
+        let input = try MessageInput(arguments, topic: try arguments.topic())
+        let acks = try arguments.choice("acks", AcksOption.self).acknowledgement
+        let compression = try arguments.choice("compression", among: RecordCompression.allCases.map { ($0.name, $0) })
+        let cluster = try KafkaCluster(arguments)
+        var settings = cluster.producerSettings
+        (settings.acks, settings.compression, settings.linger) = (acks, compression, .milliseconds(5))
+        let client = try await cluster.connect()
+        let producer = client.producer(settings)
+        var failure: (any Error)?
+        do {
+            // Watch one record at a time, so that an endless input ends when its records are refused.
+            var watched: Receipt?
+            try await input.forEachBatch { batch in
+                if try watched?.result?.get() != nil { watched = nil }
+                for item in batch {
+                    let receipt = try await producer.enqueue(item.record)
+                    watched = watched ?? receipt
+                }
+            }
+        } catch {
+            failure = error
+        }
+        do { try await producer.flush() } catch { failure = failure ?? error }
+        await client.shutdown()
+        let counts = await client.statistics()
+        let failed = counts.recordsFailed > 0 ? ", \(counts.recordsFailed) failed" : ""
+        Console.error("produced \(NumberText.count(counts.recordsSent, "record"))\(failed)")
+        if let failure { throw failure }
+        return 0
+    }
+
+    /// Divides a line at the first separator. A line without a separator has no key.
+    static func split(_ line: ByteSlice, at separator: [UInt8]) -> (key: ByteSlice?, value: ByteSlice) {
+        guard !separator.isEmpty, line.count >= separator.count else { return (nil, line) }
+        for start in 0...(line.count - separator.count) {
+            if separator.indices.allSatisfy({ line[start + $0] == separator[$0] }) {
+                return (line.slice(0, start), line.dropFirst(start + separator.count))
+            }
+        }
+        return (nil, line)
+    }
+}

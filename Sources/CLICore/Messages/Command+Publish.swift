@@ -1,0 +1,160 @@
+import HoldfastBytes
+import HoldfastClient
+
+extension Command {
+    static let publish = Command.awaiting(
+        "publish", "send each line of standard input to an exchange or a queue",
+        flags: [
+            Flag("exchange", "EXCHANGE", "name of the exchange", isOperand: true),
+            Flag("key", "KEY", "routing key of the messages whose line has none [empty]"),
+            Flag("queue", "NAME", "send to this queue, instead of an exchange"), .vhost,
+            Flag("property", "NAME=VALUE", "AMQP property of every message, see below", need: .repeated),
+        ] + MessageInput.flags + Flag.cluster,
+        details: """
+            The exit code is 1 if a message is refused or reaches no queue. A lost connection can add a copy.
+            Properties: \(Message.propertyNames).
+
+            Example: echo hello | holdfast publish events --key order.paid --property expiration=10m
+            """
+    ) { arguments in
+        for flag in ["exchange", "key"] { try arguments.allowOne(of: "queue", flag) }
+        guard let exchange = arguments.has("queue") ? "" : arguments.given("exchange") else {
+            throw CommandError.usage("name an exchange or a --queue")
+        }
+        let (input, properties) = (try MessageInput(arguments), try arguments.pairs("property"))
+        // A wrong property is reported before any input is read.
+        _ = try Message(ProducerRecord(topic: "", value: nil), properties)
+        let client = try queueClient(arguments)
+        var count = 0
+        defer { Console.error("published " + NumberText.count(count, "message")) }
+        try await client.closing {
+            if let queue = arguments.given("queue") { _ = try await client.queue(queue).counts() }
+            try await input.forEachBatch { batch in
+                var rest = batch[...]
+                while let first = rest.first {
+                    let run = rest.prefix(1_000).prefix { $0.record.key == first.record.key }
+                    rest = rest.dropFirst(run.count)
+                    let results = try await client.publish(
+                        all: run.map { try Message($0.record, $0.properties + properties) }, exchange: exchange,
+                        routingKey: arguments.given("queue") ?? first.record.key?.text ?? "")
+                    for case .success in results { count += 1 }
+                    for result in results { try result.get() }
+                }
+            }
+        }
+        return 0
+    }
+
+    static let queueTake = Command.awaiting(
+        "queue take", "print messages of a queue, and remove them",
+        flags: [
+            queueFlag, Flag("count", "N|all", "stop after N messages [1, or all with --follow]"),
+            Flag(switch: "follow", "if the queue is empty, wait for messages"), .vhost,
+        ] + MessageFormat.flags + Flag.cluster,
+        details: """
+            A message is acknowledged after it is printed. Limit the command with --count, not with '| head': what a
+            pipe has accepted counts as printed. The exit code is 1 if the queue has no ready message. The key of a
+            message is its routing key. 'holdfast queue peek' removes nothing.
+
+            \(MessageFormat.help)
+            """
+    ) { arguments in
+        let (name, format) = (try arguments.text("queue"), try MessageFormat(arguments))
+        let (follows, given) = (arguments.has("follow"), arguments.given("count"))
+        var (limit, count) = (follows || given == "all" ? Int.max : 1, 0)
+        if given ?? "all" != "all" { limit = try arguments.integer("count", in: 1...Int.max) }
+        let client = try queueClient(arguments)
+        let queue = client.queue(name)
+        try await client.closing {
+            // Messages that arrive later stay. Otherwise a pipe back into this queue would never end.
+            let ready = try await queue.counts().messages
+            try Interruption.shutDown(client)
+            count = follows
+                ? try await queue.consume(prefetch: 1) { try await take(limit, of: $0, name, format) }
+                : try await queue.take { try await take(min(limit, max(ready, 1)), of: $0, name, format) }
+        }
+        if count == 0, !follows { throw CommandError.failed("queue '\(name)' has no ready message") }
+        return 0
+    }
+
+    private static func take(
+        _ limit: Int, of deliveries: Deliveries, _ queue: String, _ format: MessageFormat
+    ) async throws -> Int {
+        var (output, count) = (Output(), 0)
+        Progress.show("")
+        while count < limit, let delivery = try await deliveries.next() {
+            let origin: [(String, JSONValue)] = [
+                ("exchange", .string(delivery.exchange)), ("redelivered", .bool(delivery.isRedelivered)),
+                ("properties", .object(delivery.message.properties)),
+            ]
+            let message = PrintedMessage(
+                topic: queue, timestamp: delivery.message.timestamp, key: Payload(delivery.routingKey),
+                value: delivery.body, headers: delivery.headers, amqp: .object(origin))
+            do throws(CommandError) {
+                try format.write(message, to: &output)
+                try output.flush()
+            } catch {
+                try await delivery.release()
+                throw error
+            }
+            try await delivery.ack()
+            count += 1
+        }
+        return count
+    }
+
+    private static func queueClient(_ arguments: Arguments) throws -> Holdfast {
+        var settings = try KafkaCluster(arguments, .amqp).settings
+        // The selection of the cluster has checked already whether these ports may get the password.
+        (settings.virtualHost, settings.allowsClearAMQPPassword) = (try arguments.text("vhost"), true)
+        Progress.show("waiting for the cluster")
+        return try Holdfast(settings)
+    }
+}
+
+extension Holdfast {
+    /// Runs `body`, and then closes the connections in order.
+    nonisolated(nonsending) fileprivate func closing(
+        _ body: nonisolated(nonsending) () async throws -> Void
+    ) async throws {
+        var failure: (any Error)?
+        do { try await body() } catch { failure = error }
+        await shutdown()
+        if let failure { throw failure }
+    }
+}
+
+extension Message {
+    private static var texts: [(name: String, path: WritableKeyPath<Message, String?>)] {
+        [
+            ("message-id", \.id), ("content-type", \.contentType), ("content-encoding", \.contentEncoding),
+            ("correlation-id", \.correlationID), ("reply-to", \.replyTo), ("type", \.type), ("app-id", \.appID),
+        ]
+    }
+
+    fileprivate static let propertyNames = (texts.map(\.name) + ["priority", "expiration"]).joined(separator: ", ")
+
+    fileprivate init(_ record: ProducerRecord, _ properties: [(name: String, value: String)]) throws(CommandError) {
+        self.init(record.value ?? Payload(""), headers: record.headers)
+        timestamp = record.timestamp
+        for (name, value) in properties {
+            if let known = Self.texts.first(where: { $0.name == name }) {
+                self[keyPath: known.path] = value
+            } else if name == "priority", let number = UInt8(value) {
+                priority = number
+            } else if name == "expiration", let time = Int(Command.withoutUnit(value, of: "ms")), time >= 0 {
+                timeToLive = .milliseconds(time)
+            } else {
+                throw .usage("the property \(name)=\(value) is not valid; the names are \(Self.propertyNames)")
+            }
+        }
+    }
+
+    fileprivate var properties: [(String, JSONValue)] {
+        let numbers: [(String, JSONValue)] = [
+            ("priority", .number(priority)),
+            ("expiration", .number(timeToLive.map { Int64(($0 / .milliseconds(1)).rounded()) })),
+        ]
+        return (Self.texts.map { ($0.name, .text(self[keyPath: $0.path])) } + numbers).filter { $0.1 != .null }
+    }
+}

@@ -1,0 +1,37 @@
+import HoldfastBytes
+
+extension Command {
+    static let trace = Command(
+        "trace", "show whether a message is committed, and which nodes have it on disk",
+        flags: [
+            Flag("topic", "NAME", "topic of the message", isOperand: true),
+            Flag("queue", "NAME", "queue of the message, instead of a topic"), .vhost,
+            Flag("partition", "N", "partition of the message", default: "0"),
+            Flag("offset", "OFFSET", "offset of the message", need: .required), .json,
+        ] + Flag.cluster,
+        details: """
+            'holdfast find' and 'holdfast queue peek' show offsets. The exit code is 1 if the message is not stored.
+
+            Example: holdfast trace orders --partition 2 --offset 4711
+            """
+    ) { arguments throws(CommandError) in
+        if arguments.has("topic") == arguments.has("queue") { throw .usage("name either a topic or a --queue") }
+        let place = try ["partition", "offset"].map { name throws(CommandError) in
+            (name, "\(try arguments.integer(name, in: 0...Int.max))")
+        }
+        var admin = try QueueAdmin(arguments)
+        let topic = try admin.selectTopic()
+        let trace = try admin.get("/trace", [("topic", topic)] + place)
+        let facts = [
+            ("state", "state"), ("transaction", "transaction"), ("has left its queue", "settled"),
+            ("log entry", "index"), ("term", "entryTerm"), ("nodes in a majority", "majority"),
+        ].filter { trace[$0.1] != .null }
+        var text = TextTable(rows: facts.map { [$0.0, QueueText.cell(trace[$0.1])] }).text
+        if trace["fromLeader"]?.flag == false { text += "No leader has responded, so this may be out of date.\n" }
+        let isStored = trace["state"]?.text == "committed"
+        let columns = [("NODE", "id"), ("VOTER", "voter"), ("ON DISK", "onDisk"), ("APPLIED", "applied")]
+        if isStored { text += "\n" + GroupText.table(trace["nodes"]?.elements ?? [], columns) }
+        _ = try admin.print(trace, or: text)
+        return isStored ? 0 : 1
+    }
+}

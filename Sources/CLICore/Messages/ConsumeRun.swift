@@ -1,0 +1,108 @@
+import HoldfastClient
+
+struct ConsumeRun {
+    private let topic: String
+    private let partition: Int?
+    private let group: String?
+    private let start: OffsetTarget
+    private let last: Int?
+    private let until: Int64?
+    private let follows: Bool
+    private let count: Int
+    private let format: MessageFormat
+    private var settings = ConsumerSettings()
+
+    init(_ arguments: Arguments) throws(CommandError) {
+        try arguments.allowOne(of: "from", "from-beginning", "since", "last")
+        try arguments.allowOne(of: "until", "follow")
+        for flag in ["partition", "since", "last"] { try arguments.allowOne(of: "group", flag) }
+        (topic, partition, until) = (try arguments.topic(), try arguments.partition(), try arguments.time("until"))
+        group = arguments.has("group") ? try Command.groupName(arguments) : nil
+        let from = try OffsetTarget(arguments, "from")
+        start = try arguments.time("since").map { .time($0) } ?? from
+        last = arguments.has("last") ? try arguments.integer("last", in: 1...1_000_000) : nil
+        count = arguments.has("count") ? try arguments.integer("count", in: 0...Int.max) : .max
+        (follows, format) = (arguments.has("follow"), try MessageFormat(arguments))
+        settings.readsUncommitted = arguments.has("uncommitted")
+        if case .time(let since) = start, let until, since >= until {
+            let flag = arguments.has("since") ? "since" : "from"
+            throw .usage("--\(flag) (\(TimeText.iso(since))) must be before --until (\(TimeText.iso(until)))")
+        }
+    }
+
+    private var end: ReadEnd { until.map { .time($0) } ?? .end }
+
+    func print(from client: Holdfast) async throws {
+        // A group would wait for a topic whose name is mistyped.
+        _ = try await client.admin.describeTopic(topic)
+        var settings = settings
+        settings.maximumRecords = count
+        let (from, until) = (try await firstRecords(client), follows ? .never : end)
+        guard let group else {
+            let partitions = partition.map { [Int32($0)] }
+            let records = client.read(topic, partitions: partitions, from: from, until: until, settings: settings)
+            return try await print(records.batches)
+        }
+        try Interruption.shutDown(client)
+        try await client.consume([topic], group: group, from: from, until: until, settings: settings) {
+            try await print($0.batches)
+        }
+    }
+
+    nonisolated(nonsending) private func print(_ batches: ConsumedBatches) async throws {
+        var (output, printed) = (Output(), 0)
+        Progress.show("")
+        for try await batch in batches {
+            for record in batch {
+                let message = PrintedMessage(
+                    topic: topic, partition: record.partition, offset: record.offset, timestamp: record.timestamp,
+                    key: record.key, value: record.value, headers: record.headers)
+                try format.write(message, to: &output)
+            }
+            // A group may commit this batch as soon as the loop asks for the next one.
+            try output.flush()
+            printed += batch.count
+            Progress.show(format.isTerminal ? "" : NumberText.count(printed, "record") + " read")
+        }
+    }
+
+    private func firstRecords(_ client: Holdfast) async throws -> ReadStart {
+        if let last { return .offsets(try await offsets(ofLast: last, client)) }
+        return switch start {
+        case .earliest: .earliest
+        case .latest: .latest
+        case .offset(let offset): .offset(offset)
+        case .time(let time): .time(time)
+        }
+    }
+
+    /// Finds the offsets from which all partitions together have their `wanted` newest records.
+    private func offsets(ofLast wanted: Int, _ client: Holdfast) async throws -> [Int32: Int64] {
+        var (starts, newest) = ([Int32: Int64](), [(time: Int64, offset: Int64, partition: Int32)]())
+        for (key, range) in try await client.admin.ranges(of: topic, only: partition) {
+            var upper = range.end
+            if let until { upper = try await client.admin.offset(of: key, at: until) }
+            var (found, lower, width) = ([(time: Int64, offset: Int64)]()[...], upper, Int64(wanted))
+            // Transactions and compaction leave offsets without a record, so the range may have to grow.
+            while found.count < wanted, lower > range.start {
+                (found, lower, width) = ([], max(upper - width, range.start), width * 4)
+                let records = client.read(
+                    topic, partitions: [key.partition], from: .offset(lower), until: end, settings: settings)
+                for try await record in records {
+                    found.append((record.timestamp, record.offset))
+                    if found.count > wanted { found.removeFirst() }
+                }
+            }
+            starts[key.partition] = found.last.map { $0.offset + 1 } ?? lower
+            // A record never counts as newer than a later one of its partition.
+            var time = Int64.max
+            for record in found.reversed() {
+                time = min(time, record.time)
+                newest.append((time, record.offset, key.partition))
+            }
+            newest = Array(newest.sorted(by: >).prefix(wanted))
+        }
+        for record in newest { starts[record.partition] = record.offset }
+        return starts
+    }
+}

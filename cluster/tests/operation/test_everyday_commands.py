@@ -1,0 +1,112 @@
+"""Questions before deleting, corrections of typing errors, and commands for what the page shows."""
+
+import json
+import os
+import pty
+import subprocess
+
+import pytest
+
+from commands import run
+from nodes import require_binary, wait_until
+
+
+@pytest.fixture
+def cli(cluster):
+    """Function that runs a command and checks its exit code. Returns the output; after a failure, also the errors."""
+    def call(*words, code=0, stdin="", **variables):
+        got, out, err = run(*words, "--bootstrap", cluster.bootstrap, stdin=stdin, **variables)
+        assert got == code, out + err
+        return out + err if code else out
+
+    return call
+
+
+def on_terminal(cluster, answer, *words):
+    """Returns the exit code, and what the terminal has shown."""
+    ours, theirs = pty.openpty()
+    os.write(ours, answer.encode() + b"\n")
+    code = subprocess.run([require_binary(), *words, "--bootstrap", cluster.bootstrap], stdin=theirs, stdout=theirs,
+                          stderr=theirs, timeout=60).returncode
+    os.write(theirs, b"\0")
+    shown = b""
+    while not shown.endswith(b"\0"):
+        shown += os.read(ours, 4096)
+    os.close(ours)
+    os.close(theirs)
+    return code, shown.decode()
+
+
+def test_a_terminal_asks_before_anything_is_deleted(cluster, cli, amqp, topic):
+    name, exchange = topic(), amqp.exchange("fanout")
+    queue = amqp.bound_queue(exchange)
+    amqp.publish(queue, b"a", b"b")
+    cli("produce", name, stdin="a\n")
+    cli("group", "reset-offsets", name, "--topic", name, "--to", 0, "--create")
+    cli("vhost", "set", name)
+    for words, amount in ((f"group reset-offsets {name} --topic {name} --to latest", "skips 1 record\r"),
+                          (f"group delete {name}", "0 unread records?"), (f"topic delete {name}", "1 record?"),
+                          (f"exchange delete {exchange}", "1 binding?"), (f"queue purge {queue}", "2 messages"),
+                          (f"queue delete {queue}", "0 messages?"), (f"vhost delete {name}", "0 queues")):
+        for answer, expected in (("", 1), ("y", 0)):
+            code, shown = on_terminal(cluster, answer, *words.split())
+            assert code == expected and amount in shown and f"Cluster: {cluster.bootstrap}" in shown, shown
+    assert name not in cli("topic", "list").split()
+    assert on_terminal(cluster, "n", "topic", "delete", topic(), "--yes")[0] == 0
+
+
+def test_typing_errors_get_a_proposal(cli, amqp):
+    queue = amqp.queue()
+    cli("topic", "create", "spelling")
+    cli("group", "reset-offsets", "spellers", "--topic", "spelling", "--to", 0, "--create")
+    for words, code, meant in (
+            ("topics list", 2, "topic"), ("topic craete", 2, "topic create"), ("list queues", 2, "queue list"),
+            ("topic describe speling", 1, "spelling"), (f"queue purge {queue}x", 1, queue),
+            ("exchange describe amq.topik", 1, "amq.topic"),
+            ("topic create other --config retension.ms=1", 1, "retention.ms"),
+            ("group configure spellers share.auto.ofset.reset=latest", 1, "share.auto.offset.reset"),
+            ("group reset-offsets spelers --topic spelling --to 0", 1, "spellers")):
+        assert f"did you mean '{meant}'?" in cli(*words.split(), code=code)
+    assert "spelers" not in cli("group", "list")
+
+
+def test_topics_grow_and_take_units(cli, topic):
+    name = topic()
+    cli("topic", "configure", name, "retention.ms=7d", "retention.bytes=1GiB")
+    assert "1 partition\n" in cli("topic", "describe", name)
+    cli("topic", "add-partitions", name, "--total", 3)
+    described = json.loads(cli("topic", "describe", name, "--json"))
+    assert described["settings"] == {"retention.ms": "604800000", "retention.bytes": "1073741824"}
+    assert len(described["partitions"]) == 3
+    assert "only added" in cli("topic", "add-partitions", name, "--total", 2, code=1)
+
+
+def test_offsets_are_reset_to_a_time_after_a_preview(cli, topic):
+    name = topic()
+    for age in ("3h", "1h"):
+        cli("produce", name, "--timestamp", age, stdin="a\nb\n")
+    reset = ("group", "reset-offsets", name, "--topic", name, "--to")
+    cli(*reset, "latest", "--create")
+    for flags, lag in ((["--dry-run"], 0), ([], 2)):
+        assert "repeats 2 records" in cli(*reset, "2h", *flags)
+        assert json.loads(cli("group", "describe", name, "--json"))["progress"][0]["lag"] == lag
+
+
+def test_commands_show_what_the_page_shows(cli, amqp, topic):
+    name, exchange = topic(), amqp.exchange("topic")
+    queue = amqp.bound_queue(exchange, "order.*")
+    assert cli("exchange", "route", exchange, "--key", "order.paid") == queue + "\n"
+    cli("exchange", "route", exchange, "--key", "other", code=1)
+    amqp.publish(queue, b"anchor")
+    wait_until(lambda: "anchor" in cli("queue", "peek", queue), 20, "the message on this node")
+    assert amqp.ready(queue) == 1 and "committed" in cli("trace", "--queue", queue, "--offset", 0)
+    cli("produce", name, stdin="rope\nchain\n")
+    wait_until(lambda: all(node["onDisk"] and node["applied"] for node in json.loads(
+        cli("trace", name, "--offset", 1, "--json"))["nodes"]), 20, "three copies")
+    assert "absent" in cli("trace", name, "--offset", 2, code=1)
+    assert [one["offset"] for one in json.loads(cli("find", name, "--contains", "hai", "--json"))] == [1]
+    assert amqp.channel.basic_consume(queue, print) in cli("queue", "consumers", queue)
+    assert " amqp " in cli("connection", "list")
+    for verb in ("mute", "unmute"):
+        cli("alarm", verb, "--queue", queue)
+        assert (queue in cli("alarm", "list")) == (verb == "mute")

@@ -1,0 +1,117 @@
+"""The commands that send and read messages."""
+
+import json
+import os
+import subprocess
+
+import confluent_kafka
+import pytest
+from test_everyday_commands import cli, on_terminal  # noqa: F401
+
+from commands import run
+from nodes import require_binary
+
+
+def without_output(cluster, *words):
+    """Runs a command with a pipe that nobody reads, with a full disk, and without standard output."""
+    command = [require_binary(), *words, "--bootstrap", cluster.bootstrap]
+    reader, writer = os.pipe()
+    os.close(reader)
+    assert subprocess.run(command, stdout=writer, timeout=60).returncode == 0
+    os.close(writer)
+    for redirection in (">/dev/full", ">&-"):
+        done = subprocess.run(["sh", "-c", f'"$@" {redirection}', "sh", *command], capture_output=True, timeout=60)
+        assert done.returncode == 1 and b"standard output" in done.stderr, done.stderr
+
+
+def test_all_parts_of_a_record_survive_a_copy(cluster, cli, topic, scratch):
+    name, copy = topic(), topic()
+    for one in (name, copy):
+        cli("topic", "configure", one, "retention.ms=-1")
+    cli("produce", name, "--key-separator", ":", "--encoding", "hex", "--tombstone", "--header", "h=1",
+        "--header", "h=2", "--timestamp", "2001-01-01T01:00", stdin="a:ff0a00\nb:\n", TZ="CET-1")
+    (scratch / "value").write_bytes(b"\x1b[2J\n")
+    done = run("produce", name, "--file", scratch / "value", "--bootstrap", cluster.bootstrap)
+    assert done == (0, "", "produced 1 record\n")
+    assert cli("consume", name, "--count", 2, "--format", r"%o %k %v{hex} %V %h %d{iso}%%\n").splitlines() == [
+        "0 a ff0a00 3 h=1,h=2 2001-01-01T00:00:00.000Z%", "1 b null -1 h=1,h=2 2001-01-01T00:00:00.000Z%"]
+    lines = cli("consume", name, "--json")
+    assert [json.loads(line)["value"] for line in lines.splitlines()] == [{"base64": "/woA"}, None, "\x1b[2J\n"]
+    cli("produce", copy, "--json", stdin=lines)
+    assert cli("consume", copy, "--json") == lines.replace(name, copy)
+    assert r"\x1b[2j" in on_terminal(cluster, "", "consume", name)[1].lower()
+    said = cli("produce", copy, "--json", stdin='{"value": "x"}\n{"value": "y", "kye": "k"}\n', code=1)
+    assert "produced 1 record\n" in said and "line 2" in said and "'kye'" in said
+
+
+def test_ranges_by_time_and_from_the_end(cli, topic):
+    name = topic(3)
+    for hours in (7, 5, 3, 1):
+        cli("produce", name, "--partition", int(hours == 3), "--timestamp", f"{hours}h", stdin=f"{hours}\n")
+    for flags, expected in (("--since 4h", "13"), ("--since 6h --until 2h", "35"), ("--last 1", "1"),
+                            ("--last 3", "135"), ("--last 9", "1357"), ("--last 2 --until 2h", "35"),
+                            ("--last 2 --partition 0", "15"), ("--since 1m", ""), ("--count 0", "")):
+        assert sorted(cli("consume", name, *flags.split()).split()) == list(expected), flags
+    assert "9" in cli("consume", name, "--partition", 9, code=1)
+
+
+@pytest.mark.parametrize("flags, named", [
+    ("--since 1h --until 2h", "must be before --until"), ("--last 1 --since 1h", "not both"), ("--format %q", "'%q'"),
+    ("--group g --last 1", "not both"), ("--json --print-key", "not both"), ("--since 10", "not a time")])
+def test_contradictions_are_refused(flags, named):
+    code, _, err = run("consume", "t", "--admin", "127.0.0.1:1", *flags.split())
+    assert code == 2 and named in err, err
+
+
+def test_only_committed_records_are_printed(cluster, cli, topic):
+    name = topic()
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name})
+    producer.init_transactions(30)
+    for value, end in (("kept", producer.commit_transaction), ("aborted", producer.abort_transaction),
+                       ("open", producer.flush)):
+        producer.begin_transaction()
+        producer.produce(name, value)
+        producer.flush(30)
+        end(30)
+    assert cli("consume", name) == cli("consume", name, "--last", 1) == "kept\n"
+    assert cli("consume", name, "--uncommitted").split() == ["kept", "aborted", "open"]
+    producer.abort_transaction(30)
+
+
+def test_a_group_commits_only_what_is_printed(cluster, cli, topic):
+    name = topic()
+    cli("produce", name, stdin="a\nb\nc\n")
+    words = ("consume", name, "--group", name)
+    without_output(cluster, *words)
+    assert [cli(*words, "--count", 1), cli(*words), cli(*words)] == ["a\n", "b\nc\n", ""]
+    cli("produce", name, stdin="d\n")
+    with subprocess.Popen([require_binary(), *words, "--follow", "--admin", cluster.admin],
+                          stdout=subprocess.PIPE) as member:
+        line = member.stdout.readline()
+        member.terminate()
+    group = json.loads(cli("group", "describe", name, "--json"))
+    assert (line, member.returncode, group["members"], group["progress"][0]["lag"]) == (b"d\n", 0, [], 0)
+
+
+def test_bench_counts_its_records(cli, topic):
+    name = topic(2)
+    for mode in ("produce", "latency", "pipeline", "consume"):
+        assert cli("bench", name, "--mode", mode, "--records", 20, "--size", "1KiB").startswith("20 records")
+    assert cli("consume", name, "--format", "%V ").split() == ["1024"] * 60
+
+
+def test_messages_are_published_and_taken(cluster, cli, amqp):
+    exchange, copy = amqp.exchange("direct"), amqp.queue()
+    queue = amqp.bound_queue(exchange, "k", queue_type="quorum", delivery_limit=1)
+    cli("publish", exchange, "--key", "k", "--header", "h=1", "--property", "type=t", "--property", "expiration=1h",
+        stdin="a\nb\nc\n")
+    assert "published 0 messages" in cli("publish", exchange, "--key", "other", stdin="x\n", code=1)
+    for words in (("publish", "--queue"), ("queue", "take")):
+        assert f"did you mean '{queue}'?" in cli(*words, queue + "x", stdin="x\n", code=1)
+    without_output(cluster, "queue", "take", queue)
+    assert cli("queue", "take", queue, "--format", "%k %v") == "k a" and amqp.ready(queue) == 2
+    cli("publish", "--queue", copy, "--json", stdin=cli("queue", "take", queue, "--count", "all", "--json"))
+    assert "no ready message" in cli("queue", "take", queue, code=1)
+    assert cli("queue", "take", copy, "--follow", "--count", 1) == "b\n"
+    _, properties, body = amqp.channel.basic_get(copy, auto_ack=True)
+    assert (body, properties.headers, properties.type, properties.expiration) == (b"c", {"h": "1"}, "t", "3600000")
