@@ -9,6 +9,7 @@ extension Command {
             Flag(switch: "read-only", "a token that reads only names and metrics, for monitoring"),
             Flag(switch: "read-messages", "a token that also reads all messages, and changes nothing"),
             Flag("scope", "admin|messages|read|backup", "what the token allows; backup: only 'holdfast backup'"),
+            Flag("to", "FILE", "write the token into this new file, which only you can read"),
         ],
         details: """
             Save the token in a file that only you can read, and give it to commands with --token-file. Other programs
@@ -26,7 +27,16 @@ extension Command {
             }
             scope = named
         }
-        try Output.printAll(AdminToken(scope, key: key).text + "\n")
+        let text = AdminToken(scope, key: key).text + "\n"
+        guard let path = arguments.given("to") else {
+            try Output.printAll(text)
+            return 0
+        }
+        do throws(CommandError) {
+            try TextFile.write(text, to: path, mode: 0o600)
+        } catch {
+            throw .failed("\(path): \(error.reason)")
+        }
         return 0
     }
 }

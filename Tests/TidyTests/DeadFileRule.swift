@@ -97,6 +97,8 @@ enum DeadFileRule {
             guard ["cluster", "docker"].contains(file.components[0]) else { return nil }
             // pytest, Python and readers find these by their names.
             if file.name.hasPrefix("test_") || foundByName.contains(file.name) { return nil }
+            // Helm reads all files of a chart.
+            if file.path.hasPrefix("docker/helm/") { return nil }
             // cluster/planted applies each of these.
             if file.name.hasSuffix(".patch") { return nil }
             let isCommand = file.components.count == 2 && !file.name.contains(".")

@@ -34,7 +34,7 @@ package enum TextFile {
     }
 
     /// Creates a file. Fails if it exists.
-    static func write(_ text: String, to path: String, mode: mode_t) throws(CommandError) {
+    package static func write(_ text: String, to path: String, mode: mode_t) throws(CommandError) {
         let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw failure() }
         defer { close(descriptor) }

@@ -1,0 +1,46 @@
+"""The Helm chart, as far as it can be checked without a kubelet."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from commands import run
+from nodes import REPOSITORY
+
+TOOLS, CHART = REPOSITORY / ".build/kubernetes/bin", REPOSITORY / "docker/helm"
+pytestmark = pytest.mark.skipif(
+    not TOOLS.is_dir(), reason="Helm and Kubernetes are missing; cluster/test --install gets them with micromamba")
+
+
+def helm(*words):
+    return subprocess.run([TOOLS / "helm", *words], capture_output=True, text=True, timeout=120)
+
+
+@pytest.mark.slow
+def test_the_chart_passes_lint_and_refuses_wrong_values():
+    for values in ("replicas=1", "tlsSecret=t,external.domain=d,monitoring.enabled=true,backup.claim=b"):
+        done = helm("lint", "--strict", CHART, "--set", f"image=i,{values}")
+        assert done.returncode == 0, done.stdout + done.stderr
+    for values, words in (("image=", "set image"), ("external.domain=d", "needs tlsSecret"), ("replicas=0", "at least"),
+                          ("repair.action=restore", "needs backup.claim"), ("tlsSecrets=t", "no value tlsSecrets")):
+        assert words in helm("template", CHART, "--set", f"image=i,{values}").stderr
+    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] in run("version")[1]
+
+
+@pytest.mark.slow(seconds=90)
+def test_a_release_outlives_upgrades_and_lost_volumes(scratch):
+    namespaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    if subprocess.run([*namespaces, "ip", "link", "add", "type", "bridge"], capture_output=True).returncode != 0:
+        pytest.skip("namespaces with a bridge cannot be made here: that takes root and iproute2")
+    environment = {name: os.environ[name] for name in ("PYTHONPATH", "CLUSTER_HOLDFAST")}
+    try:
+        subprocess.run([*namespaces, sys.executable, "-u", Path(__file__).with_name("kubernetes_story.py")], check=True,
+                       cwd=scratch, timeout=450,
+                       env={**environment, "PATH": f"{TOOLS}:{os.environ['PATH']}", "HOME": str(scratch)})
+    finally:
+        for log in [*scratch.glob("*.out"), *sorted(scratch.glob("pods/*/log"))[-6:]]:
+            print(f"\n{log.relative_to(scratch)}:", *log.read_text().splitlines()[-10:], sep="\n")

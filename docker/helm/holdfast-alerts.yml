@@ -1,0 +1,1 @@
+../monitoring/holdfast-alerts.yml

@@ -1,0 +1,89 @@
+{{/* Name of the StatefulSet. It begins with "holdfast", as the alert rules demand of Prometheus's job. */}}
+{{- define "holdfast.name" -}}
+{{ if not (hasPrefix "holdfast" .Release.Name) }}holdfast-{{ end }}{{ .Release.Name }}
+{{- end }}
+
+{{- define "holdfast.labels" -}}
+app.kubernetes.io/name: holdfast
+app.kubernetes.io/instance: {{ quote .Release.Name }}
+{{- end }}
+
+{{/* Labels of the nodes. The pods of Jobs must not match them. */}}
+{{- define "holdfast.nodeLabels" -}}
+{{ include "holdfast.labels" . }}
+app.kubernetes.io/component: node
+{{- end }}
+
+{{/* Host name that leads to any ready node. */}}
+{{- define "holdfast.host" -}}
+{{ include "holdfast.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* A pod's host name is POD.DOMAIN. */}}
+{{- define "holdfast.domain" -}}
+{{ include "holdfast.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* Admin addresses of some pods. Takes a list of the context and the pods' numbers. */}}
+{{- define "holdfast.admins" -}}
+{{- $top := first . }}
+{{- range $index, $pod := last . }}
+{{- if $index }},{{ end }}http{{ if $top.Values.tlsSecret }}s{{ end }}://
+{{- include "holdfast.name" $top }}-{{ $pod }}.{{ include "holdfast.domain" $top }}:8081
+{{- end }}
+{{- end }}
+
+{{- define "holdfast.keySecret" -}}
+{{ .Values.keySecret | default (print (include "holdfast.name" .) "-key") }}
+{{- end }}
+
+{{- define "holdfast.userSecret" -}}
+{{ .Values.userSecret | default (print (include "holdfast.name" .) "-user") }}
+{{- end }}
+
+{{/* Fields of every pod and every container. They meet the Pod Security Standard "restricted". */}}
+{{- define "holdfast.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- define "holdfast.container" -}}
+image: {{ required "set image to the image that you have built from docker/Dockerfile" .Values.image | quote }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The mode 288 is 0440. */}}
+{{- define "holdfast.keyVolume" -}}
+{name: key, secret: {secretName: {{ include "holdfast.keySecret" . }}, defaultMode: 288}}
+{{- end }}
+
+{{/* Jobs get the authority, but not the private key. Without TLS, the volume is empty and nothing reads it. */}}
+{{- define "holdfast.authorityVolume" -}}
+{{- with .Values.tlsSecret -}}
+{name: tls, secret: {secretName: {{ . }}, defaultMode: 288, items: [{key: ca.crt, path: ca.crt}]}}
+{{- else -}}
+{name: tls, emptyDir: {}}
+{{- end }}
+{{- end }}
+
+{{- define "holdfast.claim" -}}
+accessModes: [ReadWriteOnce]
+resources: {requests: {storage: {{ .Values.storage.size }}}}
+{{- with .Values.storage.class }}
+storageClassName: {{ . }}
+{{- end }}
+{{- end }}

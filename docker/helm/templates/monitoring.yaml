@@ -1,0 +1,37 @@
+{{- if .Values.monitoring.enabled }}
+{{- $name := include "holdfast.name" . }}
+{{- $labels := merge (include "holdfast.labels" . | fromYaml) .Values.monitoring.labels }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ $name }}
+  labels: {{ toJson $labels }}
+spec:
+  selector:
+    matchLabels: {{- include "holdfast.nodeLabels" . | nindent 6 }}
+  endpoints:
+    - port: admin
+      interval: 15s
+      # The rules need one job for each cluster, and an instance that outlives a pod's address.
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: {{ $name }}.{{ .Release.Namespace }}}
+        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+      {{- with .Values.tlsSecret }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ include "holdfast.host" $ }}
+        ca: {secret: {name: {{ . }}, key: ca.crt}}
+      {{- end }}
+      {{- with .Values.monitoring.tokenSecret }}
+      authorization: {credentials: {name: {{ . }}, key: token}}
+      {{- end }}
+{{- if .Values.monitoring.rules }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ $name }}
+  labels: {{ toJson $labels }}
+spec: {{- .Files.Get "holdfast-alerts.yml" | nindent 2 }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,64 @@
+{{- with .Values.repair.action }}
+{{- if not (has . (list "inspect" "recover" "restore")) }}
+{{- fail (printf "repair.action '%s' is not inspect, recover or restore" .) }}
+{{- end }}
+{{- /* Only `helm template` finds nothing with lookup. */}}
+{{- if lookup "v1" "Secret" $.Release.Namespace "" }}
+{{- fail "repair is only for 'helm template': a rollback would repeat it" }}
+{{- end }}
+{{- $number := int $.Values.repair.pod }}
+{{- $pod := printf "%s-%d" (include "holdfast.name" $) $number }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "holdfast.name" $ }}-repair
+  namespace: {{ $.Release.Namespace }}
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      {{- include "holdfast.pod" $ | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: repair
+          {{- include "holdfast.container" $ | nindent 10 }}
+          args:
+            {{- if eq . "restore" }}
+            - restore
+            - --from=/backups
+            - --node-id={{ add1 $number }}
+            - --peers={{ add1 $number }}={{ $pod }}.{{ include "holdfast.domain" $ }}:7001
+            {{- else }}
+            - recover
+            - --admin={{ include "holdfast.admins" (list $ (without (until (int $.Values.replicas)) $number)) }}
+            {{- end }}
+            {{- if eq . "recover" }}
+            - --accept-loss
+            {{- end }}
+            - --data=/data
+            - --key-file=/secrets/key/cluster.key
+          env: [{name: HOLDFAST_TLS_CA, value: /secrets/tls/ca.crt}]
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: key, mountPath: /secrets/key, readOnly: true}
+            - {name: tls, mountPath: /secrets/tls, readOnly: true}
+            {{- if eq . "restore" }}
+            - {name: backups, mountPath: /backups, readOnly: true}
+            {{- end }}
+      volumes:
+        - {name: data, persistentVolumeClaim: {claimName: data-{{ $pod }}}}
+        - {{ include "holdfast.keyVolume" $ }}
+        - {{ include "holdfast.authorityVolume" $ }}
+        {{- if eq . "restore" }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ required "restore needs backup.claim" $.Values.backup.claim }}}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-{{ $pod }}
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "holdfast.nodeLabels" $ | nindent 4 }}
+spec: {{- include "holdfast.claim" $ | nindent 2 }}
+        {{- end }}
+{{- end }}

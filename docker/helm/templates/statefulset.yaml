@@ -1,0 +1,148 @@
+{{- $name := include "holdfast.name" . }}
+{{- $domain := include "holdfast.domain" . }}
+{{- $tls := not (empty .Values.tlsSecret) }}
+{{- if gt (len $name) 45 }}{{ fail (printf "the name %s is longer than 45 characters" $name) }}{{ end }}
+{{- range $key, $_ := omit .Values "image" "imagePullSecrets" "replicas" "clusterDomain" "storage" "resources"
+  "antiAffinityKey" "nodeSelector" "tolerations" "podAnnotations" "minReadySeconds" "keySecret" "userSecret" "tlsSecret"
+  "peerTLSSecret" "settings" "external" "monitoring" "backup" "repair" "global" "enabled" }}
+{{- fail (printf "the chart has no value %s; see values.yaml" $key) }}
+{{- end }}
+{{- if lt (int .Values.replicas) 1 }}{{ fail "replicas must be at least 1" }}{{ end }}
+
+{{- /* A rolling update cannot change these values: the new pods would not work with the old ones. */}}
+{{- $fixed := pick .Values "replicas" "clusterDomain" "storage" "keySecret" "userSecret" "peerTLSSecret" }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- range $key, $old := dig "metadata" "annotations" "holdfast/fixed" "{}" $running | fromJson }}
+{{- if ne (toJson $old) (toJson (get $fixed $key)) }}
+{{- fail (printf "%s cannot change after the installation; set it to %s" $key (toJson $old)) }}
+{{- end }}
+{{- end }}
+
+{{- $peers := list }}
+{{- range until (int .Values.replicas) }}
+{{- $peers = append $peers (printf "%d=%s-%d.%s:7001" (add1 .) $name . $domain) }}
+{{- end }}
+{{- $listeners := list }}
+{{- range $protocol, $port := dict "kafka" 9092 "amqp" 5672 "rocketmq" 9876 }}
+{{- $form := "%s:%s=0.0.0.0:%d advertise=$(POD_NAME).%s:%d tls=%t login=true" }}
+{{- $listeners = append $listeners (printf $form $protocol "inside" $port $domain $port $tls) }}
+{{- with $.Values.external.domain }}
+{{- $outside := get (dict "kafka" 9094 "amqp" 5671 "rocketmq" 9877) $protocol }}
+{{- $listeners = append $listeners (printf $form $protocol "outside" $outside . $outside true) }}
+{{- end }}
+{{- end }}
+{{- $service := printf "%s.%s" $name .Release.Namespace }}
+{{- $settings := dict
+  "auto-format" true "id-from-hostname" true "peers" (join "," $peers)
+  "cluster-key-file" "/secrets/key/cluster.key" "first-user-file" "/secrets/user/first-user"
+  "authorization" true "listeners" (join ", " $listeners)
+  "plain-listener" false "amqp-listen" "off" "rocketmq-listen" "off"
+  "kafka-advertise" (printf "$(POD_NAME).%s:9092" $domain)
+  (ternary "management-tls-listen" "management-listen" $tls) "0.0.0.0:15672"
+  "admin-hosts" (list $name $service (print $service ".svc") (include "holdfast.host" .) | join ",") }}
+{{- if $tls }}
+{{- $settings = merge $settings (dict
+  "admin-tls" true "tls-certificate" "/secrets/tls/tls.crt" "tls-key" "/secrets/tls/tls.key") }}
+{{- end }}
+{{- if .Values.peerTLSSecret }}
+{{- $settings = merge $settings (dict "peer-tls-ca" "/secrets/peer/ca.crt"
+  "peer-tls-certificate" "/secrets/peer/$(POD_NAME).crt" "peer-tls-key" "/secrets/peer/$(POD_NAME).key") }}
+{{- end }}
+{{- if .Values.backup.claim }}{{ $_ := set $settings "backup-max-age-hours" .Values.backup.maxAgeHours }}{{ end }}
+{{- range $key, $value := .Values.settings }}{{ $_ := set $settings $key $value }}{{ end }}
+{{- $secrets := dict "key" (include "holdfast.keySecret" .) "user" (include "holdfast.userSecret" .)
+  "tls" .Values.tlsSecret "peer" .Values.peerTLSSecret }}
+{{- $scheme := ternary "HTTPS" "HTTP" $tls }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "holdfast.labels" . | nindent 4 }}
+  annotations:
+    holdfast/fixed: {{ toJson $fixed | quote }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ .Values.replicas }}
+  # No node is ready before a majority runs, so all must start together.
+  podManagementPolicy: Parallel
+  minReadySeconds: {{ .Values.minReadySeconds }}
+  selector:
+    matchLabels: {{- include "holdfast.nodeLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "holdfast.nodeLabels" . | nindent 8 }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      {{- include "holdfast.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: 60
+      {{- with .Values.antiAffinityKey }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: {{ . }}
+              labelSelector:
+                matchLabels: {{- include "holdfast.nodeLabels" $ | nindent 18 }}
+      {{- end }}
+      containers:
+        - name: holdfast
+          {{- include "holdfast.container" . | nindent 10 }}
+          resources: {{ toJson .Values.resources }}
+          args:
+            - serve
+            {{- range $key, $value := $settings }}
+            {{- /* toJson writes a large number without an exponent. */}}
+            - {{ printf "--%s=%s" $key (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
+            {{- end }}
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            # The others are for commands in `kubectl exec`.
+            - {name: HOLDFAST_ADMIN, value: "{{ include "holdfast.admins" (list . (until (int .Values.replicas))) }}"}
+            - {name: HOLDFAST_KEY_FILE, value: /secrets/key/cluster.key}
+            {{- if $tls }}
+            - {name: HOLDFAST_TLS_CA, value: /secrets/tls/ca.crt}
+            {{- end }}
+          ports:
+            - {name: kafka, containerPort: 9092}
+            - {name: amqp, containerPort: 5672}
+            - {name: rocketmq, containerPort: 9876}
+            - {name: management, containerPort: 15672}
+            - {name: peer, containerPort: 7001}
+            - {name: admin, containerPort: 8081}
+          # A node opens its ports after it has read its log. That may take an hour before Kubernetes steps in.
+          startupProbe:
+            httpGet: {path: /health/live, port: admin, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            failureThreshold: 1800
+          # A node without a leader is alive: a restart would not help it.
+          livenessProbe:
+            httpGet: {path: /health/live, port: admin, scheme: {{ $scheme }}}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /health/ready, port: admin, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            {{- range $volume, $secret := $secrets }}{{ if $secret }}
+            - {name: {{ $volume }}, mountPath: /secrets/{{ $volume }}, readOnly: true}
+            {{- end }}{{ end }}
+      volumes:
+        {{- range $volume, $secret := $secrets }}{{ if $secret }}
+        - {name: {{ $volume }}, secret: {secretName: {{ $secret }}, defaultMode: 288}}
+        {{- end }}{{ end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
+      spec: {{- include "holdfast.claim" . | nindent 8 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  labels: {{- include "holdfast.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "holdfast.nodeLabels" . | nindent 6 }}
