@@ -62,7 +62,7 @@ let package = Package(
         .target(name: "CLICore", dependencies: ["BlockingClient", "HoldfastClient", "Digests", "KafkaWire", "SystemIO", "Ports", "Bytes"]),
         .target(name: "CLI", dependencies: ["CLICore", "Compression", "Records", "Server", "Spool", "BlockingClient", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports"]),
         .executableTarget(name: "holdfast", dependencies: ["CLI"]),
-        .executableTarget(name: "holdfast-devtools", dependencies: ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"]),
+        .executableTarget(name: "holdfast-devtools", dependencies: ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO", "HoldfastClient"]),
         .target(name: "TestSupport", dependencies: ["Bytes", "Records"], path: "Tests/TestSupport"),
         .testTarget(name: "BytesTests", dependencies: ["Bytes", "CChecksum", "TestSupport"]),
         .testTarget(name: "RaftTests", dependencies: ["Raft", "TestSupport"], exclude: ["Scripts"]),

@@ -1,5 +1,6 @@
 import HoldfastCLICore
 
 CommandLineTool(
-    program: "holdfast-devtools", title: "Tools for the developers of Holdfast.", commands: [.simulate, .fill, .help]
+    program: "holdfast-devtools", title: "Tools for the developers of Holdfast.",
+    commands: [.simulate, .fill, .clientLoad, .help]
 ).main()

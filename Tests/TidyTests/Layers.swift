@@ -62,7 +62,7 @@ enum Layers {
         "CLICore": codecs.union(["Digests", "BlockingClient", "HoldfastClient", "SystemIO", "Records", "Bytes"]),
         "CLI": cores.union(codecs).union(["CLICore", "Compression", "Server", "Spool", "SystemIO", "BlockingClient"]),
         "holdfast": ["CLI", "CLICore"],
-        "holdfast-devtools": ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO"],
+        "holdfast-devtools": ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO", "HoldfastClient"],
     ]
 
     /// Modules that may call the operating system.

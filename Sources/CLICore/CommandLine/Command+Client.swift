@@ -16,7 +16,7 @@ extension Command {
     }
 
     /// Makes a command that uses the async client.
-    static func awaiting(
+    package static func awaiting(
         _ name: String, _ summary: String, operands: String = "", flags: [Flag], details: String = "",
         run: @escaping @Sendable (Arguments) async throws -> Int32
     ) -> Command {
