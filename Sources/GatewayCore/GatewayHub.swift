@@ -242,6 +242,7 @@ package final class GatewayHub {
     ) {
         let batch = CommandBatch(count: commands.count, deadline: deadline ?? defaultDeadline, completion: completion)
         batch.propose(commands, to: replica)
+        users.onProposed(commands)
         acknowledgements.add(batch)
     }
 

@@ -32,11 +32,11 @@ import Testing
 
     @Test func eachUserAndActionHasItsOwnBudget() {
         let log = AuditLog(LineLogger(level: .error))
-        func logged(_ user: String, _ action: String) -> Int {
+        func logged(_ user: String, _ action: String, isTrusted: Bool = false) -> Int {
             let before = log.suppressedChanges
             let event = AuditEvent(
                 .change, user: user, host: "", listener: "", action: action, resource: "", details: "")
-            for _ in 0..<1500 { log.record(event) }
+            for _ in 0..<1500 { log.record(event, isTrusted: isTrusted) }
             return 1500 - Int(log.suppressedChanges - before)
         }
         var counts = [logged("a", "bind"), logged("a", "bind"), logged("a", "delete"), logged("b", "bind")]
@@ -45,5 +45,7 @@ import Testing
             counts.append(logged("a", "bind"))
         }
         #expect(counts == [1000, 0, 1000, 1000, 100, 0, 100])
+        let crowd = (0..<110).map { logged("\($0)", "bind") }
+        #expect([crowd.reduce(0, +), logged("a", "bind", isTrusted: true)] == [98_000, 1000])
     }
 }

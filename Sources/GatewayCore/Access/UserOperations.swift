@@ -26,6 +26,8 @@ package final class UserOperations {
     private let passwords = FairQueue()
     /// Users whose first SCRAM credentials are on their way to the leader.
     private var completing: Set<String> = []
+    /// Log index of each user's last proposed tag `administrator`.
+    private var promotions: [String: UInt64] = [:]
     /// Receiver of the audit trail.
     package var onAudit: ((AuditEvent) -> Void)?
 
@@ -78,6 +80,25 @@ package final class UserOperations {
         guard completing.insert(user).inserted else { return }
         let call = CompleteCredentialsCall(user: user, credentials: credentials)
         hub.proxy.call(call, deadline: hub.defaultDeadline) { [self] _ in completing.remove(user) }
+    }
+
+    // MARK: Administrators
+
+    /// Whether a Kafka client may be able to create users and rules, though nobody has given it that right. Only the
+    /// tag `administrator` then proves that the operator trusts a user.
+    package var areOpenToClients: Bool { !hub.settings.access.isEnforced || hub.settings.access.allowsWithoutACL }
+
+    /// Whether the user has the tag `administrator`, or gets it before a command that the leader proposes now.
+    package func isOrBecomesAdministrator(_ user: String) -> Bool {
+        hub.broker.accounts[user]?.tags.contains("administrator") == true
+            || promotions[user] ?? 0 > hub.replica.appliedIndex
+    }
+
+    func onProposed(_ commands: [Command]) {
+        for case .accounts(.set(let user, let tags?, _, _)) in commands where tags.contains("administrator") {
+            promotions = promotions.filter { $0.value > hub.replica.appliedIndex }
+            promotions[user] = hub.replica.leader?.tailIndex
+        }
     }
 
     // MARK: Changes

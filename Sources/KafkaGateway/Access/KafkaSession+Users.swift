@@ -35,12 +35,15 @@ extension KafkaSession {
 
     /// Without access rules, every client may change users. It must not become an administrator in this way.
     private func protectAdministrator(_ user: String) throws(ApiError) {
-        guard !gateway.hub.settings.access.isEnforced,
-            gateway.broker.accounts[user]?.tags.contains("administrator") == true
-        else { return }
+        guard gateway.hub.users.areOpenToClients else { return }
+        if gateway.broker.lastImport.isRunning {
+            throw ApiError(.policyViolation, "an import of definitions may be changing this user; try again after it")
+        }
+        guard gateway.hub.users.isOrBecomesAdministrator(user) else { return }
         rights.auditRefusal("alter", AclResourceType.user.label(user))
         let advice = "use the management API, or first remove the tag with 'holdfast user set-tags'"
-        throw ApiError(.policyViolation, "the user is an administrator, and authorization is off; " + advice)
+        let setting = gateway.hub.settings.access.isEnforced ? "allow-without-acl is on" : "authorization is off"
+        throw ApiError(.policyViolation, "the user is an administrator, and \(setting); " + advice)
     }
 
     /// AlterUserScramCredentials (key 51). If one change to a user is invalid, none of that user's changes is made.

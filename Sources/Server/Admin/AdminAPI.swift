@@ -78,7 +78,7 @@ final class AdminAPI: AdminHandler {
         switch isConsistent ? .leader : route.target {
         case .local, .peer: runHere(respond)
         // A response for a user with limited rights neither comes from the cache nor enters it.
-        case .allNodes where caller.isLimited: runHere(respond)
+        case .allNodes where caller.isLimited || RightsCheck(caller, context)?.isStranger == true: runHere(respond)
         case .preferLeader where caller.isLimited: readFromLeader(caller.forwarding(path), body, runHere, respond)
         case .allNodes: cached(path, body, respond, runHere)
         case .preferLeader: cached(path, body, respond) { readFromLeader(path, body, runHere, $0) }
@@ -162,7 +162,7 @@ final class AdminAPI: AdminHandler {
         guard isChange, !Self.unloggedSteps.contains(parameters.path) else { return }
         let event = parameters.caller.event(
             .change, Self.prefix + parameters.path, AuditLog.resource(members), AuditLog.details(members))
-        context.audit.record(event, isExempt: check?.isAdministrator ?? true)
+        context.audit.record(event, isTrusted: check?.isAdministrator ?? true)
     }
 
     private func run(

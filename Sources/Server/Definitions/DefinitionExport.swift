@@ -15,7 +15,7 @@ extension AdminHandler {
             if let host, !replica.hasVirtualHost(host) {
                 return finish(.failure(AdminError(404, "not-found", "no vhost '\(host.escaped)'")))
             }
-            context.logger.audit("exporting definitions", ["vhost": host?.escaped ?? "all"])
+            context.logger.info("exporting definitions", ["vhost": host?.escaped ?? "all"])
             replica.compute({ [broker] in Result { () throws(AdminError) in try broker.export(host) } }, finish)
         }
     }

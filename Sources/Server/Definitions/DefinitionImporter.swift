@@ -173,7 +173,7 @@ private final class DefinitionImporter: AdminHandler {
         guard manager.isOpen else { return done(.failure(.noLeader(localID))) }
         file.report.refusal = refusal
         guard file.report.refusal == nil, !file.options.isDryRun else { return done(.success(file.report)) }
-        context.logger.audit("importing definitions", ["number": plan.number, "skipped": file.report.problemCount])
+        context.logger.info("importing definitions", ["number": plan.number, "skipped": file.report.problemCount])
         plan.commit { [self] result in
             if case .failure(let error) = result { done(.failure(AdminError(error))) } else { awaitEnd() }
         }

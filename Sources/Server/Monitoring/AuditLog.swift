@@ -5,11 +5,12 @@ import HoldfastSystemIO
 /// Writes the audit trail to the node's log. Only the event loop uses it.
 ///
 /// Refusals have the logger's limits for each event and host. Changes have a separate limit for each user and action.
-/// So no flood hides a change by another user, or a change of another kind.
+/// So one user's flood hides no change by another user, and no change of another kind.
 final class AuditLog {
     private struct Source: Hashable {
-        let user: String
+        var user: String
         let action: String
+        let isTrusted: Bool
     }
 
     /// Number of lines that a source may log at once.
@@ -17,6 +18,8 @@ final class AuditLog {
     /// Number of lines that a source gets back in each period.
     static let refill = 100
     static let period = Duration.seconds(10)
+    /// Number of sources above which further users share a budget. A client may be able to create any number of users.
+    static let maximumSources = 100
 
     private let logger: LineLogger
     private var usages: [Source: (lines: Int, suppressed: Int)] = [:]
@@ -26,10 +29,11 @@ final class AuditLog {
 
     init(_ logger: LineLogger) { self.logger = logger }
 
-    /// Logs an event. A change that `isExempt` has no limit.
-    func record(_ event: AuditEvent, isExempt: Bool = false) {
+    /// Logs an event. A token or an administrator `isTrusted`, and never shares its budget.
+    func record(_ event: AuditEvent, isTrusted: Bool = false) {
         counts[event.kind, default: 0] += 1
-        if event.kind == .change, !isExempt, !admit(Source(user: event.user, action: event.action)) { return }
+        let source = Source(user: event.user, action: event.action, isTrusted: isTrusted)
+        if event.kind == .change, !admit(source) { return }
         let fields: LogFields = [
             "address": event.host, "user": event.user, "listener": event.listener, "action": event.action,
             "resource": event.resource, "details": event.details,
@@ -38,7 +42,9 @@ final class AuditLog {
         if event.kind == .change { logger.audit(name, fields) } else { logger.warning(name, fields) }
     }
 
-    private func admit(_ source: Source) -> Bool {
+    private func admit(_ own: Source) -> Bool {
+        var source = own
+        if !own.isTrusted, usages[own] == nil, usages.count >= Self.maximumSources { source.user = "(others)" }
         if usages[source]?.lines == Self.burst {
             usages[source]?.suppressed += 1
             suppressedChanges += 1

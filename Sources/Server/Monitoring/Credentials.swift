@@ -44,8 +44,13 @@ final class Credentials {
         }
     }
 
+    /// A certificate that only HTTP ports use must not take the node away from its clients.
     private func stopsClients(_ certificate: CertificateValidity) -> Bool {
-        certificate.setting.hasPrefix("tls-") && !certificate.isValid(at: now)
+        guard certificate.setting.hasPrefix("tls-"), !certificate.isValid(at: now) else { return false }
+        let access = context.configuration.access
+        return ([access.tlsFiles] + access.listeners.map(\.tlsFiles)).contains {
+            $0?.certificate == certificate.file || $0?.clientAuthorities == certificate.file
+        }
     }
 
     /// Reason why clients with TLS cannot connect; nil if they can.

@@ -33,7 +33,7 @@ final class RestoreResource: AdminHandler {
                 }
                 return sendPosition(of: number, respond)
             }
-            context.audit.record(event, isExempt: true)
+            context.audit.record(event, isTrusted: true)
             let created: Responder = { [self] response in
                 guard response.status == 200 else { return respond(response) }
                 guard let number = broker.topicNumber(named: name) else {

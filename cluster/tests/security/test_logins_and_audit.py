@@ -3,6 +3,7 @@
 import confluent_kafka.admin
 import pika
 import pytest
+from test_renewal import load
 
 import remoting
 from api_client import Api, ClosedNode
@@ -212,3 +213,42 @@ def test_without_authorization_only_a_tag_makes_an_administrator(new_cluster):
     assert eve.exchange("POST", "/api/v1/definitions/import", '{"definitions": {"queues": []}}' + " " * 200_000)[0] \
         == 200
     assert metric(eve.node, 'holdfast_audit_events_total{kind="refusedRight"}') == 1
+
+
+@pytest.mark.parametrize("options", [(), ("--authorization=true", "--allow-without-acl=true")])
+def test_a_user_that_any_client_can_create_does_not_pass_for_a_token(new_cluster, options):
+    cluster = new_cluster(nodes=1, node_type=ClosedNode, serve_options=("--admin-open-reads=false", *options))
+    name, token = "(admin token)", Api(cluster.leader(), admin_token(cluster))
+    tool(cluster, "user", "set", name, stdin=PASSWORD + "\n")
+    eve = login(token.node, name)
+    for path in ("/connections", "/users", "/definitions/export"):
+        token(path)
+        eve(path, 403)
+    eve("/topic/create", name="open")
+    expect_line(cluster, "change requested", '"User:(admin token)"', "'open'")
+    token("/user/set-tags", name=name, tags=["administrator"])
+    eve("/definitions/export")
+    assert "is an administrator" in tool(cluster, "user", "set", name, stdin="mine\n", code=1)
+
+
+def test_no_client_sets_the_password_of_an_administrator_who_is_being_created(new_cluster):
+    cluster, admin = new_cluster(serve_options=("--management-guest-tags=administrator",)), confluent_kafka.admin
+    node, name = cluster.leader(), "first"
+    token, user = Api(node, admin_token(cluster)), {"password": PASSWORD, "tags": "administrator"}
+
+    def thief():
+        client = admin.AdminClient({"bootstrap.servers": cluster.bootstrap})
+        kind = admin.ScramCredentialInfo(admin.ScramMechanism.SCRAM_SHA_256, 4096)
+        return lambda: [answer.exception(30) for answer in client.alter_user_scram_credentials(
+            [admin.UserScramCredentialUpsertion(name, kind, b"stolen")]).values()]
+
+    with load(*(thief() for _ in range(8))) as progress:
+        for number in range(8):
+            name = f"user-{number}"
+            progress()
+            if number % 2:
+                token("/definitions/import", definitions={"users": [{"name": name, **user}]})
+            else:
+                Management(node.management_port, "guest", "guest")(f"PUT users/{name}", user, status=204)
+            progress()
+            assert login(node, name)("/access")["administrator"]

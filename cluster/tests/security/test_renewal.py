@@ -22,7 +22,7 @@ from certificates import SSL, TLSNode, openssl
 from clusters import kafka_ports, leader_and_followers, metric
 from commands import run
 from keys import key_file
-from nodes import wait_until
+from nodes import Node, wait_until
 from spools import Spool
 from wire import NO_ERROR, Connection, batch, create_topic
 
@@ -229,6 +229,10 @@ def test_certificates_authority_and_key_change_under_load_without_a_failed_reque
     code, _, errors = run("backup", "--to", scratch / "backup", "--admin", f"https://{follower.admin}",
                           "--tls-ca", new / "ca.crt", "--key-file", leader.data / "cluster.key")
     assert code == 0, errors
+    code, _, errors = run("restore-topic", "load", "--as", "copy", "--from", scratch / "backup", "--admin",
+                          f"https://{follower.admin}", "--tls-ca", new / "ca.crt",
+                          "--key-file", leader.data / "cluster.key")
+    assert code == 0, errors
 
 
 def test_bad_files_keep_the_old_ones_and_expiry_is_reported(new_cluster, scratch):
@@ -271,6 +275,19 @@ def test_bad_files_keep_the_old_ones_and_expiry_is_reported(new_cluster, scratch
     assert "use https://" in run("health", "--admin", node.admin)[2]
     for address, trusted in ((node.admin, other), (f"localhost:{node.admin_port}", own)):
         assert "not trusted" in run("health", "--admin", address, "--tls-ca", trusted / "ca.crt")[2]
+
+
+def test_an_expired_certificate_of_an_http_port_leaves_the_node_ready(new_cluster, scratch):
+    own = authority(scratch / "own")
+    issue(own, 1, "-startdate", "20000101000000Z", "-enddate", "20010101000000Z")
+
+    class ManagedNode(Node):
+        def serve_command(self):
+            return [*super().serve_command(), f"--management-tls-listen={self.host}:{self.management_port + 10}",
+                    f"--tls-certificate={own}/1.crt", f"--tls-key={own}/1.key"]
+
+    node, = new_cluster(nodes=1, node_type=ManagedNode).nodes
+    assert node.ready() and metric(node, "holdfast_certificates_invalid") == 1
 
 
 def test_a_command_does_not_fall_back_to_http(cluster):

@@ -44,8 +44,10 @@ struct AdminCaller {
     func sees(virtualHost: ByteString) -> Bool { rights?.allowOpening(virtualHost) != false }
 
     func event(_ kind: AuditEvent.Kind, _ action: String, _ resource: String, _ details: String) -> AuditEvent {
-        AuditEvent(
-            kind, user: name, host: host, listener: Self.listener.name, action: action, resource: resource,
+        // A user must not pass for a token.
+        let user = rights != nil && name.hasPrefix("(") ? "User:" + name : name
+        return AuditEvent(
+            kind, user: user, host: host, listener: Self.listener.name, action: action, resource: resource,
             details: details)
     }
 

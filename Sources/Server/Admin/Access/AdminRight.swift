@@ -9,7 +9,7 @@ enum AdminRight: Sendable {
     /// `describe` on the cluster, unless reads are open to everybody.
     case monitor
     case describeCluster
-    /// `alter` on the cluster. While `authorization` is off, the tag `administrator`.
+    /// `alter` on the cluster. While clients can create users, also the tag `administrator`.
     case administrator
     /// An operation on the topic that a parameter names.
     case topic(AclOperation, parameter: String = "name")

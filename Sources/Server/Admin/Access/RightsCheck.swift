@@ -17,13 +17,16 @@ struct RightsCheck {
     }
 
     private var broker: Broker { context.hub.broker }
-    private var isEnforced: Bool { context.hub.settings.access.isEnforced }
+    private var needsTag: Bool { context.hub.users.areOpenToClients }
     private var tags: [String] { broker.accounts[rights.client.user]?.tags ?? [] }
 
     /// Without access rules, every client can create users. It can neither set this tag nor change a user who has it.
     var isAdministrator: Bool {
-        isEnforced ? rights.allow(.alter, .cluster, AclResource.clusterName) : tags.contains("administrator")
+        rights.allow(.alter, .cluster, AclResource.clusterName) && (!needsTag || tags.contains("administrator"))
     }
+
+    /// Whether reads need a login, and this user may have made its login itself.
+    var isStranger: Bool { !context.configuration.trust.hasOpenReads && needsTag && !isAdministrator }
 
     /// Checks all rights of the request's route. The names are read with the functions that the handler uses.
     func require(for parameters: Parameters) throws(AdminError) {
@@ -38,7 +41,7 @@ struct RightsCheck {
         switch right {
         case .login: break
         case .monitor: try requireMonitor()
-        case .describeCluster: try require(.describe, .cluster, AclResource.clusterName)
+        case .describeCluster: try requireDescribingCluster()
         case .administrator: try requireAdministrator()
         case .topic(let operation, let parameter): try require(operation, topic: try parameters.required(parameter))
         case .group(let operation): try require(operation, .group, try parameters.required("name"))
@@ -74,13 +77,18 @@ struct RightsCheck {
     }
 
     func requireMonitor() throws(AdminError) {
-        if !context.configuration.trust.hasOpenReads { try require(.describe, .cluster, AclResource.clusterName) }
+        if !context.configuration.trust.hasOpenReads { try requireDescribingCluster() }
+    }
+
+    private func requireDescribingCluster() throws(AdminError) {
+        if isStranger { try requireAdministrator() }
+        try require(.describe, .cluster, AclResource.clusterName)
     }
 
     private func requireAdministrator() throws(AdminError) {
         if isAdministrator { return }
-        let advice = isEnforced ? "" : "; while authorization is off, only the tag 'administrator' gives it"
-        throw refusal("alter", "the cluster", advice)
+        let advice = "; without authorization, or with allow-without-acl, it needs the tag 'administrator'"
+        throw refusal("alter", "the cluster", needsTag ? advice : "")
     }
 
     /// A permission for a queue also covers the messages in its topic.

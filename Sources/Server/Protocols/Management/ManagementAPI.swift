@@ -98,12 +98,13 @@ final class ManagementAPI: AdminHandler {
         let hasFields = call.method != "DELETE" && call.segments[0] != "definitions"
         let body = hasFields ? HTTPResponse(contentType: "application/json", body: call.body).document : nil
         let event = AuditEvent(
-            .change, user: account, host: host, listener: ManagementPort.listenerName, action: call.method,
-            resource: path, details: AuditLog.details(Document(body).members))
-        if call.isAdministrator { return context.audit.record(event, isExempt: true) }
+            .change, user: account, host: host, listener: ManagementPort.listenerName,
+            action: "\(call.method) \(call.segments[0])", resource: path,
+            details: AuditLog.details(Document(body).members))
+        if call.isAdministrator { return context.audit.record(event, isTrusted: true) }
         call.respond = { [self, respond = call.respond] response in
             if response.status / 100 == 4 { return respond(response) }
-            context.audit.record(event, isExempt: true)
+            context.audit.record(event)
             let (now, (burst, interval)) = (context.loop.now, Self.changeLimit)
             if burstRestoredAt[account] == nil { burstRestoredAt = burstRestoredAt.filter { $0.value > now } }
             let restored = max(burstRestoredAt[account] ?? now, now) + interval
