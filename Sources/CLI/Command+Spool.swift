@@ -1,6 +1,6 @@
 import HoldfastBytes
 import HoldfastCLICore
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastPorts
 import HoldfastServer
 import HoldfastSpool
@@ -61,10 +61,9 @@ extension Command {
         if let text = arguments.given("bootstrap") { _ = try Arguments.addresses(text, "--to") }
         let cluster = try KafkaCluster(named: arguments)
         var settings = SpoolSettings()
-        (settings.cluster, settings.client) = (cluster.bootstrap, try cluster.blockingSettings())
-        (settings.client.clientID, settings.client.onRetry) = ("holdfast-spool", nil)
-        settings.client.connectTimeoutMilliseconds = 2_000
-        if let limit = cluster.timeoutMilliseconds { settings.client.requestTimeoutMilliseconds = limit }
+        settings.client = cluster.settings
+        (settings.client.clientID, settings.client.connectTimeout) = ("holdfast-spool", .seconds(2))
+        if let limit = cluster.timeoutMilliseconds { settings.client.requestTimeout = .milliseconds(limit) }
         settings.maximumBytes = try arguments.integer("max-bytes", in: (64 << 20)...(1 << 50))
         settings.isWriteThrough = arguments.has("through")
         // RocketMQ producers give up after 3 seconds, so the local disk must acknowledge before that.
@@ -82,7 +81,7 @@ extension Command {
             }
             return settings
         }
-        settings.amqpCluster = try arguments.addresses("to-amqp").map { BrokerAddress(host: $0.host, port: $0.port) }
+        settings.client.amqp = try arguments.addresses("to-amqp").map(\.description)
         settings.virtualHosts = try arguments.text("amqp-vhosts").split(separator: ";").map { ByteString(String($0)) }
         if settings.virtualHosts.contains(where: { $0 == "*" || $0.count > 255 }) {
             throw .usage("--amqp-vhosts must list names of at most 255 bytes; a spool does not take '*'")
@@ -104,7 +103,7 @@ extension Command {
         }
         var words = [
             "--node-id=1", "--peers=1=127.0.0.1:1", "--kafka-listen=\(try arguments.text("listen"))",
-            "--amqp-listen=\(spool.amqpCluster.isEmpty ? "off" : try arguments.text("amqp-listen"))",
+            "--amqp-listen=\(spool.client.amqp.isEmpty ? "off" : try arguments.text("amqp-listen"))",
             "--segment-bytes=\(spool.segmentBytes)", "--max-request-bytes=\(spool.segmentBytes)",
             "--snapshot-bytes=\(spool.segmentBytes / 2)", "--cache-bytes=\(16 << 20)", "--rewrite-check-ms=2000",
             "--election-ms=50", "--heartbeat-ms=10",

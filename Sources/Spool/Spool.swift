@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastServer
@@ -18,7 +18,7 @@ package final class Spool {
     /// Prepares the data directory if it is new, recovers the node and opens its ports. Blocking.
     package init(_ node: Configuration, _ settings: SpoolSettings) throws {
         // Read the TLS files now, so that a wrong path fails at startup.
-        _ = try LeaderConnection(bootstrap: settings.cluster, settings: settings.client)
+        _ = try ClientEngine(settings.client, network: SocketNetwork(tls: settings.client.tls))
         try SpoolFile.prepare(node.data, segmentBytes: settings.segmentBytes)
         var node = node
         node.becomeSpool(maximumBytes: settings.maximumBytes)

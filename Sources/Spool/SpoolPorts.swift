@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastSystemIO
 
 /// Gives one forwarder its clock, its connections and access to the event loop. `SystemHost` is the real
@@ -8,23 +8,14 @@ package protocol ForwarderHost: AnyObject {
     var now: Instant { get }
     func random() -> UInt64
     func pause(for duration: Duration)
-    /// Creates a Kafka connection to the cluster, without opening it.
-    func clusterConnection() throws -> LeaderConnection
+    /// Creates a network for connections to the cluster.
+    func clusterNetwork() throws -> any RunnableNetwork
     /// Creates a Kafka connection to the spool's own node, without opening it.
     func localConnection() throws -> LeaderConnection
-    /// Opens a connection to an AMQP port of the cluster.
-    func connect(to address: BrokerAddress) throws -> any ByteStream
     /// Runs `body` on the event loop, and does not wait.
     func post(_ body: @escaping @Sendable (Backlog) -> Void)
     /// Runs `body` on the event loop, and waits until it calls its completion handler. Throws if the spool has stopped.
     func call(_ body: @escaping @Sendable (Backlog, @escaping () -> Void) -> Void) throws
-}
-
-/// An open connection. Its calls throw after the request timeout. It closes when the object is deallocated.
-package protocol ByteStream: AnyObject {
-    func send(_ pieces: [ByteSlice]) throws
-    /// Waits for bytes; empty if the other side has closed the connection.
-    func receive() throws -> ByteSlice
 }
 
 /// Event loop of a spool's node.

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastPorts
 import HoldfastServer
 
@@ -9,14 +9,10 @@ package struct SpoolSettings: Sendable {
     /// cluster node, and a forwarder from a consumer.
     static let rack = "holdfast-spool"
 
-    /// Kafka addresses of some nodes of the cluster.
-    package var cluster: [BrokerAddress] = []
-    /// AMQP addresses of the cluster's nodes; empty if the spool takes no AMQP clients.
-    package var amqpCluster: [BrokerAddress] = []
     /// Virtual hosts that AMQP clients may open.
     package var virtualHosts: [ByteString] = []
-    /// TLS and login settings for connections to the cluster, both Kafka and AMQP.
-    package var client = ClientSettings()
+    /// Addresses, TLS and login of the cluster. Without AMQP addresses, the spool takes no AMQP clients.
+    package var client = ClientSettings(bootstrap: [])
     /// Maximum size of the log, in bytes.
     package var maximumBytes = 0
     /// Whether the spool acknowledges records only after the cluster has them. During an outage it does not wait.
@@ -39,7 +35,7 @@ package struct SpoolError: Error, CustomStringConvertible {
     /// True if the cluster is unreachable or unavailable. False if it responds, but an operator must fix something.
     let isOutage: Bool
 
-    init(_ description: String, isOutage: Bool = true) {
+    package init(_ description: String, isOutage: Bool = true) {
         self.description = description
         self.isOutage = isOutage
     }

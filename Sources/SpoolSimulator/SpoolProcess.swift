@@ -31,8 +31,8 @@ final class SpoolProcess: SpoolLoop {
     private var hooks: [() -> Void] = []
     private var isTurnDue = false
     private(set) var isRunning = true
-    /// True if the process ended without closing its connections, as after a power failure.
-    private(set) var hasVanished = false
+    /// Networks of the forwarders. They end with the process.
+    var networks: [SimulatedClientNetwork] = []
 
     /// Creates the process around the node of `machine`, which has just started.
     init(on machine: SimulatedCluster, in run: SpoolRun) throws {
@@ -50,7 +50,8 @@ final class SpoolProcess: SpoolLoop {
 
     /// Ends the process. A forwarder may be waiting; all its calls fail from now on.
     func crash(losesPower: Bool, vanishes: Bool) {
-        (isRunning, hasVanished) = (false, vanishes)
+        isRunning = false
+        for network in networks { network.close(isSilent: vanishes) }
         machine.crash(machine.member(1), losesPower: losesPower)
         (backlog, forwarders, hooks) = (nil, [], [])
     }

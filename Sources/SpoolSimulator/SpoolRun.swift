@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastKafkaWire
 import HoldfastLogStore
 import HoldfastNode
@@ -38,11 +38,9 @@ package final class SpoolRun: BlockingClient {
         let plan = SimulationPlan(forBlockingClient: seed)
         simulation = Simulation(plan: plan, trace: trace)
         random = SimulationRandom(seed: seed ^ 0x7370_6f6f_6c)
-        settings.cluster = (1...plan.machines + plan.spares).map {
-            BrokerAddress(host: "node\($0)", port: 9000 + UInt16($0))
-        }
-        (settings.amqpCluster, settings.virtualHosts) = (settings.cluster, ["/"])
-        (settings.client.connectTimeoutMilliseconds, settings.client.requestTimeoutMilliseconds) = (300, 1_000)
+        settings.client.bootstrap = (1...plan.machines + plan.spares).map { "node\($0):\(9000 + $0)" }
+        (settings.client.amqp, settings.virtualHosts) = (settings.client.bootstrap, ["/"])
+        (settings.client.connectTimeout, settings.client.requestTimeout) = (.seconds(1), .seconds(1))
         (settings.maximumBytes, settings.outageMilliseconds) = (64 << 20, 500)
         settings.isWriteThrough = random.chance(perMille: 250)
     }
@@ -74,7 +72,7 @@ package final class SpoolRun: BlockingClient {
                 try connection.open()
                 let request = CreateTopicsRequest(topics: [topic], timeoutMs: 1_000)
                 let code = try connection.exchange(request, CreateTopicsResponse.self).topics.first?.errorCode
-                guard code?.isError == false || code == .topicAlreadyExists else { throw ConnectionError("no topic") }
+                guard code?.isError == false || code == .topicAlreadyExists else { throw SpoolError("no topic") }
             }
         }
     }
@@ -164,7 +162,7 @@ package final class SpoolRun: BlockingClient {
 
     /// Repeats `body` until it succeeds, for at most `drainMicroseconds`. The spool must be running.
     private func retrying<Value>(_ body: (SimulatedHost) throws -> Value) throws -> Value {
-        guard let process else { throw ConnectionError("the spool has ended") }
+        guard let process else { throw SpoolError("the spool has ended") }
         let (host, end) = (SimulatedHost(process, in: self), simulation.now + Self.drainMicroseconds)
         while true {
             do {
@@ -187,14 +185,14 @@ package final class SpoolRun: BlockingClient {
             let partition = try connection.exchange(request, FetchResponse.self).partitions.first ?? .init()
             if partition.errorCode == .unknownTopicOrPartition { return [] }
             if partition.errorCode.isError {
-                throw ConnectionError("reading \(destination.topic): \(partition.errorCode)")
+                throw SpoolError("reading \(destination.topic): \(partition.errorCode)")
             }
             if offset >= partition.highWatermark { return numbers }
             let stored = try StoredBatches(partition, from: offset)
-            guard let end = stored.end else { throw ConnectionError("\(destination.topic) has an open transaction") }
+            guard let end = stored.end else { throw SpoolError("\(destination.topic) has an open transaction") }
             for record in try stored.chunks.flatMap({ try $0.records() }) {
                 guard let number = record.value?.text.split(separator: " ").first.flatMap({ Int($0) }) else {
-                    throw ConnectionError("\(destination.topic) has a record that no producer has sent")
+                    throw SpoolError("\(destination.topic) has a record that no producer has sent")
                 }
                 numbers.append(number)
             }

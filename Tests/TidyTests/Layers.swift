@@ -50,17 +50,16 @@ enum Layers {
         ]),
         "CPosix": [],
         "HoldfastClient": codecs.union(["CPosix", "COpenSSL", "Digests", "Compression", "Bytes", "Records"]),
-        "BlockingClient": codecs.union(["SystemIO", "Digests", "Compression", "Bytes", "Records"]),
         "Spool": cores.union(codecs).union(gateways).union([
-            "GatewayCore", "Compression", "SystemIO", "Server", "BlockingClient",
+            "GatewayCore", "Compression", "SystemIO", "Server", "HoldfastClient",
         ]),
         "SimulatedIO": ["Bytes", "Ports", "LogStore"],
         "Simulator": cores.union(codecs).union(gateways).union(["GatewayCore", "Compression", "SimulatedIO"]),
         "SpoolSimulator": cores.union(codecs).union(gateways).union([
-            "GatewayCore", "SimulatedIO", "Simulator", "Spool", "BlockingClient", "SystemIO",
+            "GatewayCore", "SimulatedIO", "Simulator", "Spool", "HoldfastClient", "SystemIO",
         ]),
-        "CLICore": codecs.union(["Digests", "BlockingClient", "HoldfastClient", "SystemIO", "Records", "Bytes"]),
-        "CLI": cores.union(codecs).union(["CLICore", "Compression", "Server", "Spool", "SystemIO", "BlockingClient"]),
+        "CLICore": codecs.union(["Digests", "HoldfastClient", "SystemIO", "Records", "Bytes"]),
+        "CLI": cores.union(codecs).union(["CLICore", "Compression", "Server", "Spool", "SystemIO", "HoldfastClient"]),
         "holdfast": ["CLI", "CLICore"],
         "holdfast-devtools": ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO", "HoldfastClient"],
     ]

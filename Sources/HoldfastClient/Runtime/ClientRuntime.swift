@@ -1,9 +1,8 @@
 import HoldfastBytes
 
 /// A network that the client's thread can run.
-protocol ClientDriver: ClientNetwork, Sendable {
+protocol ClientDriver: RunnableNetwork, Sendable {
     var jobs: JobQueue { get }
-    func run(_ engine: ClientEngine, until isDone: () -> Bool)
     func close()
 }
 

@@ -111,8 +111,8 @@ package final class Forwarder {
 
     private func makeSender() throws -> any Sender {
         switch route {
-        case .topics: try TopicSender(host, file, store, logger)
-        case .outbox(let virtualHost): OutboxSender(virtualHost, host, settings, file)
+        case .topics: try TopicSender(host, settings, file, store, logger)
+        case .outbox(let virtualHost): try OutboxSender(virtualHost, host, settings, file)
         }
     }
 

@@ -1,6 +1,5 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastBlockingClient
 import HoldfastKafkaWire
 import Synchronization
 

@@ -2,7 +2,7 @@ import HoldfastAMQPGateway
 import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastRecords
 
 /// Delivers the outbox (the stored AMQP messages) of one virtual host, as an AMQP client of the cluster.
@@ -20,66 +20,59 @@ final class OutboxSender: Sender {
     private let host: any ForwarderHost
     private let settings: SpoolSettings
     private let file: SpoolFile
-    private var connection: AMQPConnection?
+    private let session: OutboxSession
     private var name: ByteString = ""
     /// Declarations that this session has already sent. Repeats are common: many clients declare before each message.
     private var knownMethods: Set<ByteString> = []
-    /// Number of connection attempts so far. It selects the address, so that the attempts rotate through the nodes.
-    private var attempts = 0
     /// Time of the next check of the connection. The check also serves as a heartbeat.
     private var nextCheck = Instant.zero
 
-    init(_ virtualHost: ByteString, _ host: any ForwarderHost, _ settings: SpoolSettings, _ file: SpoolFile) {
+    init(_ virtualHost: ByteString, _ host: any ForwarderHost, _ settings: SpoolSettings, _ file: SpoolFile) throws {
+        var client = settings.client
+        (client.virtualHost, client.allowsClearAMQPPassword) = (virtualHost.description, true)
+        // The cluster closes a connection that is silent for two intervals, which lets the next session take over.
+        client.amqpHeartbeat = .seconds(5)
+        session = try OutboxSession(client, host.clusterNetwork())
         (self.virtualHost, self.host, self.settings, self.file) = (virtualHost, host, settings, file)
     }
 
     /// Opens a session, and returns the stored progress. An exclusive queue serves as a lock: the cluster grants it
     /// only after the previous session has ended.
     func open(as name: String) throws -> Progress {
-        (connection, self.name, knownMethods) = (nil, ByteString(name), [])
-        guard !settings.amqpCluster.isEmpty else {
+        (self.name, knownMethods) = (ByteString(name), [])
+        guard !settings.client.amqp.isEmpty else {
             throw SpoolError("messages of AMQP clients wait; start the spool with --to-amqp", isOutage: false)
         }
-        attempts += 1
-        let address = settings.amqpCluster[attempts % settings.amqpCluster.count]
         guard let cluster = file.cluster else { throw SpoolError("the spool has not reached --to yet") }
-        let opened = try AMQPConnection(to: address, of: cluster, host, settings.client, virtualHost: virtualHost)
+        try session.open(cluster: cluster)
         do {
-            try opened.call(.queueDeclare(name: ByteString(name + ".lock"), options: .exclusive))
+            try session.call(.queueDeclare(name: ByteString(name + ".lock"), options: .exclusive))
             let arguments: FieldTable = ["x-max-length": .int32(1), "x-delivery-limit": .int32(-1)]
-            try opened.call(.queueDeclare(name: self.name, options: .durable, arguments: arguments))
+            try session.call(.queueDeclare(name: self.name, options: .durable, arguments: arguments))
             // Use the last message: the queue drops an old progress message only shortly after the next one arrives.
             var progress = Progress()
-            while case .getOk = try opened.call(.get(queue: self.name, noAck: false)) {
-                let (properties, body) = try opened.content()
+            while case let got = try session.call(.get(queue: self.name, noAck: false)), case .getOk = got.method {
                 progress = Progress(
-                    checkpoints: body, isUnrouted: Outbox.outcome(in: try MessageProperties(properties)))
+                    checkpoints: got.body, isUnrouted: Outbox.outcome(in: try MessageProperties(got.properties)))
             }
-            try opened.call(.recover(requeue: true))
-            try opened.call(.txSelect)
-            connection = opened
+            try session.call(.recover(requeue: true))
+            try session.call(.txSelect)
             return progress
-        } catch let closed as AMQPConnection.ChannelClosedError {
+        } catch let closed as OutboxSession.ChannelClosedError {
             let isLocked = closed.code == ReplyCode.resourceLocked.rawValue
             throw SpoolError("opening the queue with the spool's progress: \(closed.text)", isOutage: isLocked)
         }
-    }
-
-    private func current() throws -> AMQPConnection {
-        guard let connection else { throw SpoolError("the connection is not open") }
-        return connection
     }
 
     func prepare(for work: Work) throws {
         let now = host.now
         guard work.partitions.isEmpty, now >= nextCheck else { return }
         nextCheck = now + Self.checkInterval
-        try current().call(.txCommit)
+        try session.call(.txCommit)
     }
 
     func send(_ batches: inout [DeliveryBatch]) throws {
         guard var batch = batches.first, !batch.chunks.isEmpty else { return }
-        let connection = try current()
         var (messages, bytes, count) = (0, 0, 0)
         do {
             var mandatory: [(record: Record, message: QueueMessage)] = []
@@ -99,7 +92,7 @@ final class OutboxSender: Sender {
                     break
                 }
                 for record in records {
-                    guard let (message, kind) = try pass(record, to: connection) else { continue }
+                    guard let (message, kind) = try pass(record) else { continue }
                     (messages, bytes) = (messages + 1, bytes + message.body.count + message.properties.count)
                     if kind == .mandatory { mandatory.append((record, message)) }
                 }
@@ -109,26 +102,26 @@ final class OutboxSender: Sender {
             properties.headers = [Outbox.outcomeHeader: .void]
             let progress = QueueMessage(
                 exchange: "", routingKey: name, properties: properties.encode(), body: Checkpoint.encode([batch]))
-            connection.publish(progress, isMandatory: false)
-            try connection.call(.txCommit)
+            session.publish(progress, isMandatory: false)
+            try session.call(.txCommit)
             var candidates = mandatory[...]
-            for returned in connection.takeReturns() {
+            for returned in session.takeReturns() {
                 candidates = candidates.drop { $0.message != returned }
                 // An error loses nothing here: the progress message tells the next session what was unroutable.
                 guard let found = candidates.popFirst() else { throw SpoolError("a returned message is unknown") }
                 batch.returned.append(found.record)
             }
-        } catch let closed as AMQPConnection.ChannelClosedError {
+        } catch let closed as OutboxSession.ChannelClosedError {
             (batch.acceptedCount, batch.refusal) = (0, .one(among: count, reason: closed.text))
-            try connection.call(.channelOpen)
-            try connection.call(.txSelect)
+            try session.openChannel()
+            try session.call(.txSelect)
         }
         batches[0] = batch
     }
 
     /// Decodes a chunk. If that fails, which only a Kafka client's batch can cause, closes the channel and throws.
     private func records(of chunk: Chunk) throws -> [Record] {
-        do { return try chunk.records() } catch { throw try current().closeChannel(because: "\(error)") }
+        do { return try chunk.records() } catch { throw try session.closeChannel(because: "\(error)") }
     }
 
     private func isNewMethod(_ record: Record) -> Bool {
@@ -136,18 +129,18 @@ final class OutboxSender: Sender {
     }
 
     /// Sends one outbox record to the cluster. Returns the message if the record is a publish; nil for a declaration.
-    private func pass(_ record: Record, to connection: AMQPConnection) throws -> (QueueMessage, Outbox.Kind)? {
+    private func pass(_ record: Record) throws -> (QueueMessage, Outbox.Kind)? {
         let message = QueueMessage.read(record, of: Outbox.name(of: virtualHost).name).0
         let kind = record.kind
         // Refuse oversized properties, which only a Kafka client can write: the cluster would close the connection.
-        if let kind, kind != .method, message.properties.count <= AMQPConnection.maximumPropertyBytes {
-            connection.publish(message, isMandatory: kind == .mandatory)
+        if let kind, kind != .method, message.properties.count <= QueueMessage.maximumPropertyBytes {
+            session.publish(message, isMandatory: kind == .mandatory)
             return (message, kind)
         }
         guard kind == .method, case .success(let method) = Result(catching: { try AMQPMethod(message.body) }),
             Outbox.keeps(method)
-        else { throw try connection.closeChannel(because: "the record was not written by an AMQP client") }
-        try connection.call(method)
+        else { throw try session.closeChannel(because: "the record was not written by an AMQP client") }
+        try session.call(method)
         if knownMethods.count == Self.maximumKnownMethods { knownMethods = [] }
         knownMethods.insert(ByteString(message.body))
         return nil

@@ -1,5 +1,5 @@
 import HoldfastBytes
-import HoldfastBlockingClient
+import HoldfastClient
 import HoldfastSystemIO
 
 /// Gives the thread of one forwarder the sockets and clocks of the operating system.
@@ -11,7 +11,6 @@ final class SystemHost: ForwarderHost {
     /// Kafka address of the spool's own node.
     private let address: BrokerAddress
     private let semaphore = BinarySemaphore()
-    private var tls: TLSContext?
 
     init(_ settings: SpoolSettings, _ calls: Mailbox<Call>, _ address: BrokerAddress) {
         (self.settings, self.calls, self.address) = (settings, calls, address)
@@ -21,27 +20,12 @@ final class SystemHost: ForwarderHost {
     func random() -> UInt64 { SystemEntropy().next() }
     func pause(for duration: Duration) { SystemClock.sleep(for: duration) }
 
-    func clusterConnection() throws -> LeaderConnection {
-        try LeaderConnection(bootstrap: settings.cluster, settings: settings.client)
-    }
+    func clusterNetwork() throws -> any RunnableNetwork { try SocketNetwork(tls: settings.client.tls) }
 
     func localConnection() throws -> LeaderConnection {
-        var settings = ClientSettings()
+        var settings = ClientSettings(bootstrap: [address.description])
         settings.clientID = "holdfast-spool"
-        return try LeaderConnection(bootstrap: [address], settings: settings)
-    }
-
-    func connect(to address: BrokerAddress) throws -> any ByteStream {
-        let client = settings.client
-        if tls == nil, let files = client.tls {
-            tls = try TLSContext(
-                authorities: files.authorities, certificate: files.certificate, key: files.key,
-                verifiesServer: files.verifiesBrokers)
-        }
-        let socket = try BlockingConnection(
-            host: address.host, port: address.port, timeoutMilliseconds: client.connectTimeoutMilliseconds, tls: tls)
-        socket.timeoutMilliseconds = client.requestTimeoutMilliseconds
-        return socket
+        return LeaderConnection(settings, try SocketNetwork(tls: nil))
     }
 
     func post(_ body: @escaping Call) { calls.post(body) }
@@ -50,8 +34,4 @@ final class SystemHost: ForwarderHost {
         calls.post { [semaphore] in body($0, semaphore.signal) }
         semaphore.wait()
     }
-}
-
-extension BlockingConnection: ByteStream {
-    package func receive() throws -> ByteSlice { try receive(upTo: 16 << 10) }
 }

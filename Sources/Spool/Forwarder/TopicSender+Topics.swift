@@ -1,6 +1,5 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastBlockingClient
 import HoldfastKafkaWire
 
 /// Synchronises the topics of the spool with those of the cluster.

@@ -1,6 +1,5 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastBlockingClient
 import HoldfastKafkaWire
 import HoldfastRecords
 
@@ -13,10 +12,9 @@ final class TopicSender: Sender {
     }
 
     /// Time after which the cluster aborts the transaction of a spool that has died. Consumers wait that long.
-    private static let transactionMilliseconds: Int32 = 30_000
+    static let transactionMilliseconds: Int32 = 30_000
     static let requestMilliseconds: Int32 = 8_000
-    /// Maximum number of requests in flight. The limit avoids a deadlock: a node stops reading requests if too many of
-    /// its responses are unread.
+    /// Maximum number of requests in flight.
     private static let window = 2_000
     /// Errors which mean that a batch will never be accepted.
     private static let finalErrors: [KafkaErrorCode] = [
@@ -41,8 +39,11 @@ final class TopicSender: Sender {
     /// Times of the next check of the connection and of the next copy of all topics.
     var due: (check: Instant, copy: Instant) = (.zero, .zero)
 
-    init(_ host: any ForwarderHost, _ file: SpoolFile, _ store: LocalStore, _ logger: any SpoolLog) throws {
-        cluster = try host.clusterConnection()
+    init(
+        _ host: any ForwarderHost, _ settings: SpoolSettings, _ file: SpoolFile, _ store: LocalStore,
+        _ logger: any SpoolLog
+    ) throws {
+        cluster = LeaderConnection(settings.client, try host.clusterNetwork())
         (self.host, self.file, self.store, self.logger) = (host, file, store, logger)
     }
 
@@ -189,13 +190,11 @@ final class TopicSender: Sender {
         request.append(
             topic: ByteSlice(utf8: destination.topic), partitions: [.init(index: destination.partition, records: batch)]
         )
-        try cluster.send(request)
+        try cluster.send(request, size: batch.count + destination.topic.utf8.count)
     }
 
     private func receiveResponse() throws -> ProduceResponse.Partition {
-        let response = try cluster.receive(ProduceResponse.self)
-        cluster.throttleMilliseconds = Int(min(max(response.throttleTimeMs, 0), Self.transactionMilliseconds))
-        guard let result = response.partitions.first else {
+        guard let result = try cluster.receive().partitions.first else {
             throw SpoolError("the cluster's answer to a produce request is empty")
         }
         return result
