@@ -69,6 +69,12 @@ private struct DevNode {
         let key = try prepareDirectory()
         let server = try HoldfastServer(configuration)
         try server.loadDefinitions(Command.readDefinitions)
+        // Commands find the key by this link. It leads through /proc, so it is void once this process is killed.
+        // If it cannot be made, commands need the token of the greeting.
+        let link = KeyFile.devLink(port: configuration.adminListen.port)
+        unlink(link)
+        symlink("/proc/\(getpid())/root\(try TextFile.absolutePath(configuration.data))/\(ClusterKey.fileName)", link)
+        defer { unlink(link) }
         server.onReady = {
             do throws(CommandError) { try Output.printAll(greeting(key)) } catch { Console.error(error.reason) }
         }

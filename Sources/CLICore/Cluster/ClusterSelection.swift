@@ -125,6 +125,9 @@ package struct ClusterSelection: Sendable {
         }
     }
 
+    /// Whether the addresses are the default ones on this machine.
+    var isDefault: Bool { addresses == Context.local.values }
+
     /// The cluster, as a question names it.
     var title: String {
         let list = PortKind.allCases.compactMap { addresses[$0.rawValue] }.joined(separator: " and ")

@@ -14,6 +14,10 @@ package enum NodeReport: Sendable {
         guard case .responded(_, let document) = self else { return nil }
         return document
     }
+
+    var memberCount: Int { ["voters", "learners"].flatMap { document?[$0]?.elements ?? [] }.count }
+    /// Whether the cluster has no other node, as with `holdfast dev`. The other default addresses then mean nothing.
+    var isOnlyMember: Bool { memberCount == 1 }
 }
 
 /// State of the cluster for `holdfast status`, combined from the reports of all nodes.

@@ -22,14 +22,18 @@ package enum KeyFile {
         }
     }
 
-    /// Key file of the cluster that `cluster/up` has started at these admin addresses; nil if there is none.
+    /// Key file of `holdfast dev`, or of the cluster of `cluster/up`, at these admin addresses; nil if there is none.
     /// The script links `.cluster/.keys/HOST:PORT` to the key when it starts a node.
     static func ofLocalCluster(at addresses: [Address], environment: [String: String]) -> String? {
-        guard addresses.allSatisfy({ isLoopbackAddress($0.host) }) else { return nil }
+        guard addresses.allSatisfy({ isLoopback($0.host) }) else { return nil }
+        if let link = addresses.map({ devLink(port: $0.port) }).first(where: isOwnedByUser) { return link }
         let roots = environment["CLUSTER_ROOT"].map { [$0] } ?? [".", repository].map { $0 + "/.cluster" }
         return roots.flatMap { root in addresses.map { "\(root)/.keys/127.0.0.1:\($0.port)" } }.first(
             where: isOwnedByUser)
     }
+
+    /// Path of the link to the key of this user's `holdfast dev` with the admin port `port`.
+    package static func devLink(port: UInt16) -> String { "/tmp/holdfast-dev-\(geteuid())-\(port).key" }
 
     /// Repository in which this program was built: the part of the executable's path before `.build`.
     private static var repository: String {

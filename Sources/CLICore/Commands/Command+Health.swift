@@ -38,7 +38,10 @@ extension Command {
         if try selection.namedPorts(.admin).isEmpty, ports.count < named {
             problems.append("only \(ports.count) of \(named) nodes answer at their admin port")
         }
-        for address in try selection.adminAddresses(of: ports) {
+        let all = try selection.adminAddresses(of: ports)
+        let isAlone = selection.isDefault
+            && ClusterStatus.query([all[0]], token: nil, timeoutMilliseconds: timeout)[0].isOnlyMember
+        for address in isAlone ? [all[0]] : all {
             Progress.show("asking \(address)")
             do throws(BlockingError) {
                 let response = try BlockingHTTP.get(

@@ -22,12 +22,13 @@ extension Command {
         let nodes = try AdminNodes(arguments)
         let timeout = try nodes.selection.timeoutMilliseconds() ?? 2_000
         Progress.show("asking the nodes")
-        let reports = ClusterStatus.query(nodes.addresses, token: nodes.token, timeoutMilliseconds: timeout)
+        var reports = ClusterStatus.query(nodes.addresses, token: nodes.token, timeoutMilliseconds: timeout)
+        if nodes.selection.isDefault, reports[0].isOnlyMember { reports = [reports[0]] }
         let isAnswered = reports.contains { $0.document != nil }
-        for case .refused(_, let response) in reports where !isAnswered { throw nodes.refusal(response) }
         let status = ClusterStatus(nodes: ClusterStatus.complete(reports, token: nodes.token, timeout: timeout))
         Progress.show(nil)
         try Output.printAll(arguments.has("json") ? status.json.encoded + "\n" : status.table)
+        for case .refused(_, let response) in reports where !isAnswered { throw nodes.refusal(response) }
         if !isAnswered { throw nodes.selection.unreachable("no node answers") }
         if Set(reports.compactMap { $0.document?["cluster"]?.text }).count > 1 {
             throw .failed("the addresses belong to different clusters")
@@ -48,9 +49,7 @@ extension ClusterStatus {
     /// user may be unable to reach them.
     fileprivate static func complete(_ reports: [NodeReport], token: AdminToken?, timeout: Int) -> [NodeReport] {
         let best = reports.first { $0.document?["leader"]?.int != nil } ?? reports.first { $0.document != nil }
-        guard case .responded(let address, let own)? = best,
-            reports.count < ["voters", "learners"].flatMap({ own[$0]?.elements ?? [] }).count
-        else { return reports }
+        guard case .responded(let address, _)? = best, reports.count < best?.memberCount ?? 0 else { return reports }
         // The node itself waits a second for the others.
         guard let members = query(address, "/status?all=true", token, timeout + 2_000).document?["members"] else {
             Console.error("\(address) does not report on the other nodes; name them all with --admin")
