@@ -46,8 +46,8 @@ final class StatusReporter: AdminHandler {
     /// Tells load balancers whether clients can use this node. A node with low disk space still counts as ready: it
     /// serves consumers, and must accept requests that free space.
     var readiness: HTTPResponse {
-        if let reason = context.startup?.obstacle { return .text("not ready; \(reason)\n", status: 503) }
         if let reason = context.credentials?.outage { return .text("not ready: \(reason)\n", status: 503) }
+        if let reason = context.startup?.obstacle { return .text("not ready; \(reason)\n", status: 503) }
         let status = node.status
         var text = status.isReady ? "ready" : "not ready"
         if let disk = status.diskSpace, disk.isLow {
