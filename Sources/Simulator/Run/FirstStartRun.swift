@@ -17,6 +17,8 @@ package final class FirstStartRun: CommitWaiter {
     private let entropy: SeededEntropy
     private let trace: ((UInt64, String, String, String) -> Void)?
     private var random: SimulationRandom
+    /// Whether a node often loses its disk right after it has told an empty node of the cluster.
+    private let losesWitnesses: Bool
     private var ticks = 0
     private var hasFaults = true
     private var messages: [Message] = []
@@ -40,6 +42,7 @@ package final class FirstStartRun: CommitWaiter {
         (settings.raft.electionTicks, settings.raft.heartbeatTicks) = (10, 3)
         if seed % 2 == 0 { settings.snapshotIntervalEntries = 10 }
         cluster = SimulatedCluster(empty: seed % 5 == 0 ? 5 : 3, seed: seed, settings: settings)
+        losesWitnesses = seed % 3 == 0
         (random, entropy, self.trace) = (SimulationRandom(seed: seed), SeededEntropy(seed: ~seed), trace)
     }
 
@@ -49,7 +52,7 @@ package final class FirstStartRun: CommitWaiter {
         do {
             let (rate, losesMany) = (random.pick([20, 60, 200]), random.chance(perMille: 500))
             for _ in 0..<400 {
-                if random.chance(perMille: rate) { try injectFault(losesMany: losesMany) }
+                if !losesWitnesses, random.chance(perMille: rate) { try injectFault(losesMany: losesMany) }
                 try tick()
             }
             hasFaults = false
@@ -110,8 +113,9 @@ package final class FirstStartRun: CommitWaiter {
     // MARK: Inquiries
 
     private func send(_ bytes: ByteSlice, _ from: NodeID, _ to: NodeID, isAnswer: Bool) {
+        let limit = losesWitnesses && running[from] == nil ? 16 : 256
         for _ in 0..<(hasFaults ? random.below(3) : 1) {
-            messages.append((ticks + (hasFaults ? random.skewed(below: 256) : 0), from, to, isAnswer, bytes))
+            messages.append((ticks + (hasFaults ? random.skewed(below: limit) : 0), from, to, isAnswer, bytes))
         }
     }
 
@@ -122,6 +126,9 @@ package final class FirstStartRun: CommitWaiter {
         } else {
             let answer = empty[to]?.state.onInquiry(bytes, from: from) ?? running[to]?.onInquiry(bytes, from: from)
             if let answer { send(answer, to, from, isAnswer: true) }
+            if hasFaults, losesWitnesses, running[to] != nil, random.chance(perMille: 700) {
+                try wipe(cluster.member(to.rawValue))
+            }
         }
     }
 

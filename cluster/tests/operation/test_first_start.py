@@ -98,6 +98,19 @@ def test_a_peer_with_another_key_does_not_count_as_empty(new_cluster):
     assert one.stop() == 0
 
 
+def test_an_empty_node_does_not_replace_a_running_one(new_cluster):
+    cluster = new_cluster()
+    real, twin = leader_and_followers(cluster)[1], AutoNode(cluster, 4)
+    twin.data.mkdir(parents=True)
+    shutil.copy(key_file(cluster), twin.directory / "key")
+    twin.number = real.number
+    twin.start()
+    try:
+        twin.waits(f"another process runs as node {real.number}")
+    finally:
+        twin.kill()
+
+
 def manage(node, login, method="GET", path="whoami", body=None):
     """HTTP status of a request to the management API."""
     headers = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode(),
