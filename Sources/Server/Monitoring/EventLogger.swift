@@ -115,16 +115,16 @@ struct EventLogger {
                 "a follower has lost entries that it had acknowledged; it must rejoin",
                 ["peer": peer, "acknowledged": acknowledged, "last": last])
         case .unknownPeerRefused(let peer):
-            logger.error("peer uses another data directory than before; its messages are ignored", ["peer": peer])
+            let text = "peer uses another data directory than before; its messages are ignored"
+            logger.log(configuration.formatsItself ? .warning : .error, text, ["peer": peer])
         case .otherClusterRefused(let peer):
             logger.error("peer belongs to another cluster with this id, such as an earlier restore", ["peer": peer])
         case .awaitingMembership where configuration.formatsItself, .nodeIDInUse where configuration.formatsItself:
             logger.info("not a member yet: this node asks the leader to add it")
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
         case .nodeIDInUse:
-            logger.error(
-                "the cluster knows this node's id with another data directory; remove that member first: "
-                    + "'holdfast cluster remove --node \(configuration.node)'")
+            logger.error("the cluster knows this node's id with another data directory; remove that member first: "
+                + "'holdfast cluster remove --node \(configuration.node)'")
         }
     }
 

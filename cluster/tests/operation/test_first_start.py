@@ -103,7 +103,8 @@ def test_an_empty_node_does_not_replace_a_running_one(new_cluster):
     real, twin = leader_and_followers(cluster)[1], AutoNode(cluster, 4)
     twin.data.mkdir(parents=True)
     shutil.copy(key_file(cluster), twin.directory / "key")
-    twin.number = real.number
+    ports = twin.named_ports()
+    twin.number, twin.named_ports = real.number, lambda: ports
     twin.start()
     try:
         twin.waits(f"another process runs as node {real.number}")

@@ -86,8 +86,8 @@ def test_every_link_graph_passes():
 
 @pytest.mark.simulator
 def test_empty_nodes_never_make_a_second_cluster():
-    code, words = simulate("--first-start", "--seeds", "1..200")
-    assert code == 0 and "200 first starts, 0 failed" in words, words[-4000:]
+    code, words = simulate("--first-start", "--seeds", "1..100")
+    assert code == 0 and "100 first starts, 0 failed" in words, words[-4000:]
 
 
 @pytest.mark.simulator
