@@ -9,6 +9,8 @@ from spools import Spool
 from wire import create_topic, leader_port
 
 TOPIC, RECORD_BYTES = "bench-spool", 1024
+SMALL_BYTES = 100
+SMALL_BACKLOGS = {"singles": "batches of one record", "amqp": "AMQP messages"}
 
 
 class Outage:
@@ -20,6 +22,9 @@ class Outage:
         self.raw["spool-plain"] = [self.on_new_cluster(self.write_plainly, count)]
         self.raw["spool-emptying"] = [self.on_new_cluster(self.fill_and_empty, count)]
         self.raw["spool-plain"].append(self.on_new_cluster(self.write_plainly, count))
+        for kind in SMALL_BACKLOGS:
+            self.raw[f"spool-{kind}"] = [self.on_new_cluster(self.drain_small_messages, kind)
+                                         for _ in range(self.arguments.runs)]
 
     def on_new_cluster(self, measure, *arguments):
         cluster = self.own_cluster()
@@ -69,6 +74,27 @@ class Outage:
         return {"seconds": round(seconds, 2), "filling_seconds": filling["seconds"],
                 "resident_mb": spool.resident_kilobytes("VmHWM") // 1024}
 
+    def drain_small_messages(self, cluster, spools, kind):
+        """The time runs from the first delivery, because the spool's start takes long with so many entries."""
+        count = self.scaled(500_000, 100_000)
+        spool = Spool(cluster, "--to-amqp", cluster.wait_ready().amqp, to="127.0.0.1:1")
+        spools.append(spool)
+        spool.start()
+        if kind == "amqp":
+            self.run("queues", "declare", spool.amqp_port, TOPIC, 1, 60_000)
+            self.run("queues", "publish", spool.amqp_port, f"{TOPIC}-1", count, 3_600_000, SMALL_BYTES, 1000)
+        else:
+            self.run("producer", spool.bootstrap, TOPIC, count, SMALL_BYTES, "batch.num.messages=1")
+        spool.stop()
+        spool.to = cluster.bootstrap
+        first = spool.start().wait_for(lambda figures: figures["deliveredRecords"], "the first delivery")
+        began = time.monotonic()
+        delivered = spool.wait_empty(3600)["deliveredRecords"]
+        seconds = time.monotonic() - began
+        if delivered < count:
+            raise ClusterError(f"the spool has delivered {delivered} of {count} messages")
+        return {"per_s": round((delivered - first["deliveredRecords"]) / seconds), "seconds": round(seconds, 2)}
+
     def row_spool(self):
         plain = statistics.mean(result["seconds"] for result in self.raw["spool-plain"])
         spool = self.raw["spool-emptying"][0]
@@ -78,6 +104,11 @@ class Outage:
         self.row("    filling it", f"{spool['filling_seconds']:.1f} s", "", None, f"{plain:.1f} s",
                  spool["filling_seconds"] / plain)
         self.row("    most memory of the spool while it empties", f"{spool['resident_mb']} MB")
+        self.row("    rate of the emptying, in large batches",
+                 f"{self.arguments.gigabytes * 1000 / spool['seconds']:,.0f} MB/s")
+        for kind, words in SMALL_BACKLOGS.items():
+            self.row(f"emptying a spool of {words}, {SMALL_BYTES} bytes each",
+                     f"{self.median(f'spool-{kind}', 'per_s'):,.0f}/s")
         for name, key, words in (("spool", "median_us", "1 KB, one in flight, to a spool; floor: to the cluster"),
                                  ("spool", "p99_us", "    99th percentile"),
                                  ("through", "median_us", "    median with --through")):

@@ -150,7 +150,8 @@ SECTIONS = {
         lambda arguments: stored(arguments.entries * 300 / 1e9, nodes=1)),
     "spool": Section(
         "a local spool: latency, and time to empty it after an outage, compared with writing to the cluster",
-        lambda arguments: max(stored(arguments.gigabytes, nodes=4), stored(all_runs(arguments, 0.03), nodes=5))),
+        lambda arguments: max(stored(max(arguments.gigabytes, 0.15), nodes=4),
+                              stored(all_runs(arguments, 0.03), nodes=5))),
     "limits": Section(
         "one node with each limit of the queues at its maximum: longest turn of the loop, memory and restart",
         lambda _: stored(0.4, nodes=1)),
