@@ -17,8 +17,12 @@ package final class Spool {
 
     /// Prepares the data directory if it is new, recovers the node and opens its ports. Blocking.
     package init(_ node: Configuration, _ settings: SpoolSettings) throws {
-        // Read the TLS files now, so that a wrong path fails at startup.
-        _ = try ClientEngine(settings.client, network: SocketNetwork(tls: settings.client.tls))
+        // A wrong path fails at startup. Later, the node reloads the files and watches their expiry.
+        let tls = try settings.client.tls.map {
+            try TLSContext(
+                authorities: $0.authorities, certificate: $0.certificate, key: $0.key,
+                verifiesServer: $0.verifiesBrokers)
+        }
         try SpoolFile.prepare(node.data, segmentBytes: settings.segmentBytes)
         var node = node
         node.becomeSpool(maximumBytes: settings.maximumBytes)
@@ -34,7 +38,7 @@ package final class Spool {
         let address = BrokerAddress(host: listen.host, port: listen.port)
         backlog.start { [transactions, logger = server.logger] route throws(SystemError) in
             _ = try WorkerThread("forwarder") {
-                let host = SystemHost(settings, calls, address)
+                let host = SystemHost(tls, calls, address)
                 let forwarder = Forwarder(route, host, settings, file, transactions, logger)
                 while true { forwarder.step() }
             }

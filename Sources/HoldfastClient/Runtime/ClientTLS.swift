@@ -69,6 +69,20 @@ final class ClientTLS {
     }
 }
 
+extension SocketNetwork {
+    /// Uses TLS with certificates that the caller loads and renews.
+    /// - Parameter openSSLContext: returns the `SSL_CTX` for a new connection, and the object that keeps it alive.
+    package convenience init(
+        openSSLContext: @escaping () -> (context: OpaquePointer, owner: AnyObject)
+    ) throws(HoldfastError) {
+        try self.init(makeTLSSession: { address in
+            let (context, owner) = openSSLContext()
+            defer { extendLifetime(owner) }
+            return OpenSSLSession(context, address, verifies: SSL_CTX_get_verify_mode(context) != SSL_VERIFY_NONE)
+        })
+    }
+}
+
 private func openSSLReason() -> String {
     ERR_reason_error_string(ERR_peek_error()).map { String(cString: $0) } ?? "unknown reason"
 }

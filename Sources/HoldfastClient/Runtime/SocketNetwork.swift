@@ -6,7 +6,7 @@ package final class SocketNetwork: ClientDriver, @unchecked Sendable {
     private typealias Addresses = Result<[holdfast_posix_address], HoldfastError>
 
     let jobs: JobQueue
-    private let tls: ClientTLS?
+    private let makeTLSSession: (BrokerAddress) -> (any ClientTLSSession)?
     private let worker = BackgroundQueue()
     private var streams: [SocketStream] = []
     /// Streams that wait for a name lookup. Each name has its own thread, so a slow name delays no other.
@@ -17,10 +17,14 @@ package final class SocketNetwork: ClientDriver, @unchecked Sendable {
     private var passwordCount = 0
     private var polled: [pollfd] = []
 
+    init(makeTLSSession: @escaping (BrokerAddress) -> (any ClientTLSSession)?) throws(HoldfastError) {
+        (self.makeTLSSession, jobs) = (makeTLSSession, try JobQueue())
+    }
+
     /// Reads the files that `tls` names.
-    package init(tls: TLSSettings?) throws(HoldfastError) {
-        self.tls = try tls.map(ClientTLS.init)
-        jobs = try JobQueue()
+    package convenience init(tls: TLSSettings?) throws(HoldfastError) {
+        let loaded = try tls.map(ClientTLS.init)
+        try self.init(makeTLSSession: { loaded?.session(for: $0) })
     }
 
     static var now: Instant { Instant(sinceStart: .nanoseconds(holdfast_posix_monotonic_nanoseconds())) }
@@ -67,7 +71,7 @@ package final class SocketNetwork: ClientDriver, @unchecked Sendable {
     }
 
     package func connect(to address: BrokerAddress, handler: any StreamHandler) -> any ClientStream {
-        let stream = SocketStream(address, handler, tls?.session(for: address))
+        let stream = SocketStream(address, handler, makeTLSSession(address))
         streams.append(stream)
         if case .success(let found) = Self.resolve(address, isNumeric: true) {
             stream.connect(to: found)

@@ -6,21 +6,23 @@ import HoldfastSystemIO
 final class SystemHost: ForwarderHost {
     typealias Call = @Sendable (Backlog) -> Void
 
-    private let settings: SpoolSettings
+    private let tls: TLSContext?
     private let calls: Mailbox<Call>
     /// Kafka address of the spool's own node.
     private let address: BrokerAddress
     private let semaphore = BinarySemaphore()
 
-    init(_ settings: SpoolSettings, _ calls: Mailbox<Call>, _ address: BrokerAddress) {
-        (self.settings, self.calls, self.address) = (settings, calls, address)
+    init(_ tls: TLSContext?, _ calls: Mailbox<Call>, _ address: BrokerAddress) {
+        (self.tls, self.calls, self.address) = (tls, calls, address)
     }
 
     var now: Instant { SystemClock.now }
     func random() -> UInt64 { SystemEntropy().next() }
     func pause(for duration: Duration) { SystemClock.sleep(for: duration) }
 
-    func clusterNetwork() throws -> any RunnableNetwork { try SocketNetwork(tls: settings.client.tls) }
+    func clusterNetwork() throws -> any RunnableNetwork {
+        try tls.map { try SocketNetwork(openSSLContext: $0.openSSLContext) } ?? SocketNetwork(tls: nil)
+    }
 
     func localConnection() throws -> LeaderConnection {
         var settings = ClientSettings(bootstrap: [address.description])

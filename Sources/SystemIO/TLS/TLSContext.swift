@@ -123,6 +123,12 @@ package final class TLSContext: Sendable {
     var current: OpenSSLContext { loaded.withLock { $0 } }
     var certificates: [CertificateValidity] { current.certificates }
 
+    /// OpenSSL's `SSL_CTX` for a new connection, and the object that keeps it alive.
+    package func openSSLContext() -> (context: OpaquePointer, owner: AnyObject) {
+        let owner = current
+        return (owner.context, owner)
+    }
+
     /// Reads the files again if they have changed. Files that would stop new connections replace no working ones.
     func reload(isForced: Bool, _ logger: LineLogger) {
         files.check(isForced: isForced, logger) {

@@ -486,9 +486,14 @@ def test_the_spool_logs_in_with_tls_and_needs_rights(new_cluster, spool, scratch
         "--authorization", "true", "--super-users", "User:ANONYMOUS", *secure_options(scratch)))
     tool(cluster, "user", "set", "alice", stdin="alice-secret\n")
     (scratch / "password").write_text("alice-secret\n")
-    one = spool(cluster, "--tls-ca", scratch / "ca.crt", "--client-certificate", scratch / "client.crt", "--client-key",
+    trusted = scratch / "trusted.crt"
+    trusted.write_text((scratch / "client.crt").read_text())
+    one = spool(cluster, "--tls-ca", trusted, "--client-certificate", scratch / "client.crt", "--client-key",
                 scratch / "client.key", "--login", "alice", "--password-file", scratch / "password", "--away-ms", 100,
                 "--to-amqp", f"127.0.0.1:{cluster.nodes[0].tls_port}", to=addresses(cluster, SASL_SSL))
+    one.wait_for(lambda figures: "not trusted" in str(figures["problems"]), "the wrong authority")
+    assert "holdfast_certificate_expiry_seconds{" in one.get("/metrics")[1].decode()
+    trusted.write_text((scratch / "ca.crt").read_text())
     for name in ("allowed", "forbidden"):
         write(one, name, numbered(0, 3))
     with Client(one.amqp_port) as client:
