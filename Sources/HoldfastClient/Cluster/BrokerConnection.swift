@@ -115,6 +115,11 @@ package final class BrokerConnection: StreamHandler {
         watch()
     }
 
+    /// `send` for callers in other modules, for which the compiler cannot specialise it.
+    package func produce(_ request: ProduceRequest, size: Int, _ completion: @escaping Completion<ProduceResponse>) {
+        send(request, ProduceResponse.self, size: size, completion)
+    }
+
     /// Sends a request that has no response. It is complete when the operating system has its bytes.
     func sendUnconfirmed(_ request: some KafkaRequestBody, size: Int, _ completion: @escaping Completion<Void>) {
         guard write(request, size, completion) != nil else { return }

@@ -54,7 +54,7 @@ package final class LeaderConnection {
     /// Sends a request with `size` bytes of records. It does not wait for the response, but for room in the socket.
     func send(_ request: ProduceRequest, size: Int) throws {
         let (engine, connection) = try current()
-        connection.send(request, ProduceResponse.self, size: size, onResponse)
+        connection.produce(request, size: size, onResponse)
         guard connection.unsentBytes >= Self.collectedBytes else { return }
         network.run(engine) { connection.unsentBytes == 0 || !connection.isReady }
     }
