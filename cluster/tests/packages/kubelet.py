@@ -47,9 +47,7 @@ def api(path, method="GET", body=None):
 
 def answers(url, **headers):
     try:
-        with requests.Session() as once:
-            once.trust_env = False
-            return once.get(url, verify=False, timeout=5, headers=headers).ok
+        return session.get(url, verify=False, timeout=5, headers=headers).ok
     except requests.RequestException:
         return False
 
@@ -210,7 +208,7 @@ class Kubelet:
             nodes = [pod for name, pod in self.pods.items() if re.fullmatch(r"holdfast-\d", name)]
             self.most_down = max(self.most_down, sum(pod.is_stopping or not pod.was_ready for pod in nodes))
             self.publish_names()
-            time.sleep(0.1)
+            time.sleep(0.2)
 
     def schedule(self, pod):
         name = pod["metadata"]["name"]

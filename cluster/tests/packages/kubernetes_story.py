@@ -15,7 +15,7 @@ import pika
 import requests
 import yaml
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from kubelet import CORE, NAMESPACE, Kubelet, api, shell, start_control_plane
+from kubelet import CORE, NAMESPACE, Kubelet, api, session, shell, start_control_plane
 
 from certificates import make_node_certificates, openssl
 from nodes import REPOSITORY, wait_until
@@ -46,8 +46,8 @@ def pod(number):
 def get(number, path):
     """Text that a pod's admin port serves; empty if it cannot be reached."""
     try:
-        return requests.get(f"https://{pod(number).address}:8081{path}", verify=False, timeout=(1, 20)).text
-    except requests.ConnectionError:
+        return session.get(f"https://{pod(number).address}:8081{path}", verify=False, timeout=(1, 20)).text
+    except requests.RequestException:
         return ""
 
 
@@ -59,7 +59,6 @@ def status(number):
 def settle(replaced=()):
     """Waits until the pods `replaced` are gone, and three ready voters agree. Returns cluster id and leading pod."""
     def agreement():
-        time.sleep(0.1)
         if all(pod(number).is_ready and pod(number) not in replaced for number in range(3)):
             seen = {(one["cluster"], one["leader"] - 1) if one.get("voters") == [1, 2, 3] and one["leader"] else None
                     for one in map(status, range(3))}
@@ -90,11 +89,12 @@ class Load:
         producer = Producer({**self.settings, "enable.idempotence": True})
         for number in itertools.takewhile(lambda _: self.runs, itertools.count()):
             producer.produce(self.topic, str(number), on_delivery=note)
-            producer.poll(0.02)
+            producer.poll(0)
+            time.sleep(0.04)  # The pace leaves the processors to Kubernetes.
 
     def progress(self):
         count = len(self.acknowledged)
-        wait_until(lambda: len(self.acknowledged) > count + 20 or self.errors, PATIENCE, "acknowledgements")
+        wait_until(lambda: len(self.acknowledged) > count + 10 or self.errors, PATIENCE, "acknowledgements")
         assert not self.errors, self.errors[0]
 
     def stop(self):
