@@ -104,6 +104,34 @@ import Testing
         expect(found, [4, 0, 1, 2, 3, 4, 5])
     }
 
+    @Test func aShutdownBeforeTheJoinEndsTheLoopNormally() async throws {
+        let harness = try ConsumerHarness(0) { $0.down = [1, 2, 3] }
+        try await harness.client.consume(["t"], group: "g") { records in
+            await harness.client.shutdown()
+            for try await _ in records {}
+        }
+    }
+
+    /// After the loop, no record would repeat the send. So the caller must get its error.
+    @Test(arguments: [true, false]) func aSendThatAShutdownRefusesEndsTheLoopNormally(isInLoop: Bool) async throws {
+        let harness = try ConsumerHarness(6)
+        let producer = harness.client.producer()
+        let code = await errorCode {
+            try await harness.client.consume(["t"], group: "g") { records in
+                for try await record in records where record.offset == 2 {
+                    harness.network.isClockRunning.withLock { $0 = false }
+                    harness.client.runtime.beginShutdown(within: .seconds(600))
+                    _ = await harness.client.statistics()
+                    if isInLoop { try await producer.send("bill", to: "t") }
+                }
+                try await producer.send("sum", to: "t")
+            }
+        }
+        await harness.client.shutdown()
+        expect(code, isInLoop ? nil : .shutDown)
+        expect(harness.network.cluster.group.offsets, [0: isInLoop ? 2 : 3])
+    }
+
     /// The transaction of the second batch fails. `starts` has the first offset of each batch that the loop gets.
     @Test(arguments: [
         ("throw before", [0, 3, 6, 3, 6]), ("throw after", [0, 3, 3, 6]), ("retry", [0, 3, 6]), ("loss", [0, 3, 3, 6]),

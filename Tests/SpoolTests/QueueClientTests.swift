@@ -95,19 +95,36 @@ import Testing
         }
     }
 
-    @Test func onlySeenMessagesCountAsFailedWhenAScopeEnds() async throws {
+    @Test(arguments: [false, true]) func onlySeenMessagesCountAsFailedWhenAScopeEnds(cancels: Bool) async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await client.declareQueue("jobs")
             _ = try await client.publish(all: (0..<9).map { .init("\($0)") }, exchange: "", routingKey: "jobs")
             let task = Task {
                 try await jobs.consume(prefetch: 4) { deliveries in
                     try await deliveries.next()?.ack()
-                    for try await _ in deliveries { withUnsafeCurrentTask { $0?.cancel() } }
+                    for try await _ in deliveries {
+                        if cancels { withUnsafeCurrentTask { $0?.cancel() } } else { break }
+                    }
                 }
             }
-            #expect(await code { try await task.value } == .cancelled)
+            #expect(await code { try await task.value } == (cancels ? .cancelled : nil))
             let got = try await drain(jobs).map { $0.body.text + ($0.headers.isEmpty ? "" : "!") }
-            #expect(got.joined() == "1!2345678")
+            #expect(got.joined() == (cancels ? "12345678" : "1!2345678"))
+        }
+    }
+
+    @Test func aFullQueueDelaysNoOther() async throws {
+        try await SimulatedDriver.withClient { client, _ in
+            let jobs = try await client.declareQueue("jobs")
+            let limits: [String: Argument] = ["x-max-length": 0, "x-overflow": "reject-publish"]
+            let full = try await client.declareQueue("full", arguments: limits)
+            let body = Payload([UInt8](repeating: 0, count: 400_000))
+            // These messages fill a producer's buffer.
+            for _ in 0..<41 { Task { try await full.send(body) } }
+            while await client.statistics().bufferedBytes < 41 * body.count { await Task.yield() }
+            try await jobs.send(body)
+            #expect(await client.statistics().recordsFailed == 0)
+            await client.shutdown(within: .zero)
         }
     }
 

@@ -26,15 +26,15 @@ extension Command {
             rules, arguments, titles: ["PERMISSION", "USER", "HOST", "OPERATION", "RESOURCE", "NAME"],
             row: { rule in
                 [
-                    rule.isDenial ? "deny" : "allow", rule.user, rule.host, rule.operation.rawValue,
-                    rule.resource.rawValue, rule.name + (rule.isPrefix ? "…" : ""),
+                    rule.isDenial ? "deny" : "allow", rule.user, rule.host, rule.operation.description,
+                    rule.resource.description, rule.name + (rule.isPrefix ? "…" : ""),
                 ]
             },
             json: { rule in
                 [
                     ("permission", .text(rule.isDenial ? "deny" : "allow")), ("user", .text(rule.user)),
-                    ("host", .text(rule.host)), ("operation", .text(rule.operation.rawValue)),
-                    ("resource", .text(rule.resource.rawValue)), ("name", .text(rule.name)),
+                    ("host", .text(rule.host)), ("operation", .text(rule.operation.description)),
+                    ("resource", .text(rule.resource.description)), ("name", .text(rule.name)),
                     ("prefix", .bool(rule.isPrefix)),
                 ]
             })
@@ -69,15 +69,16 @@ extension Command {
     }
 
     private static func rule(_ arguments: Arguments) throws(CommandError) -> AccessRule {
-        var resources = AccessRule.Resource.allCases.filter { arguments.has($0.rawValue) }
+        var resources = AccessRule.Resource.allCases.filter { arguments.has($0.description) }
         guard let resource = resources.popLast(), resources.isEmpty else {
             throw .usage("give exactly one of --topic, --group, --transactional-id and --cluster")
         }
         let isPrefix = arguments.has("prefix")
         if isPrefix, resource == .cluster { throw .usage("--prefix cannot be used with --cluster") }
         return AccessRule(
-            resource: resource, name: resource == .cluster ? "kafka-cluster" : try arguments.text(resource.rawValue),
+            resource: resource, name: resource == .cluster ? "kafka-cluster" : try arguments.text(resource.description),
             isPrefix: isPrefix, user: try arguments.text("user"), host: try arguments.text("host"),
-            operation: try arguments.choice("operation", AccessRule.Operation.self), isDenial: arguments.has("deny"))
+            operation: try arguments.choice("operation", among: AccessRule.Operation.allCases.map { ("\($0)", $0) }),
+            isDenial: arguments.has("deny"))
     }
 }

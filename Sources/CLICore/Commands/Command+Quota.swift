@@ -73,20 +73,13 @@ extension Command {
     }
 
     private static func cell(_ name: QuotaOwner.Name?) -> String {
-        switch name {
-        case nil: "-"
-        case .anyOther: "(any other)"
-        case .named(let name): name
-        }
+        name.map { $0.text ?? "(any other)" } ?? "-"
     }
 
     /// JSON member, named after the flag that sets the quota: `"client": "ID"` or `"any-client": true`.
     private static func json(_ kind: String, _ name: QuotaOwner.Name?) -> [(String, JSONValue)] {
-        switch name {
-        case nil: []
-        case .anyOther: [("any-" + kind, .bool(true))]
-        case .named(let name): [(kind, .text(name))]
-        }
+        guard let name else { return [] }
+        return name.text.map { [(kind, .text($0))] } ?? [("any-" + kind, .bool(true))]
     }
 
     private static func number(_ value: Double) -> String {

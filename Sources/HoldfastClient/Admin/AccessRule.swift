@@ -2,30 +2,34 @@ import HoldfastKafkaWire
 
 /// A rule that allows or denies a user one operation on a resource. Kafka calls it an ACL (KIP-11, KIP-290).
 public struct AccessRule: Hashable, Sendable {
-    public enum Resource: String, CaseIterable, Sendable {
-        case topic, group, cluster
-        case transactionalID = "transactional-id"
-
+    public struct Resource: Hashable, CaseIterable, CustomStringConvertible, Sendable {
+        public let description: String
         /// Kafka's numeric code for the resource type.
-        var number: Int8 {
-            switch self {
-            case .topic: 2
-            case .group: 3
-            case .cluster: 4
-            case .transactionalID: 5
-            }
-        }
+        let number: Int8
+
+        private init(_ name: String, _ number: Int8) { (description, self.number) = (name, number) }
+
+        public static let topic = Self("topic", 2), group = Self("group", 3), cluster = Self("cluster", 4)
+        public static let transactionalID = Self("transactional-id", 5)
+        public static let allCases = [topic, group, cluster, transactionalID]
     }
 
-    public enum Operation: String, CaseIterable, Sendable {
-        case all, read, write, create, delete, alter, describe
-        case clusterAction = "cluster-action"
-        case describeConfigs = "describe-configs"
-        case alterConfigs = "alter-configs"
-        case idempotentWrite = "idempotent-write"
+    public struct Operation: Hashable, CaseIterable, CustomStringConvertible, Sendable {
+        public let description: String
+        /// Kafka's numeric code for the operation.
+        let number: Int8
 
-        /// Kafka's numeric code for the operation. The codes follow the order of the cases and begin at 2.
-        var number: Int8 { Int8((Self.allCases.firstIndex(of: self) ?? 0) + 2) }
+        private init(_ name: String, _ number: Int8) { (description, self.number) = (name, number) }
+
+        public static let all = Self("all", 2), read = Self("read", 3), write = Self("write", 4)
+        public static let create = Self("create", 5), delete = Self("delete", 6), alter = Self("alter", 7)
+        public static let describe = Self("describe", 8), clusterAction = Self("cluster-action", 9)
+        public static let describeConfigs = Self("describe-configs", 10), alterConfigs = Self("alter-configs", 11)
+        public static let idempotentWrite = Self("idempotent-write", 12)
+        public static let allCases = [
+            all, read, write, create, delete, alter, describe, clusterAction, describeConfigs, alterConfigs,
+            idempotentWrite,
+        ]
     }
 
     public let resource: Resource
@@ -83,5 +87,3 @@ extension AccessRule {
             isDenial: acl.permissionType == 2)
     }
 }
-
-/// Requests about access rules. Holdfast refuses them (SECURITY_DISABLED) unless its setting `authorization` is true.

@@ -3,10 +3,13 @@ import HoldfastKafkaWire
 /// Clients that a quota applies to (KIP-55): all clients of a user, all with a certain client id, or only those of a
 /// user that have a certain client id. A client without a login or a certificate counts as the user `ANONYMOUS`.
 public struct QuotaOwner: Hashable, Sendable {
-    public enum Name: Hashable, Sendable {
-        case named(String)
+    public struct Name: Hashable, Sendable {
+        /// The name; nil for `anyOther`.
+        public let text: String?
+
+        public static func named(_ text: String) -> Self { Self(text: text) }
         /// Kafka's default quota: it applies to every name without a quota of its own, to each name separately.
-        case anyOther
+        public static let anyOther = Self(text: nil)
     }
 
     /// User that the quota applies to; nil for all users.
@@ -32,18 +35,14 @@ public struct Quota: Equatable, Sendable {
 extension QuotaOwner {
     init(_ parts: [KafkaQuotaEntity]) {
         let name = { (type: String) -> Name? in
-            parts.first { $0.entityType == type }.map { $0.entityName.map { .named($0) } ?? .anyOther }
+            parts.first { $0.entityType == type }.map { Name(text: $0.entityName) }
         }
         self.init(user: name("user"), client: name("client-id"))
     }
 
     var parts: [KafkaQuotaEntity] {
         [("user", user), ("client-id", client)].compactMap { type, name in
-            switch name {
-            case nil: nil
-            case .anyOther: KafkaQuotaEntity(entityType: type, entityName: nil)
-            case .named(let name): KafkaQuotaEntity(entityType: type, entityName: name)
-            }
+            name.map { KafkaQuotaEntity(entityType: type, entityName: $0.text) }
         }
     }
 
@@ -51,10 +50,6 @@ extension QuotaOwner {
     var order: String { [user, client].map(Self.order).joined(separator: "\u{0}") }
 
     private static func order(_ name: Name?) -> String {
-        switch name {
-        case nil: "0"
-        case .anyOther: "1"
-        case .named(let name): "2" + name
-        }
+        name.map { $0.text.map { "2" + $0 } ?? "1" } ?? "0"
     }
 }

@@ -79,6 +79,7 @@ final class ConsumerLoop {
     /// Revokes all partitions, commits and leaves. Returns the first error.
     nonisolated(nonsending) func close() async -> (any Error)? {
         var first: (any Error)?
+        let hadPartitions = !assignment.isEmpty
         isStopped = true
         do { if !assignment.isEmpty { try await onRevoked?(assignment.sorted()) } } catch { first = error }
         (assignment, onAssigned, onRevoked) = ([], nil, nil)
@@ -86,7 +87,10 @@ final class ConsumerLoop {
             try await runtime.call(ignoringCancellation: true, mayBeStored: true) { [machine] in
                 machine.close($0.complete)
             }
-        } catch { return first ?? error }
+        } catch {
+            // A shutdown does not wait for a loop that has not joined yet. Such a loop has nothing to commit.
+            if hadPartitions || error.code != .shutDown { return first ?? error }
+        }
         return first
     }
 }

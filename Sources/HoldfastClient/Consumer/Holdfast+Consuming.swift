@@ -29,11 +29,14 @@ extension Holdfast {
         let loop = ConsumerLoop(runtime, ConsumerMachine(runtime.engine, source, from: from, until: until, settings))
         loop.onAssigned = onAssigned
         loop.onRevoked = onRevoked
-        let value: Value
+        var value: Value
         do { value = try await body(GroupRecords(loop: loop)) } catch {
-            // The caller needs the first error. After a failed commit, the records arrive again.
-            _ = await loop.close()
-            throw error
+            guard loop.cursor.hasCurrent, let end: Value = runtime.normalEnd(after: error) else {
+                // The caller needs the first error. After a failed commit, the records arrive again.
+                _ = await loop.close()
+                throw error
+            }
+            value = end
         }
         if let error = await loop.close() { throw error }
         return value

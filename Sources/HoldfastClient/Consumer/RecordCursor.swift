@@ -18,6 +18,8 @@ package struct RecordCursor {
         (remaining, batchRecords) = (settings.maximumRecords, settings.batchRecords)
     }
 
+    /// Whether the loop has a record or batch that is not done.
+    var hasCurrent: Bool { current != nil }
     package var isEmpty: Bool { index == batches.count }
 
     /// Takes the batches of `ConsumerStep.records`.

@@ -132,9 +132,11 @@ package final class ClientEngine: @unchecked Sendable {
         for service in services { service.beginShutdown() }
     }
 
+    func abortServices() { while let service = services.popLast() { service.abort(.shutDown) } }
+
     /// Aborts all services, and drops all timers.
     package func stop() {
-        while let service = services.popLast() { service.abort(.shutDown) }
+        abortServices()
         sharedClient.take()?.close()
         while let timer = timers.popMin() { timer.cancel() }
     }

@@ -69,10 +69,14 @@ final class DeliveryBuffer: ClientService, @unchecked Sendable {
         return isValid
     }
 
+    /// Whether a task has a delivery that it has not settled.
+    var hasHeld: Bool { state.withLock { !$0.held.isEmpty } }
+
     /// Ends the subscription, whether or not the task is cancelled. Returns whether all settlements are committed.
-    func close() async -> Bool {
+    /// - Parameter releasing: whether the held deliveries return without counting as failed.
+    func close(releasing: Bool) async -> Bool {
         await calls.suspend(ignoringCancellation: true) { (call: Call<Bool>) in
-            jobs.post { self.close(.success(())) { call.finish(.success($0)) } }
+            jobs.post { self.close(.success(()), releasing: releasing) { call.finish(.success($0)) } }
         } == .success(true)
     }
 
@@ -101,8 +105,13 @@ final class DeliveryBuffer: ClientService, @unchecked Sendable {
         }
     }
 
-    private func invalidateTags() {
-        state.withLock { ($0.ready, $0.held, $0.generation) = ([], [], $0.generation + 1) }
+    /// Returns the tags that were held.
+    @discardableResult
+    private func invalidateTags() -> Set<Tag> {
+        state.withLock { state in
+            (state.ready, state.generation) = ([], state.generation + 1)
+            return exchange(&state.held, with: [])
+        }
     }
 
     /// Resumes one task for each delivery, or all tasks at the end.
@@ -127,15 +136,17 @@ final class DeliveryBuffer: ClientService, @unchecked Sendable {
         wake()
     }
 
-    private func close(_ result: Result<Void, HoldfastError>, _ completion: @escaping (Bool) -> Void) {
+    private func close(_ result: Result<Void, HoldfastError>, releasing: Bool, _ completion: @escaping (Bool) -> Void) {
         endLoop(result)
-        invalidateTags()
+        for tag in invalidateTags().sorted(by: { $0.number < $1.number }) where releasing {
+            machine.settle(tag, .release)
+        }
         machine.close(completion)
         machine.engine.remove(self)
     }
 
     func beginShutdown() { endLoop(.success(())) }
-    func abort(_ error: HoldfastError) { close(.failure(error)) { _ in } }
+    func abort(_ error: HoldfastError) { close(.failure(error), releasing: true) { _ in } }
 
     func report(to statistics: inout Statistics) {
         statistics.bufferedBytes += state.withLock { $0.ready.reduce(0) { $0 + $1.reply.body.count } }

@@ -100,15 +100,12 @@ final class QueueClients: Sendable {
     /// Connection for declarations and consumers.
     let amqp: AMQPClient
     let publisher: PublisherMachine
-    let producer: Producer
+    let producers: QueueProducers
     private let idPrefix = String(UInt128.random(in: 0 ... .max), radix: 36)
     private let idCount = Locked(0)
 
     init(_ runtime: ClientRuntime) {
-        var settings = ProducerSettings()
-        (settings.createsTopics, settings.isIntercepted) = (false, false)
-        settings.deliveryTimeout = runtime.engine.settings.operationTimeout
-        (self.runtime, producer) = (runtime, Producer(runtime, settings))
+        (self.runtime, producers) = (runtime, QueueProducers(runtime))
         (amqp, publisher) = (AMQPClient(runtime.engine), PublisherMachine(runtime.engine))
         runtime.post { [publisher, engine = runtime.engine] in engine.add(publisher) }
     }

@@ -33,13 +33,15 @@ public struct Queue: Sendable {
     // MARK: Sending
 
     /// Stores a message in the queue. It goes to the Kafka port by an idempotent producer, so retries add no copies.
+    ///
+    /// If the queue is full, the call waits for space until `ClientSettings.operationTimeout`.
     nonisolated(nonsending) public func send(_ message: Message) async throws(HoldfastError) {
         var message = message
         queues.runtime.engine.settings.interceptor?.willSend(headers: &message.headers, to: name)
         let encoded = try message.encoded(exchange: "", routingKey: wireName.description)
         let headers = message.hasProperties
             ? [Header(QueueMessage.envelopeHeader, Payload(sharing: encoded.envelope))] : message.headers
-        try await queues.producer.send(ProducerRecord(topic: topic, value: message.body, headers: headers))
+        try await queues.producers.send(ProducerRecord(topic: topic, value: message.body, headers: headers))
     }
 
     nonisolated(nonsending) public func send(
@@ -52,7 +54,8 @@ public struct Queue: Sendable {
 
     /// Subscribes, and runs `body`. Its loop goes on over reconnections, and ends normally at a shutdown.
     ///
-    /// When `body` ends, all unsettled messages return to the queue. Those that it has seen count as failed deliveries.
+    /// When `body` ends, all unsettled messages return to the queue. Those that it has seen count as failed deliveries,
+    /// unless the task is cancelled or the client shuts down.
     /// - Parameter prefetch: maximum number of unsettled messages, from 1 to 65,535. It bounds the client's memory.
     nonisolated(nonsending) public func consume<Value>(
         prefetch: Int = 20, _ body: nonisolated(nonsending) (Deliveries) async throws -> Value
@@ -90,6 +93,9 @@ public struct Queue: Sendable {
         }
     }
 
+    /// Work that is interrupted says nothing about its message, so it does not count as a failed delivery.
+    private var isInterrupted: Bool { Task.isCancelled || queues.runtime.isShuttingDown }
+
     /// A lost delivery is no error here, because the queue delivers its message again.
     private func work(on buffer: DeliveryBuffer, _ handler: @Sendable (Delivery) async throws -> Void) async throws {
         while let delivery = try await buffer.next() {
@@ -97,8 +103,6 @@ public struct Queue: Sendable {
                 try await handler(delivery)
                 buffer.settle(delivery.tag, .ack)
             } catch {
-                // A handler that is interrupted says nothing about its message.
-                let isInterrupted = Task.isCancelled || queues.runtime.isShuttingDown
                 if !isInterrupted { buffer.report(error) }
                 buffer.settle(delivery.tag, isInterrupted ? .release : .reject(requeue: true))
             }
@@ -114,9 +118,11 @@ public struct Queue: Sendable {
         let buffer = DeliveryBuffer(queues.runtime, machine)
         do {
             try await queues.runtime.call { buffer.open($0) }
-            return (try await body(Deliveries(buffer: buffer)), await buffer.close())
+            return (try await body(Deliveries(buffer: buffer)), await buffer.close(releasing: isInterrupted))
         } catch {
-            _ = await buffer.close()
+            let isUnfinished = buffer.hasHeld
+            let isCommitted = await buffer.close(releasing: isInterrupted)
+            if isUnfinished, let value: Value = queues.runtime.normalEnd(after: error) { return (value, isCommitted) }
             throw error
         }
     }

@@ -40,6 +40,12 @@ package final class ClientRuntime: Sendable {
     /// Whether a shutdown has begun. Any thread may ask.
     var isShuttingDown: Bool { state.withLock { $0.isShuttingDown } }
 
+    /// Result of a scope whose loop has thrown because the shutdown has refused a call. It is nil for other errors, and
+    /// for a scope that must return a value.
+    func normalEnd<Value>(after error: any Error) -> Value? {
+        isShuttingDown && error as? HoldfastError == .shutDown && Value.self == Void.self ? () as? Value : nil
+    }
+
     /// Runs `job` on the client's thread, unless that has ended. Jobs and calls keep their order.
     package func post(_ job: @escaping @Sendable () -> Void) { jobs.post(job) }
 
@@ -65,7 +71,11 @@ package final class ClientRuntime: Sendable {
         state.withLock { $0.isShuttingDown = true }
         jobs.post { [engine, state] in
             engine.beginShutdown()
-            engine.after(Duration(limit)) { state.withLock { $0.isOverdue = true } }
+            engine.after(Duration(limit)) {
+                // The network still sends what the services write now, such as the release of deliveries.
+                engine.abortServices()
+                state.withLock { $0.isOverdue = true }
+            }
         }
     }
 

@@ -289,6 +289,18 @@ def test_messages_are_exchanged_with_pika(start, cluster):
         channel.queue_delete("from-swift")
 
 
+def test_work_that_outlasts_a_shutdown_is_no_failed_delivery(start, cluster):
+    with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", cluster.nodes[0].amqp_port)) as connection:
+        channel = connection.channel()
+        channel.queue_declare("long-jobs", durable=True, arguments={"x-queue-type": "quorum"})
+        channel.basic_publish("", "long-jobs", b"job")
+        program = start("Server", "calls", cluster.bootstrap, amqp_addresses(cluster))
+        assert program.call("interrupted long-jobs") == "well"
+        _, properties, body = next(channel.consume("long-jobs", inactivity_timeout=60))
+        assert (body, properties.headers) == (b"job", None)
+        channel.queue_delete("long-jobs")
+
+
 def test_tls_and_logins_work_and_wrong_ones_are_not_retried(start, new_cluster, scratch):
     make_certificates(scratch)
     cluster = new_cluster(node_type=TLSNode, serve_options=secure_options(scratch, needs_client=False))

@@ -66,6 +66,11 @@ let calls: [String: @Sendable (Holdfast, String) async throws -> Void] = [
             try await producer.flush()
         }
     },
+    "interrupted": { holdfast, name in
+        try await holdfast.queue(name).consume { deliveries in
+            for try await _ in deliveries { await holdfast.shutdown(within: .seconds(1)) }
+        }
+    },
     "echo": { holdfast, name in
         try await holdfast.queue(name).process { request in
             let replyTo = request.message.replyTo ?? ""
