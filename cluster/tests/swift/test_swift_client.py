@@ -1,6 +1,6 @@
 """HoldfastClient in a separate package, against real clusters. The package has the examples of the handbook's guide.
 
-In the folder application, Main.swift runs the examples and those of Calls.swift. StandIns.swift replaces the packages
+In the folder application, Calls.swift has more examples, and Main.swift runs all. StandIns.swift replaces the packages
 that the guide's adapters import, and lines.c makes a target named CSystem.
 """
 
