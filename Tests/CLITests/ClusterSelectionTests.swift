@@ -79,7 +79,7 @@ struct ClusterChoiceTests {
         ("localhost", true, false),
     ])
     func aPasswordIsReadableOnlyByChoice(_ address: String, _ hasTLS: Bool, _ isSent: Bool) throws {
-        let environment = ["HOLDFAST_PASSWORD": "p", "HOLDFAST_TLS": "\(hasTLS)"]
+        let environment = ["HOLDFAST_PASSWORD": "p", "HOLDFAST_TLS": "\(hasTLS)", "HOLDFAST_BOOTSTRAP": "b"]
         let one = try choice("--admin", address, "--login", "u", environment: environment)
         #expect(try one.credentials(for: one.namedPorts(.admin)).token?.text == (isSent ? "dTpw" : nil))
     }

@@ -85,9 +85,10 @@ package struct ClusterSelection: Sendable {
             case .environment: Self.variable(kind.rawValue)
             case .context(let name): "context '\(name)'"
             }
-        // Only a TLS flag on the command line implies HTTPS: a saved one may be meant for the Kafka ports.
+        // A saved TLS flag does not imply HTTPS if it may be meant for Kafka ports.
+        let mayBeForKafka = kind == .admin && (addresses.count > 1 || value("bootstrap") != nil)
         let hasFlag = ["tls", "tls-ca", "tls-insecure", "client-certificate"].contains(where: arguments.has)
-        return try kind.ports(text, name, prefersTLS: kind == .admin ? hasFlag : try tls() != nil)
+        return try kind.ports(text, name, prefersTLS: mayBeForKafka ? hasFlag : try tls() != nil)
     }
 
     func requiredPorts(_ kind: PortKind) throws(CommandError) -> [NodePort] {

@@ -142,6 +142,7 @@ package struct CommandLineTool: Sendable {
             guard words.count > 1, !words[1].hasPrefix("-") else { return "'\(first)' needs one more word: \(choices)" }
             let verbs = group.map { String($0.name.dropFirst(first.count + 1)) }
             let near = Spelling.nearest(to: words[1], among: verbs).map { "did you mean '\(first) \($0)'?" }
+                ?? commands.first { $0.name == words[1] }.map { "did you mean '\($0.name)'?" }
             return "unknown command '\(first) \(words[1])'; " + (near ?? "there is \(choices)")
         }
         let names = commands.map(\.name)
@@ -149,6 +150,7 @@ package struct CommandLineTool: Sendable {
         let swapped = words.prefix(2).reversed().joined(separator: " ")
         let best = names.first { Spelling.distance(swapped, $0) <= 1 }
             ?? Spelling.nearest(to: first, among: names.map { String($0.prefix { $0 != " " }) })
+            ?? names.first { first.count >= 3 && $0.hasPrefix(first) }
         let near = best.map { "; did you mean '\($0)'?" } ?? ""
         return "unknown command '\(first)'\(near)\n'\(program) help' lists the commands"
     }

@@ -18,13 +18,18 @@ struct LineInput {
         guard rest.count <= Self.maximumLine else { throw .failed("a line is longer than \(Self.maximumLine) bytes") }
         let storage = ByteStorage(capacity: rest.count + max(Self.readSize, rest.count))
         rest.withUnsafeBytes { storage.bytes.copyMemory(from: $0) }
-        var count: Int
+        var (searched, count) = (rest.count, 0)
+        // A pipe delivers a long line in small parts. Filling the buffer avoids one copy of the line for each part.
         repeat {
-            count = read(STDIN_FILENO, storage.base + rest.count, storage.capacity - rest.count)
-        } while count < 0 && errno == EINTR
-        if count < 0 { throw Self.failure() }
-        let all = ByteSlice(storage: storage, lower: 0, count: rest.count + count)
-        let (lines, end) = Self.cut(all, from: rest.count)
+            searched += count
+            repeat {
+                count = read(STDIN_FILENO, storage.base + searched, storage.capacity - searched)
+            } while count < 0 && errno == EINTR
+            if count < 0 { throw Self.failure() }
+        } while count > 0 && searched + count < storage.capacity
+            && memchr(storage.base + searched, Int32(UInt8(ascii: "\n")), count) == nil
+        let all = ByteSlice(storage: storage, lower: 0, count: searched + count)
+        let (lines, end) = Self.cut(all, from: searched)
         rest = all.dropFirst(end)
         guard count == 0 else { return lines }
         isAtEnd = true

@@ -15,6 +15,7 @@ extension Command {
         ] + MessageInput.flags + Flag.cluster,
         details: """
             Prints the number of delivered records on standard error. The exit code is 1 if a record was not delivered.
+            With --acks none, the command does not learn of a refused record.
 
             \(TimeText.help)
 

@@ -72,6 +72,10 @@ struct MessageFormat {
             }
             rest = rest.dropFirst(word.count)
         }
+        // Otherwise '--format json' would remove messages from a queue, and print only that word.
+        if parts.allSatisfy({ if case .text = $0 { true } else { false } }) {
+            throw .usage("--format prints nothing of a message; add a field such as %v, or use --json")
+        }
     }
 
     private static func field(_ word: Substring) throws(CommandError) -> Part {
@@ -82,7 +86,7 @@ struct MessageFormat {
                 return .field(letter, encoding)
             }
         }
-        throw .usage("--format: '\(word)' has no meaning")
+        throw .usage("--format: '\(word)' has no meaning\n\(help)")
     }
 
     func write(_ message: PrintedMessage, to output: inout Output) throws(CommandError) {

@@ -93,6 +93,17 @@ def test_a_group_commits_only_what_is_printed(cluster, cli, topic):
     assert (line, member.returncode, group["members"], group["progress"][0]["lag"]) == (b"d\n", 0, [], 0)
 
 
+def test_lines_may_be_longer_than_a_pipe(cli, topic):
+    name, lines = topic(), ["a" * 300_000, "", "b" * 131_072, "c" * 200_000]
+    cli("produce", name, stdin="\n".join(lines))
+    assert cli("consume", name).splitlines() == lines
+
+
+def test_the_commands_of_rpk_and_nats_get_a_hint():
+    assert "did you mean 'produce'?" in run("topic", "produce", "orders")[2]
+    assert "did you mean 'publish'?" in run("pub", "orders")[2]
+
+
 def test_bench_counts_its_records(cli, topic):
     name = topic(2)
     for mode in ("produce", "latency", "pipeline", "consume"):
@@ -109,6 +120,7 @@ def test_messages_are_published_and_taken(cluster, cli, amqp):
     for words in (("publish", "--queue"), ("queue", "take")):
         assert f"did you mean '{queue}'?" in cli(*words, queue + "x", stdin="x\n", code=1)
     without_output(cluster, "queue", "take", queue)
+    assert "use --json" in cli("queue", "take", queue, "--format", "json", code=2)
     assert cli("queue", "take", queue, "--format", "%k %v") == "k a" and amqp.ready(queue) == 2
     cli("publish", "--queue", copy, "--json", stdin=cli("queue", "take", queue, "--count", "all", "--json"))
     assert "no ready message" in cli("queue", "take", queue, code=1)

@@ -135,6 +135,8 @@ def test_logins_tls_and_refusals(cluster, new_cluster, scratch):
         for key in ((), ("--key-file", key_file(own))):
             assert "you have chosen TLS" in refused("queue", "declare", "mine", *tls, *key, **ann)
     assert not seen and "you have chosen TLS" in refused("queue", "take", "mine", *tls, **ann)
-    said = refused("queue", "declare", "mine", *admin, HOLDFAST_TLS="true", **ann)
+    # Without Kafka addresses, TLS can only be meant for the admin port. So the token is not sent over HTTP.
+    refused("queue", "declare", "mine", *admin, "--key-file", key_file(own), "--timeout", "1", HOLDFAST_TLS="true")
+    said = refused("queue", "declare", "mine", *admin, HOLDFAST_TLS="true", HOLDFAST_BOOTSTRAP=secure, **ann)
     assert f"--admin http://{node.admin}" in said
     ok("queue", "declare", "mine", *tls, "--admin", f"http://{node.admin}", **ann)
