@@ -5,13 +5,27 @@ import HoldfastSpoolSimulator
 import HoldfastSystemIO
 import Synchronization
 
+/// Production code that runs beside the simulated cluster, in place of most other clients. Each has a flag.
+enum Guest: String, CaseIterable {
+    case spool, client
+
+    init?(_ arguments: Arguments) {
+        guard let named = Self.allCases.first(where: { arguments.has($0.rawValue) }) else { return nil }
+        self = named
+    }
+
+    func run(_ seed: UInt64, trace: ((UInt64, String, String, String) -> Void)? = nil) -> SimulationResult {
+        self == .spool ? SpoolRun(seed: seed, trace: trace).run() : ClientRun(seed: seed, trace: trace).run()
+    }
+}
+
 /// Runs the simulation once for each of many seeds, on several threads. A seed determines all random choices.
 struct Campaign: Sendable {
     let seeds: ClosedRange<UInt64>
     let withQueues: Bool
     let withRocketMQ: Bool
     let withSubscriptions: Bool
-    let withSpool: Bool
+    let guest: Guest?
     let jobs: Int
     /// Number of failed seeds after which the campaign stops.
     let maximumFailures: Int
@@ -70,7 +84,7 @@ struct Campaign: Sendable {
             CrashReporter.setContext("seed \(seed) of the simulation")
             let plan = SimulationPlan(
                 seed: seed, withQueues: withQueues, withRocketMQ: withRocketMQ, withSubscriptions: withSubscriptions)
-            let result = withSpool ? SpoolRun(seed: seed).run() : Simulation(plan: plan).run()
+            let result = guest?.run(seed) ?? Simulation(plan: plan).run()
             shared.state.withLock { state in
                 state.report.add(result)
                 if state.report.failures.count >= maximumFailures { state.next = nil }
@@ -83,12 +97,12 @@ struct Campaign: Sendable {
         try output.write(report.summary(seconds: seconds, jobs: jobs))
         for failure in report.failures.sorted(by: { $0.seed < $1.seed }) {
             try output.write("\n" + CampaignReport.describe(failure))
-            let flag = (withSpool ? " --spool" : withQueues ? " --queues" : "") + (withRocketMQ ? " --rocketmq" : "")
-                + (withSubscriptions ? " --subscriptions" : "")
+            let flag = (guest.map { " --\($0)" } ?? (withQueues ? " --queues" : ""))
+                + (withRocketMQ ? " --rocketmq" : "") + (withSubscriptions ? " --subscriptions" : "")
             try output.write("replay: cluster/simulate --seed \(failure.seed)\(flag)\n")
         }
-        // Skip the coverage check for spool runs: they lack most other clients, so the faults for those never occur.
-        let missing = withSpool ? [] : report.missing(afterRuns: Self.seedsForCoverage)
+        // Runs with a guest lack most other clients, so the faults for those never occur.
+        let missing = guest != nil ? [] : report.missing(afterRuns: Self.seedsForCoverage)
         if !missing.isEmpty {
             let names = missing.map(\.rawValue).joined(separator: ", ")
             try output.write("\nfaults that never took effect: \(names)\n")

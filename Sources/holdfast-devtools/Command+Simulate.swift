@@ -1,7 +1,6 @@
 import HoldfastBytes
 import HoldfastCLICore
 import HoldfastSimulator
-import HoldfastSpoolSimulator
 
 extension Command {
     static let simulate = Command(
@@ -13,6 +12,7 @@ extension Command {
             Flag(switch: "rocketmq", "give every seed RocketMQ clients"),
             Flag(switch: "subscriptions", "give every seed Kafka share consumers or RocketMQ gRPC consumers"),
             Flag(switch: "spool", "give every seed a spool, in place of most other clients"),
+            Flag(switch: "client", "give every seed users of the Swift client, in place of most other clients"),
             Flag(switch: "first-start", "run empty nodes with auto-format instead, on one thread"),
             Flag("jobs", "N", "number of threads for --seeds", default: "2"),
             Flag("stop-after", "N", "stop after N failed seeds", default: "10"),
@@ -34,8 +34,9 @@ extension Command {
             if a kind of fault never took effect in \(Campaign.seedsForCoverage) seeds or more.
             """
     ) { arguments throws(CommandError) in
-        for flag in ["queues", "rocketmq", "subscriptions"] where arguments.has(flag) && arguments.has("spool") {
-            throw .usage("give --\(flag) or --spool, not both")
+        for flag in ["queues", "rocketmq", "subscriptions", "client"] where arguments.has(flag) {
+            guard let guest = Guest(arguments), guest.rawValue != flag else { continue }
+            throw .usage("give --\(flag) or --\(guest), not both")
         }
         if arguments.has("link-graphs") { return try linkGraphs() }
         if arguments.has("link-graph") {
@@ -50,7 +51,7 @@ extension Command {
         case (nil, let seeds?):
             let campaign = Campaign(
                 seeds: try range(seeds), withQueues: arguments.has("queues"), withRocketMQ: arguments.has("rocketmq"),
-                withSubscriptions: arguments.has("subscriptions"), withSpool: arguments.has("spool"),
+                withSubscriptions: arguments.has("subscriptions"), guest: Guest(arguments),
                 jobs: try arguments.integer("jobs", in: 1...64),
                 maximumFailures: try arguments.integer("stop-after", in: 1...1_000_000))
             return try campaign.run()
@@ -61,7 +62,7 @@ extension Command {
     private static func firstStarts(
         _ seeds: ClosedRange<UInt64>, _ transcript: Transcript?, _ arguments: Arguments
     ) throws(CommandError) -> Int32 {
-        for flag in ["queues", "rocketmq", "subscriptions", "spool"] where arguments.has(flag) {
+        for flag in ["queues", "rocketmq", "subscriptions", "spool", "client"] where arguments.has(flag) {
             throw .usage("give --\(flag) or --first-start, not both")
         }
         let limit = try arguments.integer("stop-after", in: 1...1_000_000)
@@ -120,8 +121,7 @@ extension Command {
             seed: seed, withQueues: arguments.has("queues"), withRocketMQ: arguments.has("rocketmq"),
             withSubscriptions: arguments.has("subscriptions"))
         let result =
-            arguments.has("spool")
-            ? SpoolRun(seed: seed, trace: transcript.add).run() : Simulation(plan: plan, trace: transcript.add).run()
+            Guest(arguments)?.run(seed, trace: transcript.add) ?? Simulation(plan: plan, trace: transcript.add).run()
         if let failure = transcript.failure { throw failure }
         try Output.printAll(CampaignReport.describe(result))
         return result.violation == nil ? 0 : 1

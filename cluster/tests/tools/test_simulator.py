@@ -97,6 +97,13 @@ def test_a_spool_loses_no_confirmed_message():
 
 
 @pytest.mark.simulator
+def test_the_swift_client_keeps_its_promises():
+    code, words = simulate("--seeds", "1..100", "--client")
+    assert code == 0, words[-4000:]
+    assert simulate("--seed", "7", "--client") == simulate("--seed", "7", "--client")
+
+
+@pytest.mark.simulator
 def test_a_seed_always_gives_the_same_output():
     first = simulate("--seed", "7")
     assert first == simulate("--seed", "7")

@@ -26,7 +26,7 @@ IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
 # Options of the simulator for the defects in these folders. Other runs do not show them.
 OPTIONS = {"queues": ["--queues"], "rocketmq": ["--rocketmq"], "sessions": ["--queues"],
            "dedup": ["--queues"], "policies": ["--queues"], "sharing": ["--queues"], "spool": ["--spool"],
-           "subscriptions": ["--subscriptions"], "founding": ["--first-start"]}
+           "subscriptions": ["--subscriptions"], "founding": ["--first-start"], "client": ["--client"]}
 # These defects need the newest cluster level, which the seeds from NEWEST_LEVEL_SEED on have.
 AT_NEWEST_LEVEL, NEWEST_LEVEL_SEED = {"end-forgets-joined", "end-keeps-epoch"}, 1_000_000
 
