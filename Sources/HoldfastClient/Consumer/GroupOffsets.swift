@@ -8,6 +8,8 @@ final class GroupOffsets {
     private let member: GroupMember
     private var waiting: [Waiter] = [], sent: [Waiter] = []
     private var commitLoop: RetryLoop?, readLoop: RetryLoop?
+    /// Lookups of topic ids for transactions.
+    private var checks: [(loop: RetryLoop, completion: Completion<Void>)] = []
 
     init(_ member: GroupMember) { self.member = member }
 
@@ -16,6 +18,10 @@ final class GroupOffsets {
 
     func close(_ error: HoldfastError) {
         for loop in [commitLoop, readLoop] { loop?.cancel() }
+        for check in exchange(&checks, with: []) where check.loop.isActive {
+            check.loop.cancel()
+            check.completion(.failure(error))
+        }
         for waiter in exchange(&sent, with: []) + exchange(&waiting, with: []) {
             waiter.completion(.failure(error.with(mayBeStored: true)))
         }
@@ -165,12 +171,13 @@ final class GroupOffsets {
             if result.error?.endsMembership == true { member.beat() }
             if result.error != nil { return completion(result) }
             // If the coordinator still knows the topic's id, then the offset has not gone to a new topic.
-            kafka.call("looking up topic '\(claim.key.topic)'", .group(member.group), Self.lookup(of: [claim]), read: {
+            let loop = kafka.call("looking up \(claim.name)", .group(member.group), Self.lookup(of: [claim]), read: {
                 (response: MetadataResponse, _) in
                 Self.findDeleted([claim], in: response)
                 if claim.isDeleted { throw claim.deletion }
                 try response.topics.first.required(claim.name).errorCode.check(claim.name)
             }, completion: completion)
+            checks = checks.filter(\.loop.isActive) + [(loop, completion)]
         }
     }
 }
