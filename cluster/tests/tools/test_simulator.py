@@ -100,7 +100,8 @@ def test_a_spool_loses_no_confirmed_message():
 def test_the_swift_client_keeps_its_promises():
     code, words = simulate("--seeds", "1..100", "--client")
     assert code == 0, words[-4000:]
-    assert simulate("--seed", "7", "--client") == simulate("--seed", "7", "--client")
+    first = simulate("--seed", "10", "--client")
+    assert first == simulate("--seed", "10", "--client") and "lateRequest" in first[1]
 
 
 @pytest.mark.simulator
