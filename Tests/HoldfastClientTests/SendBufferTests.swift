@@ -54,6 +54,22 @@ struct SendBufferTests {
         #expect(error?.code == .timedOut && error?.mayBeStored == false)
     }
 
+    @Test func eachReceiptHasThePlaceOfItsOwnRecord() async throws {
+        cluster.topics["u"] = cluster.topics["t"]
+        let producer = client.producer()
+        var sent: [(topic: String, value: String, receipt: Receipt)] = []
+        for number in 0..<300 {
+            let (topic, value) = (number % 7 < 5 ? "t" : "u", String(repeating: "\(number) ", count: number))
+            sent.append((topic, value, try await producer.enqueue(value, to: topic)))
+        }
+        try await producer.flush()
+        let stored = ["t": try cluster.values(), "u": try cluster.values("u")]
+        for (topic, value, receipt) in sent {
+            let offset = try await receipt.wait().offset
+            #expect(stored[topic]?[Int(offset)] == value)
+        }
+    }
+
     @Test func flushReportsAFailureOnce() async throws {
         cluster.faults = [.code(.invalidRecord)]
         let producer = client.producer()

@@ -150,7 +150,7 @@ package final class BrokerConnection: StreamHandler {
     /// Notes the throttle time of a response. The broker reads no request for that long (KIP-219).
     package func throttle(milliseconds: Int32) {
         guard milliseconds > 0 else { return }
-        throttledUntil = engine.now + .milliseconds(milliseconds)
+        throttledUntil = engine.now + min(.milliseconds(milliseconds), engine.operationTimeout)
         engine.emit(
             .throttled, "\(address) throttles this client for \(milliseconds) ms",
             ["broker": address.description, "milliseconds": "\(milliseconds)"])

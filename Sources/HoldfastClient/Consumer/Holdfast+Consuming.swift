@@ -17,7 +17,8 @@ extension Holdfast {
     ///     after `ClientSettings.operationTimeout`.
     ///   - onAssigned: runs before the first record of the partitions.
     ///   - onRevoked: runs after their last record and before their last commit, also when `body` ends. If the group
-    ///     has removed this member, others may have the partitions already.
+    ///     has removed this member, others may have the partitions already. After a cancellation, it runs in the
+    ///     cancelled task.
     nonisolated(nonsending) public func consume<Value>(
         _ topics: [String], group: String, from: ReadStart = .earliest, until: ReadEnd = .never,
         commit: CommitMode = .automatic, settings: ConsumerSettings = ConsumerSettings(),

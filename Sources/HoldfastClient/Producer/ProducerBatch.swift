@@ -3,7 +3,11 @@ import HoldfastRecords
 
 /// Records of one partition that are sent together. The batch takes records until it is closed.
 final class ProducerBatch {
-    private var builder: RecordBatchBuilder?
+    /// Most bytes that a record has besides its content: length, attributes, timestamp and offset.
+    private static let recordOverhead = 21
+
+    private var builder: RecordBatchBuilder
+    private(set) var isOpen = true
     /// The closed batch, without compression.
     private(set) var bytes = ByteSlice.empty
     private(set) var tokens: [SendToken] = []
@@ -21,16 +25,18 @@ final class ProducerBatch {
         (builder, self.createdAt) = (RecordBatchBuilder(capacity: capacity), createdAt)
     }
 
-    var isOpen: Bool { builder != nil }
-    var size: Int { builder?.byteCount ?? bytes.count }
+    var size: Int { isOpen ? builder.byteCount : bytes.count }
 
-    func append(_ key: ByteSlice?, _ value: ByteSlice?, _ headers: [RecordHeader], _ time: Int64, _ token: SendToken) {
-        builder?.append(key: key, value: value, headers: headers, timestamp: time)
+    /// Adds a record if the batch is open and stays within the limit. The first record always fits.
+    func append(_ content: ByteSlice, _ time: Int64, _ token: SendToken, maximumBytes: Int) -> Bool {
+        guard isOpen, size + content.count + Self.recordOverhead <= maximumBytes || tokens.isEmpty else { return false }
+        builder.append(content: content, timestamp: time)
         tokens.append(token)
+        return true
     }
 
     func close() {
-        if var closing = builder.take() { bytes = closing.finish() }
+        if exchange(&isOpen, with: false) { bytes = builder.finish() }
     }
 
     /// Divides the batch into two. Every record keeps its sequence number.
@@ -38,9 +44,10 @@ final class ProducerBatch {
         let records = try RecordBatch.allRecords(of: bytes)
         return [0..<records.count / 2, records.count / 2..<records.count].map { range in
             let part = ProducerBatch(capacity: bytes.count / 2, createdAt: createdAt)
-            for (record, token) in zip(records[range], tokens[range]) {
-                part.append(record.key, record.value, record.headers, record.timestamp, token)
+            for one in records[range] {
+                part.builder.append(key: one.key, value: one.value, headers: one.headers, timestamp: one.timestamp)
             }
+            part.tokens = Array(tokens[range])
             part.close()
             part.attempts = attempts
             part.baseSequence = baseSequence.map { ProducerPartition.sequence($0, after: range.lowerBound) }

@@ -24,7 +24,6 @@ package final class ProducerMachine: @unchecked Sendable {
     let deliveryTimeout: Duration
     let linger: Duration
     private var topics: [String: ProducerTopic] = [:]
-    private var lastTopic: ProducerTopic?
     private var timer: ClientTimer?
 
     package init(_ engine: ClientEngine, _ settings: ProducerSettings) {
@@ -34,18 +33,28 @@ package final class ProducerMachine: @unchecked Sendable {
 
     /// Accepts records. The caller bounds their amount.
     package func append(_ records: [(record: ProducerRecord, token: SendToken)]) {
+        append(records.reduce(into: RecordList()) { $0.append($1.record, $1.token) })
+    }
+
+    func append(_ list: consuming RecordList) {
         let (now, wall) = (engine.now, engine.network.wallMilliseconds)
-        pendingRecords += records.count
-        for (record, token) in records {
-            let topic = topic(named: record.topic)
-            // A partition beyond the known ones may have been added.
-            if topic.unplaced.isEmpty, record.partition ?? 0 < topic.count {
-                place(record, token, in: topic, now, wall)
-                if now < topic.staleAt { continue }
-            } else {
-                topic.unplaced.append((record, token, now))
+        let contents = list.contents.finish()
+        var (index, position) = (0, 0)
+        pendingRecords += list.entries.count
+        for (name, count) in list.topics {
+            let topic = topic(named: name)
+            for entry in list.entries[index..<index + count] {
+                let content = contents.slice(position, entry.size)
+                position += entry.size
+                // A partition beyond the known ones may have been added.
+                if topic.unplaced.isEmpty, max(entry.partition ?? 0, 0) < topic.count {
+                    place(entry, content, in: topic, now, wall)
+                } else {
+                    topic.unplaced.append((entry, content.detached(), now))
+                }
             }
-            lookUp(topic)
+            index += count
+            if now >= topic.staleAt || !topic.unplaced.isEmpty { lookUp(topic) }
         }
         wake(at: now)
     }
@@ -64,7 +73,7 @@ package final class ProducerMachine: @unchecked Sendable {
         }
         identityLookup?.cancel()
         timer?.cancel()
-        (active, topics, lastTopic, identity) = ([], [:], nil, nil)
+        (active, topics, identity) = ([], [:], nil)
     }
 
     /// Fails all pending records, and closes the connections.
@@ -83,9 +92,8 @@ package final class ProducerMachine: @unchecked Sendable {
     // MARK: Topics
 
     private func topic(named name: String) -> ProducerTopic {
-        if let lastTopic, lastTopic.name == name { return lastTopic }
         let topic = topics[name] ?? ProducerTopic(name, batchBytes: min(max(settings.batchBytes, 1), 1 << 30))
-        (topics[name], lastTopic) = (topic, topic)
+        topics[name] = topic
         return topic
     }
 
@@ -118,52 +126,51 @@ package final class ProducerMachine: @unchecked Sendable {
             if topic.count == 0 { topic.sticky = Int(engine.network.random() % UInt64(count)) }
             (topic.count, topic.staleAt) = (count, now + .seconds(60))
             while topic.partitions.count < count { topic.partitions.append(.init(topic, topic.partitions.count)) }
-            for (record, token, time) in topic.unplaced.takeAll() { place(record, token, in: topic, time, wall) }
+            for (entry, content, time) in topic.unplaced.takeAll() { place(entry, content, in: topic, time, wall) }
         case .failure(let error) where error.code == .timedOut:
-            let expired = topic.unplaced.prefix { $0.time + deliveryTimeout <= now }.map(\.token)
+            let expired = topic.unplaced.prefix { $0.time + deliveryTimeout <= now }.map(\.entry.token)
             topic.unplaced.removeFirst(expired.count)
             report(expired, .failure(.timedOut("delivering a record", cause: lastError)))
             if !topic.unplaced.isEmpty { lookUp(topic) }
         case .failure(let error):
             fail(topic, error)
             topic.count = 0
-            if topic.partitions.isEmpty { (topics[topic.name], lastTopic) = (nil, nil) }
+            if topic.partitions.isEmpty { topics[topic.name] = nil }
         }
         wake(at: now)
     }
 
     private func place(
-        _ record: ProducerRecord, _ token: SendToken, in topic: ProducerTopic, _ now: Instant, _ wall: Int64
+        _ entry: RecordList.Entry, _ content: ByteSlice, in topic: ProducerTopic, _ now: Instant, _ wall: Int64
     ) {
         if topic.sticky >= topic.count { topic.sticky = 0 }
-        let number = record.partition.map(Int.init)
-            ?? record.key.map { Partitioner.partition(forKey: $0.bytes, count: topic.count) } ?? topic.sticky
+        let number = entry.partition.map(Int.init) ?? entry.keyHash.map { $0 % topic.count } ?? topic.sticky
         guard (0..<topic.count).contains(number) else {
             let problem = "topic '\(topic.name)' has no partition \(number), only 0 to \(topic.count - 1)"
-            return report([token], .failure(HoldfastError(.invalidArgument, problem)))
+            return report([entry.token], .failure(HoldfastError(.invalidArgument, problem)))
         }
-        let (partition, size) = (topic.partitions[number], record.size)
-        let batch: ProducerBatch
-        if let last = partition.batches.last, last.isOpen, last.size + size <= topic.batchBytes {
-            batch = last
-        } else {
-            partition.batches.last.map(partition.close)
+        let (partition, time) = (topic.partitions[number], entry.timestamp ?? wall)
+        var batch = partition.batches.last ?? startBatch(in: partition, content.count, now)
+        while !batch.append(content, time, entry.token, maximumBytes: topic.batchBytes) {
+            partition.close(batch)
             // Only a partition with a backlog reserves more than it needs now.
-            let capacity = max(partition.batches.isEmpty ? 0 : min(partition.lastSize, topic.batchBytes), size)
-            batch = ProducerBatch(capacity: capacity + 128, createdAt: now)
-            partition.batches.append(batch)
-            if !exchange(&partition.isActive, with: true) { active.append(partition) }
+            batch = startBatch(in: partition, max(min(batch.size, topic.batchBytes), content.count), now)
         }
-        let headers = record.headers.map { RecordHeader(name: $0.name, value: $0.value?.bytes) }
-        batch.append(record.key?.bytes, record.value?.bytes, headers, record.timestamp ?? wall, token)
         if batch.tokens.count >= settings.batchRecords { partition.close(batch) }
+    }
+
+    private func startBatch(in partition: ProducerPartition, _ size: Int, _ now: Instant) -> ProducerBatch {
+        let batch = ProducerBatch(capacity: size + 256, createdAt: now)
+        partition.batches.append(batch)
+        if !exchange(&partition.isActive, with: true) { active.append(partition) }
+        return batch
     }
 
     // MARK: Outcomes
 
     private func fail(_ topic: ProducerTopic, _ error: HoldfastError, evenInFlight: Bool = false) {
         for partition in topic.partitions { fail(partition, error) { evenInFlight || $0.connection == nil } }
-        report(topic.unplaced.takeAll().map(\.token), .failure(error.with(mayBeStored: false)))
+        report(topic.unplaced.takeAll().map(\.entry.token), .failure(error.with(mayBeStored: false)))
     }
 
     func fail(_ partition: ProducerPartition, _ error: HoldfastError, where isFailed: (ProducerBatch) -> Bool) {

@@ -7,7 +7,7 @@ final class ProducerTopic {
     /// Number of partitions for new records; 0 until the topic is looked up.
     var count = 0
     /// Records that wait for the lookup.
-    var unplaced = Deque<(record: ProducerRecord, token: SendToken, time: Instant)>()
+    var unplaced = Deque<(entry: RecordList.Entry, content: ByteSlice, time: Instant)>()
     /// Partition for records without a key. It changes when a batch of that partition is closed (KIP-480).
     var sticky = 0
     /// `ProducerSettings.batchBytes`, or less after the brokers have refused a batch as too large.
@@ -46,8 +46,6 @@ final class ProducerPartition {
     /// Number of failed attempts since the last success.
     var failures = 0
     var retryAt = Instant.zero
-    /// Size in bytes of the last batch. The next one reserves that much.
-    var lastSize = 0
     var isActive = false
 
     init(_ topic: ProducerTopic, _ number: Int) {
@@ -67,7 +65,6 @@ final class ProducerPartition {
     func close(_ batch: ProducerBatch) {
         guard batch.isOpen else { return }
         batch.close()
-        lastSize = batch.size
         if topic.sticky == key.partition { topic.sticky += 1 }
     }
 

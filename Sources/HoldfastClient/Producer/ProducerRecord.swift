@@ -33,23 +33,18 @@ public struct RecordPosition: Hashable, Sendable {
     public let offset: Int64
 }
 
-/// Identity of one record from its acceptance to its outcome. The lock of its `SendBuffer` protects the variables.
-package final class SendToken: @unchecked Sendable {
+/// Identity of one record from its acceptance to its outcome.
+package struct SendToken: Sendable {
     /// Position in the order of sending.
-    package internal(set) var number: Int
+    package let number: Int
     /// Bytes that the record takes of the buffer.
-    var cost = 0
-    /// Outcome of the record's batch, and the record's index in it.
-    var outcome: (batch: BatchOutcome, index: Int)?
-    var waiters: [Call<RecordPosition>] = []
+    let cost: Int
 
-    package init(number: Int = 0) { self.number = number }
-
-    var result: Result<RecordPosition, HoldfastError>? { outcome.map { $0.batch[$0.index] } }
+    package init(number: Int, cost: Int = 0) { (self.number, self.cost) = (number, cost) }
 }
 
 /// Outcome of the records of one batch.
-package final class BatchOutcome: Sendable {
+package struct BatchOutcome: Sendable {
     let first: Result<RecordPosition, HoldfastError>
 
     init(_ first: Result<RecordPosition, HoldfastError>) { self.first = first }

@@ -2,30 +2,40 @@ import HoldfastBytes
 
 /// Bounds the records of a producer or a transaction, and passes them from the tasks to the client's thread in bulk.
 final class SendBuffer: @unchecked Sendable {
-    private typealias Entry = (record: ProducerRecord, token: SendToken)
-
     private struct State {
         /// Accepted records that the client's thread has not taken yet.
-        var inbox: [Entry] = []
+        var inbox: [RecordList] = []
         var bytes = 0
         var acceptedCount = 0
+        /// Page for the next record.
+        var page = OutcomePage()
+        /// Pages that lack outcomes, by their position.
+        var pages: [Int: OutcomePage] = [:]
         /// Callers that wait for space, in order.
-        var waiting = Deque<(entry: Entry, call: Call<Void>, since: Instant)>()
+        var waiting = Deque<(record: ProducerRecord, call: Call<Receipt>, since: Instant)>()
         /// Error for all further records.
         var refusal: HoldfastError?
 
-        func hasSpace(for token: SendToken, _ limit: Int) -> Bool { bytes == 0 || bytes + token.cost <= limit }
+        func hasSpace(for record: ProducerRecord, _ limit: Int) -> Bool { bytes == 0 || bytes + record.cost <= limit }
 
-        mutating func accept(_ entry: Entry) {
-            entry.token.number = acceptedCount
-            acceptedCount += 1
-            bytes += entry.token.cost
-            inbox.append(entry)
+        func nextReceipt(_ buffer: SendBuffer) -> Receipt {
+            Receipt(buffer: buffer, page: page, slot: acceptedCount % OutcomePage.size)
         }
-    }
 
-    /// Memory in bytes that a record takes besides its own bytes.
-    private static let overhead = 96
+        mutating func accept(_ record: ProducerRecord) {
+            let token = SendToken(number: acceptedCount, cost: record.cost)
+            if inbox.isEmpty || inbox[inbox.count - 1].contents.count + token.cost > Self.listBytes {
+                inbox.append(RecordList())
+                if inbox.count > 1 { inbox[inbox.count - 1].contents.reserve(Self.listBytes) }
+            }
+            inbox[inbox.count - 1].append(record, token)
+            if acceptedCount % OutcomePage.size == 0 { pages[acceptedCount / OutcomePage.size] = page }
+            (acceptedCount, bytes) = (acceptedCount + 1, bytes + token.cost)
+            if acceptedCount % OutcomePage.size == 0 { page = OutcomePage() }
+        }
+
+        private static var listBytes: Int { 64 << 10 }
+    }
 
     private let state = Locked(State())
     private let machine: ProducerMachine
@@ -55,48 +65,53 @@ final class SendBuffer: @unchecked Sendable {
         var record = given
         interceptor?.willSend(headers: &record.headers, to: given.topic)
         try checkName(record.topic, "the topic's name")
-        let (token, size) = (SendToken(), record.size)
+        let size = record.size
         if size > 1 << 30 { throw .init(.invalidArgument, "a record of \(size) bytes is over the limit of 1 GiB") }
         if Task.isCancelled { throw .cancelled }
-        token.cost = size + Self.overhead
-        let position = state.withLock { state in
-            guard state.refusal == nil, state.waiting.isEmpty, state.hasSpace(for: token, limit) else { return 0 }
-            state.accept((record, token))
-            return state.inbox.count
+        var isFirst = false
+        let receipt: Receipt? = state.withLock { state in
+            guard state.refusal == nil, state.waiting.isEmpty, state.hasSpace(for: record, limit) else { return nil }
+            isFirst = state.inbox.isEmpty
+            defer { state.accept(record) }
+            return state.nextReceipt(self)
         }
-        if position == 1 { jobs.post(takeRecords) }
-        if position == 0 { try await waitForSpace((record, token)) }
-        return Receipt(buffer: self, token: token)
+        if isFirst { jobs.post(takeRecords) }
+        if let receipt { return receipt }
+        return try await waitForSpace(record)
     }
 
-    nonisolated(nonsending) private func waitForSpace(_ entry: Entry) async throws(HoldfastError) {
-        let result = await calls.suspend { (call: Call<Void>) in
+    nonisolated(nonsending) private func waitForSpace(_ record: ProducerRecord) async throws(HoldfastError) -> Receipt {
+        var own: Call<Receipt>?
+        let result = await calls.suspend { (call: Call<Receipt>) in
+            own = call
             let refusal = state.withLock { state in
-                if state.refusal == nil { state.waiting.append((entry, call, machine.engine.now)) }
+                if state.refusal == nil { state.waiting.append((record, call, machine.engine.now)) }
                 return state.refusal
             }
             if let refusal { call.finish(.failure(refusal)) } else { jobs.post(takeRecords) }
         }
-        guard let error = result.error else { return }
-        if error.code == .cancelled {
-            state.withLock { $0.waiting.removeAll { $0.entry.token === entry.token } }
+        if result.error?.code == .cancelled {
+            state.withLock { $0.waiting.removeAll { $0.call === own } }
             jobs.post(takeRecords)
         }
-        throw error
+        return try result.get()
     }
 
-    func result(of token: SendToken) -> Result<RecordPosition, HoldfastError>? { state.withLock { _ in token.result } }
+    func result(of receipt: Receipt) -> Result<RecordPosition, HoldfastError>? {
+        state.withLock { _ in receipt.page[receipt.slot] }
+    }
 
-    nonisolated(nonsending) func wait(for token: SendToken) async throws(HoldfastError) -> RecordPosition {
-        if let known = result(of: token) { return try known.get() }
+    nonisolated(nonsending) func wait(for receipt: Receipt) async throws(HoldfastError) -> RecordPosition {
+        if let known = result(of: receipt) { return try known.get() }
+        let (page, slot) = (receipt.page, receipt.slot)
         let awaited = await calls.suspend { (call: Call<RecordPosition>) in
             let known: Result<RecordPosition, HoldfastError>? = state.withLock { _ in
-                if token.outcome == nil { token.waiters = token.waiters.filter(\.isPending) + [call] }
-                return token.result
+                if page[slot] == nil { page.waiters[slot] = (page.waiters[slot] ?? []).filter(\.isPending) + [call] }
+                return page[slot]
             }
             if let known { call.finish(known) }
         }
-        return try (result(of: token) ?? awaited.mapError { $0.with(mayBeStored: true) }).get()
+        return try (result(of: receipt) ?? awaited.mapError { $0.with(mayBeStored: true) }).get()
     }
 
     // MARK: The client's thread
@@ -107,10 +122,10 @@ final class SendBuffer: @unchecked Sendable {
     /// Admits waiting callers, and passes all accepted records to the machine.
     @Sendable func takeRecords() {
         let (engine, timeout) = (machine.engine, machine.deliveryTimeout)
-        let (records, oldest) = state.withLock { state in
-            while let (entry, call, since) = state.waiting.first {
-                if state.hasSpace(for: entry.token, limit) {
-                    if call.finish(.success(())) { state.accept(entry) }
+        let (lists, oldest) = state.withLock { state in
+            while let (record, call, since) = state.waiting.first {
+                if state.hasSpace(for: record, limit) {
+                    if call.finish(.success(state.nextReceipt(self))) { state.accept(record) }
                 } else {
                     guard engine.now >= since + timeout else { break }
                     call.finish(.failure(.timedOut("waiting for buffer space", cause: machine.lastError)))
@@ -121,8 +136,10 @@ final class SendBuffer: @unchecked Sendable {
         }
         timer?.cancel()
         timer = oldest.map { engine.after($0 + timeout - engine.now, takeRecords) }
-        takenCount += records.count
-        if !records.isEmpty { machine.append(records) }
+        for list in lists {
+            takenCount += list.entries.count
+            machine.append(list)
+        }
     }
 
     /// Refuses further records. Those that are accepted go to the machine.
@@ -148,10 +165,24 @@ final class SendBuffer: @unchecked Sendable {
     private func onOutcome(_ tokens: [SendToken], _ outcome: BatchOutcome) {
         var resumed: [(call: Call<RecordPosition>, index: Int)] = []
         let hasWaiting = state.withLock { state in
-            for (index, token) in tokens.enumerated() {
-                token.outcome = (outcome, index)
-                state.bytes -= token.cost
-                while let call = token.waiters.popLast() { resumed.append((call, index)) }
+            var start = 0
+            while start < tokens.count {
+                let (position, first) = tokens[start].number.quotientAndRemainder(dividingBy: OutcomePage.size)
+                guard let page = state.pages[position] else { fatalError("\(tokens[start]) has a second outcome") }
+                var count = 0
+                while first + count < OutcomePage.size, start + count < tokens.count,
+                    tokens[start + count].number == tokens[start].number + count
+                {
+                    state.bytes -= tokens[start + count].cost
+                    count += 1
+                }
+                page.runs.append((first..<first + count, BatchOutcome(outcome[start])))
+                page.missing -= count
+                if page.missing == 0 { state.pages[position] = nil }
+                for step in 0..<(page.waiters.isEmpty ? 0 : count) {
+                    resumed += (page.waiters.removeValue(forKey: first + step) ?? []).map { ($0, start + step) }
+                }
+                start += count
             }
             return !state.waiting.isEmpty
         }
@@ -199,17 +230,37 @@ extension SendBuffer: ClientService {
     func report(to statistics: inout Statistics) { statistics.bufferedBytes += bytes }
 }
 
+extension ProducerRecord {
+    /// Memory in bytes that the record takes with its token and its outcome.
+    fileprivate var cost: Int { size + 96 }
+}
+
+/// Outcomes of consecutive records. The lock of its `SendBuffer` protects it.
+private final class OutcomePage: @unchecked Sendable {
+    static let size = 64
+
+    /// Outcomes so far. Neighbours in a batch share one.
+    var runs: [(slots: Range<Int>, outcome: BatchOutcome)] = []
+    var missing = size
+    var waiters: [Int: [Call<RecordPosition>]] = [:]
+
+    subscript(slot: Int) -> Result<RecordPosition, HoldfastError>? {
+        runs.last { $0.slots.contains(slot) }.map { $0.outcome[slot - $0.slots.lowerBound] }
+    }
+}
+
 /// The future outcome of a buffered record.
 public struct Receipt: Sendable {
     fileprivate let buffer: SendBuffer
-    fileprivate let token: SendToken
+    fileprivate let page: OutcomePage
+    fileprivate let slot: Int
 
     /// Outcome of the record; nil while it is pending.
-    public var result: Result<RecordPosition, HoldfastError>? { buffer.result(of: token) }
+    public var result: Result<RecordPosition, HoldfastError>? { buffer.result(of: self) }
 
     /// Waits for the outcome. Cancellation ends the wait, but the record may still be stored.
     @discardableResult
     nonisolated(nonsending) public func wait() async throws(HoldfastError) -> RecordPosition {
-        try await buffer.wait(for: token)
+        try await buffer.wait(for: self)
     }
 }
