@@ -16,7 +16,10 @@ IDEMPOTENT, CHECKED = ("enable.idempotence=true",), ("check.crcs=true", "queued.
 
 
 def processor_milliseconds(pid):
-    return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e6
+    """Processor time so far of the client's thread, and of all threads. Swift's pool has a timer of its own."""
+    used = [((task / "comm").read_text(), int((task / "schedstat").read_text().split()[0]) / 1e6)
+            for task in Path(f"/proc/{pid}/task").iterdir()]
+    return [dict(used)["holdfast-client\n"], sum(milliseconds for _, milliseconds in used)]
 
 
 def resident_megabytes(pid):
@@ -72,9 +75,10 @@ class SwiftClient:
             with self.waiting_client("idle", topic) as producer, self.waiting_client("listen", topic) as consumer:
                 # The threads of Swift's pool end after 5 s without work, and the client's last timer after 10 s.
                 time.sleep(self.scaled(11, 1))
-                before = {pid: processor_milliseconds(pid) for pid in (producer, consumer)}
+                before = processor_milliseconds(producer) + processor_milliseconds(consumer)
                 time.sleep(seconds)
-                seen["idle_ms_per_s"] = [(processor_milliseconds(pid) - used) / seconds for pid, used in before.items()]
+                after = processor_milliseconds(producer) + processor_milliseconds(consumer)
+                seen["idle_ms_per_s"] = [(end - start) / seconds for start, end in zip(before, after)]
             with self.waiting_client("stall", topic) as pid:
                 for _ in range(5):
                     self.fill_topic(self.scaled(100_000, 20_000))
@@ -94,8 +98,9 @@ class SwiftClient:
         ours, theirs = (1e6 / rate for rate in both("send", "records_per_s"))
         self.row("    one awaited send: mean", f"{ours:.0f} µs", "≤ librdkafka + 100 µs", ours <= theirs + 100,
                  f"{theirs:.0f} µs", ours / theirs)
-        (idle, listening), sizes = (self.raw["swift-waiting"][key] for key in ("idle_ms_per_s", "stalled_mb"))
-        self.row("    processor time when idle", f"{idle:.3f} ms/s", "0", idle < 0.001)
-        self.row("    the same with a group's loop that waits", f"{listening:.3f} ms/s")
+        (idle, whole, _, listening), sizes = (self.raw["swift-waiting"][key] for key in ("idle_ms_per_s", "stalled_mb"))
+        self.row("    processor time of an idle client's thread", f"{idle:.3f} ms/s", "0", idle < 0.001)
+        self.row("    of the process, with Swift's runtime", f"{whole:.3f} ms/s")
+        self.row("    of a process with a group's loop that waits", f"{listening:.3f} ms/s")
         self.row("    stalled loop: resident at 1/5 and 5/5 of a backlog", f"{sizes[0]:.0f}, {sizes[-1]:.0f} MB",
                  "≤ 2 MB more", max(sizes) <= sizes[0] + 2)
