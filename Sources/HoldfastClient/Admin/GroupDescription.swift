@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 
-/// One consumer group in the result of `HoldfastAdmin.listGroups`.
+/// One consumer group in the result of `Admin.listGroups`.
 public struct GroupListing: Equatable, Sendable {
     public let name: String
     /// "consumer" for a group of consumers; empty for a group that has only committed offsets.

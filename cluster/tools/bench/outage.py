@@ -108,7 +108,7 @@ class Outage:
                  f"{self.arguments.gigabytes * 1000 / spool['seconds']:,.0f} MB/s")
         for kind, words in SMALL_BACKLOGS.items():
             self.row(f"emptying a spool of {words}, {SMALL_BYTES} bytes each",
-                     f"{self.median(f'spool-{kind}', 'per_s'):,.0f}/s")
+                     f"{self.median(f'spool-{kind}', 'per_s')['per_s']:,.0f}/s")
         for name, key, words in (("spool", "median_us", "1 KB, one in flight, to a spool; floor: to the cluster"),
                                  ("spool", "p99_us", "    99th percentile"),
                                  ("through", "median_us", "    median with --through")):
