@@ -20,6 +20,7 @@ nodeSelector: {}
 tolerations: []
 podAnnotations: {}
 # Time for which a restarted node must be ready before the next one stops. Clients find its new address meanwhile.
+# Kubernetes before 1.34 does not wait for it.
 minReadySeconds: 30
 
 # Your Secret with the entry cluster.key; fixed. If empty, the installation makes one.

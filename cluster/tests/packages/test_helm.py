@@ -26,8 +26,11 @@ def test_the_chart_passes_lint_and_refuses_wrong_values():
         done = helm("lint", "--strict", CHART, "--set", f"image=i,{values}")
         assert done.returncode == 0, done.stdout + done.stderr
     for values, words in (("image=", "set image"), ("external.domain=d", "needs tlsSecret"), ("replicas=0", "at least"),
-                          ("repair.action=restore", "needs backup.claim"), ("tlsSecrets=t", "no value tlsSecrets")):
+                          ("repair.action=restore", "needs backup.claim"), ("tlsSecrets=t", "no value tlsSecrets"),
+                          ("external.sourceRange=r", "no value external.sourceRange;")):
         assert words in helm("template", CHART, "--set", f"image=i,{values}").stderr
+    rendered = helm("template", CHART, "--set", "image=i,keySecret=k,userSecret=u").stdout
+    assert "kind: StatefulSet" in rendered and "helm.sh/hook" not in rendered
     assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] in run("version")[1]
 
 

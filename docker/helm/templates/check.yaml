@@ -1,7 +1,10 @@
 {{- /*
 A rolling update stops the last pod even if another one is down, and ignores the disruption budget. So all others must
 be ready first. The last one may be down: a failed upgrade leaves it so, and the rollback must pass.
+
+Only `helm template` finds nothing with lookup. Argo CD uses it, and would run this Job before the installation, too.
 */}}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
 {{- with until (int (sub .Values.replicas 1)) }}
 apiVersion: batch/v1
 kind: Job
@@ -23,4 +26,5 @@ spec:
           args: [health, --wait-s=3, "--admin={{ include "holdfast.admins" (list $ .) }}"]
           # The request carries no secret. An upgrade must be able to name a Secret with another authority.
           env: [{name: HOLDFAST_TLS_INSECURE, value: "true"}]
+{{- end }}
 {{- end }}

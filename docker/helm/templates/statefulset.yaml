@@ -7,6 +7,14 @@
   "peerTLSSecret" "settings" "external" "monitoring" "backup" "repair" "global" "enabled" }}
 {{- fail (printf "the chart has no value %s; see values.yaml" $key) }}
 {{- end }}
+{{- range $group, $keys := dict "storage" "size class" "external" "domain annotations sourceRanges"
+  "repair" "action pod" "monitoring" "enabled rules labels tokenSecret" "backup" "claim schedule keep maxAgeHours" }}
+{{- range keys (get $.Values $group) }}
+{{- if not (has . (splitList " " $keys)) }}
+{{- fail (printf "the chart has no value %s.%s; see values.yaml" $group .) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- if lt (int .Values.replicas) 1 }}{{ fail "replicas must be at least 1" }}{{ end }}
 
 {{- /* A rolling update cannot change these values: the new pods would not work with the old ones. */}}
