@@ -88,6 +88,7 @@ final class AdminPort {
             if self?.pendingRequests[host] == 0 { self?.pendingRequests[host] = nil }
         }
         guard hasLogin else { return route(request, reply, caller) }
+        if let error = context.startup?.loginError { return reply.send(error.response) }
         logins.check(request, reply) { [self] user in
             if let user { route(request, reply, user) } else { refuse(reply, .wrongLogin) }
         }

@@ -17,6 +17,7 @@ final class Startup {
     private let joining: Joining
     private var isCreatingUser = false
     private var isAsking = false
+    private var hasCaughtUp = false
     /// Index that the leader had applied at some time after this process started; 0 while it is unknown.
     private var goal: UInt64 = 0
 
@@ -47,6 +48,9 @@ final class Startup {
         return hub.users.areStale ? UserOperations.staleReason : nil
     }
 
+    /// Error for all HTTP logins until the node has caught up. Its old state may accept a password that was replaced.
+    var loginError: AdminError? { hasCaughtUp ? nil : AdminError(503, "not-ready", UserOperations.staleReason) }
+
     var owesFirstUser: Bool { firstUser != nil && FirstUser.isDue(in: hub.broker) }
 
     private var leadersIndex: UInt64 { hub.replica.leader == nil || owesFirstUser ? 0 : hub.replica.appliedIndex }
@@ -54,9 +58,9 @@ final class Startup {
     func tick() {
         joining.tick()
         if let firstUser, owesFirstUser, hub.replica.leader != nil, !isCreatingUser { create(firstUser) }
-        guard hub.users.areStale else { return }
+        if hasCaughtUp { return }
         if hub.replica.isLeader { goal = leadersIndex } else if goal == 0, !isAsking { askLeader() }
-        if goal != 0, hub.replica.appliedIndex >= goal { hub.users.areStale = false }
+        if goal != 0, hub.replica.appliedIndex >= goal { (hasCaughtUp, hub.users.areStale) = (true, false) }
     }
 
     /// Asks for the goal. The follower's own commit index would not do: it covers only the entries that have arrived.

@@ -159,6 +159,24 @@ def test_the_first_user_is_created_once_and_never_refused(new_cluster, scratch):
     assert manage(restart(cluster), "ann:se:cret") == 401
 
 
+def test_a_restarted_node_does_not_accept_the_password_in_its_snapshot(new_cluster, scratch):
+    (scratch / "user").write_text("ann:old")
+    cluster = new_cluster(nodes=2, serve_options=(
+        "--amqp-login=true", f"--first-user-file={scratch}/user", f"--snapshot-bytes={1 << 20}"))
+    node = cluster.wait_ready()
+    create_topic(kafka_ports(cluster), "filler", 1)
+    for _ in range(3):
+        produce_to_leader(kafka_ports(cluster), "filler", 0, batch([bytes(400_000)]))
+    wait_until(lambda: node.status()["snapshot"], 30, "a snapshot")
+    assert manage(node, "ann:old", "PUT", "users/ann", '{"password":"new","tags":"administrator"}') == 204
+    cluster.kill_all()
+    node.start()
+    wait_until(lambda: node.get("/health/live"), 30, "the start")
+    logins = ("Basic " + base64.b64encode(b"ann:old").decode(), "Bearer session.of-a-newer-user")
+    codes = [node.get("/api/v1/access", 30, Authorization=login)[0] for login in logins]
+    assert [manage(node, "ann:old"), *codes] == [503] * 3
+
+
 def test_a_running_cluster_takes_the_first_user_file_node_by_node(new_cluster, scratch):
     (scratch / "user").write_text("ann:secret")
     cluster = new_cluster(serve_options=("--authorization=true", "--allow-without-acl=true"))

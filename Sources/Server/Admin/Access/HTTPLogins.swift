@@ -45,16 +45,10 @@ final class HTTPLogins: AdminHandler {
     }
 
     /// `completion` gets nil for a wrong name or password. It is not called if the client leaves before the check.
-    /// A node that has not caught up responds with 503 instead, because the password may be right.
     func check(_ login: BasicLogin, _ reply: HTTPReply, _ completion: @escaping (LoginProof?) -> Void) {
         let host = reply.clientHost
         if let proof = cachedProof(of: login, from: host) { return completion(proof) }
-        let wasStale = hub.users.areStale
         hub.users.check(login.password, of: login.user, from: host, isAbandoned: { !reply.isConnected }) { [self] in
-            if $0 == nil, wasStale {
-                let response = AdminError(503, "not-ready", UserOperations.staleReason).response
-                return _ = context.loop.schedule(after: Self.refusalDelay) { reply.send(response) }
-            }
             guard let proof = $0 else {
                 hub.auditRefusedLogin(of: login.user, host: host, listener: listener, reason: "wrong name or password")
                 context.loop.schedule(after: Self.refusalDelay) { completion(nil) }

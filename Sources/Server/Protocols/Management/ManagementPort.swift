@@ -107,6 +107,7 @@ final class ManagementPort: AdminHandler {
         if login.isDefault, request.isProxied || adminGuard.checkOrigin(request) != nil {
             return refuse(reply, "everybody knows this password, so it counts only on loopback, and through no proxy")
         }
+        if let error = context.startup?.loginError { return send(error.managementResponse, reply) }
         logins.check(login, reply) { if let proof = $0 { accept(proof) } else { refuseLogin() } }
     }
 
