@@ -90,6 +90,8 @@ struct Members {
     /// by mistake, and its peers must then be able to stop it.
     private var hello: Hello {
         var own = peerIdentities.own
+        // A node that joins has only the beginning of the log. All members that it knows may have been replaced since.
+        guard wasMember else { return own }
         own.directories = newest.records.filter { $0.incarnation != 0 }.map {
             .init(member: $0.id, incarnation: $0.incarnation)
         }

@@ -84,6 +84,19 @@ def test_lost_volumes_lose_no_record_and_make_no_second_cluster(new_cluster):
     assert run(*one.serve_command()[1:])[0] == 1 and sorted(one.data.rglob("*")) == files
 
 
+def test_all_volumes_are_replaced_in_turn(new_cluster):
+    """The log needs several messages, so the last node at first knows only members that no longer exist."""
+    cluster = new_cluster(node_type=AutoNode)
+    create_topic(kafka_ports(cluster), "filler", 1)
+    for _ in range(4):
+        produce_to_leader(kafka_ports(cluster), "filler", 0, batch([bytes(500_000)]))
+    for node in cluster.nodes:
+        # With a new leader, the empty node gets entries before its former self is removed.
+        cluster.kill_all()
+        node.wipe()
+        assert restart(cluster).status()["voters"] == [1, 2, 3]
+
+
 def test_a_peer_with_another_key_does_not_count_as_empty(new_cluster):
     cluster = new_cluster(node_type=AutoNode, nodes=2)
     one, two = cluster.nodes
