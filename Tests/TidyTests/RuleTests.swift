@@ -129,6 +129,12 @@ import Testing
         #expect(TextRule.checkCode(file("let x = try read() // not try?")).isEmpty)
     }
 
+    @Test func globalMutexesAreRejected() {
+        #expect(TextRule.checkCode(file("    private static let state = Mutex(State())")).count == 1)
+        #expect(TextRule.checkCode(file("let count = Atomic<Int>(1)")).count == 1)
+        #expect(TextRule.checkCode(file("    let state = Mutex(State())")).isEmpty)
+    }
+
     @Test(arguments: TextRule.silentStops)
     func checksWithoutAMessageInReleaseBuildsAreRejected(call: String) {
         #expect(TextRule.checkCode(file("\(call)(x > 0, \"x is \\(x)\")", "Sources/A/B.swift")).count == 1)

@@ -33,14 +33,23 @@ enum TextRule {
     /// Checks that print no message in a release build, or are left out there.
     static let silentStops = ["precondition", "preconditionFailure", "assert", "assertionFailure"]
 
-    /// Finds swallowed errors, checks without a message, and tests that sleep instead of waiting for a condition. Only
-    /// for Swift files.
+    private static func declaresGlobal(_ line: String) -> Bool {
+        let words = line.split(separator: " ")
+        return words.contains("let") && (words.contains("static") || line.first != " ")
+    }
+
+    /// Finds swallowed errors, global mutexes, checks without a message, and tests that sleep instead of waiting for a
+    /// condition. Only for Swift files.
     static func checkCode(_ file: SourceFile) -> [Violation] {
         let tokens = file.tokens
         return tokens.indices.compactMap { index in
             let token = tokens[index]
             if token.text == "try", tokens.text(at: index + 1) == "?" {
                 return file.violation(token.line, "swallowed error", "try" + "? throws the reason away")
+            }
+            if ["Mutex", "Atomic"].contains(token.text), declaresGlobal(file.codeLines[token.line - 1]) {
+                return file.violation(
+                    token.line, "global mutex", "Swift 6.3 may replace its first value by zeros; put it into a class")
             }
             guard tokens.text(at: index + 1) == "(" else { return nil }
             let isTest = file.path.hasPrefix("Tests/")

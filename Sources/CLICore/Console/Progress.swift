@@ -15,7 +15,12 @@ package enum Progress {
         var hasThread = false
     }
 
-    private static let state = Mutex(State())
+    /// Owner of the mutex. Swift 6.3 may replace the first value of a static `Mutex` by zeros.
+    private final class Shared: Sendable {
+        let state = Mutex(State())
+    }
+
+    private static let shared = Shared()
     private static let isOn = isatty(STDERR_FILENO) == 1
     /// Time for which a command must have waited before the progress line appears.
     private static let delay = Duration.seconds(1)
@@ -25,7 +30,7 @@ package enum Progress {
     package static func show(_ text: @autoclosure () -> String?) {
         guard isOn else { return }
         let text = text()
-        let needsThread = state.withLock { state in
+        let needsThread = shared.state.withLock { state in
             if text == nil { clearLine(&state) }
             if state.text == nil { state.since = SystemClock.now }
             if state.text != text { (state.text, state.note) = (text, nil) }
@@ -38,13 +43,13 @@ package enum Progress {
     /// Adds the reason for a delay to the progress line, until `show` changes the text.
     static func note(_ reason: String) {
         guard isOn else { return }
-        state.withLock { $0.note = reason }
+        shared.state.withLock { $0.note = reason }
     }
 
     /// Removes the progress line while `write` runs, so that it does not mix with the output of `write`.
     static func hidden<Result>(_ write: () -> Result) -> Result {
         guard isOn else { return write() }
-        return state.withLock { state in
+        return shared.state.withLock { state in
             clearLine(&state)
             return write()
         }
@@ -55,7 +60,7 @@ package enum Progress {
             _ = try WorkerThread("progress") {
                 while true {
                     SystemClock.sleep(for: interval)
-                    state.withLock { draw(&$0) }
+                    shared.state.withLock { draw(&$0) }
                 }
             }
         } catch {
