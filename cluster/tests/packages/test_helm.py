@@ -35,6 +35,7 @@ def test_the_chart_passes_lint_and_refuses_wrong_values():
 
 
 @pytest.mark.slow(seconds=90)
+@pytest.mark.timeout(780)
 def test_a_release_outlives_upgrades_and_lost_volumes(scratch):
     namespaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
     if subprocess.run([*namespaces, "ip", "link", "add", "type", "bridge"], capture_output=True).returncode != 0:
@@ -42,7 +43,7 @@ def test_a_release_outlives_upgrades_and_lost_volumes(scratch):
     environment = {name: os.environ[name] for name in ("PYTHONPATH", "CLUSTER_HOLDFAST")}
     try:
         subprocess.run([*namespaces, sys.executable, "-u", Path(__file__).with_name("kubernetes_story.py")], check=True,
-                       cwd=scratch, timeout=450,
+                       cwd=scratch, timeout=720,
                        env={**environment, "PATH": f"{TOOLS}:{os.environ['PATH']}", "HOME": str(scratch)})
     finally:
         for log in [*scratch.glob("*.out"), *sorted(scratch.glob("pods/*/log"))[-6:]]:

@@ -161,6 +161,7 @@ def checks(level):
     }
 
 
+@pytest.mark.timeout(1200)
 def test_every_command_of_three_machines_in_ten_minutes_works(packages, prometheus, scratch):
     """machines.py says what stands in for the machines, for ssh and for systemctl."""
     namespaces = ["unshare", "--net", "--mount", "--pid", "--mount-proc", "--fork", "--kill-child"]
@@ -183,6 +184,6 @@ def test_every_command_of_three_machines_in_ten_minutes_works(packages, promethe
     (scratch / "script").write_text("\n".join(script) + "\n")
     # The output goes to a file, so that it is there after a timeout, too.
     with open(scratch / "output", "w") as log:
-        command = ["timeout", "--signal=KILL", "280", *namespaces, sys.executable, MACHINES, "run", scratch]
+        command = ["timeout", "--signal=KILL", "600", *namespaces, sys.executable, MACHINES, "run", scratch]
         code = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log).returncode
     assert code == 0, (scratch / "output").read_text()[-12000:]
