@@ -17,6 +17,8 @@ extension FrameError: CustomStringConvertible {
 package struct FrameAssembler {
     /// Maximum length of a frame, in bytes. The owner may raise it after the sender has proved its identity.
     package var maximumFrame: Int
+    /// Whether a large frame gets all its memory at once, which saves copies. Only for the responses to a client.
+    package var trustsLength = false
     private let bufferSize: Int
     private var storage: ByteStorage
     /// Unconsumed bytes are `head ..< tail` of `storage`.
@@ -95,7 +97,7 @@ package struct FrameAssembler {
     private mutating func moveToNewStorage() {
         let kept = tail - head
         var capacity = bufferSize
-        if let largeFrame { capacity = min(largeFrame + 4, max(bufferSize * 4, kept * 2)) + 8192 }
+        if let largeFrame { capacity = min(largeFrame + 4, trustsLength ? .max : max(bufferSize * 4, kept * 2)) + 8192 }
         let next = ByteStorage(capacity: max(capacity, kept + 4096))
         next.base.copyMemory(from: storage.base + head, byteCount: kept)
         storage = next

@@ -18,6 +18,14 @@ import Testing
         return frames
     }
 
+    @Test(arguments: [false, true])
+    func onlyATrustedLengthGetsItsMemoryAtOnce(isTrusted: Bool) {
+        var assembler = FrameAssembler(maximumFrame: 1 << 20, bufferSize: 64)
+        assembler.trustsLength = isTrusted
+        assembler.append(stream([[UInt8](repeating: 1, count: 100_000)]).slice(0, 64))
+        #expect((assembler.writableBuffer().count >= 100_000 - 60) == isTrusted)
+    }
+
     @Test func framesAreFoundWhereverTheStreamIsCut() throws {
         let frames: [[UInt8]] = [[1], Array(0..<200), [UInt8](repeating: 9, count: 300), [2, 3]]
         let bytes = stream(frames)

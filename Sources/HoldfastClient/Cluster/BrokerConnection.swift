@@ -65,7 +65,7 @@ package final class BrokerConnection: StreamHandler {
     private func onHandshake(_ result: Result<Void, HoldfastError>) {
         if let error = result.error ?? failure { return onFailure(error) }
         timer?.cancel()
-        isReady = true
+        (isReady, assembler.trustsLength) = (true, true)
         engine.emit(.connected, "connected to \(address)", ["broker": address.description])
         notifyWaiters()
         greeting = nil

@@ -164,6 +164,7 @@ package final class Forwarder {
 
     /// Delivers the records of `partitions`. Returns the size of the batches that it has read, in bytes.
     private func deliver(_ partitions: [SpoolPartition], by sender: any Sender) throws -> Int {
+        budget = min(budget, sender.transactionBytes)
         let share = max(budget / partitions.count, 1 << 20)
         let ranges = partitions.map { ($0, $0.start, isolation(of: $0) == nil ? share : 128 << 10) }
         var batches = zip(partitions, try store.read(ranges, total: budget)).compactMap(makeBatch)

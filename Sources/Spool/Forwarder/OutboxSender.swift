@@ -36,6 +36,8 @@ final class OutboxSender: Sender {
         (self.virtualHost, self.host, self.settings, self.file) = (virtualHost, host, settings, file)
     }
 
+    var transactionBytes: Int { Self.limit.bytes }
+
     /// Opens a session, and returns the stored progress. An exclusive queue serves as a lock: the cluster grants it
     /// only after the previous session has ended.
     func open(as name: String) throws -> Progress {

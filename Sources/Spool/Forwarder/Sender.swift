@@ -72,6 +72,8 @@ struct Progress {
 
 /// Session with the cluster, in one protocol. Every call blocks. After an error, only `open` may be called.
 protocol Sender: AnyObject {
+    /// Size in bytes at which a transaction is full. The forwarder reads no more for one cycle.
+    var transactionBytes: Int { get }
     /// Connects, and fences all earlier sessions with this name, so that their transactions can no longer commit.
     /// Returns the progress record of the last committed transaction.
     func open(as name: String) throws -> Progress

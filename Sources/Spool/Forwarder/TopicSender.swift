@@ -26,6 +26,7 @@ final class TopicSender: Sender {
     let store: LocalStore
     let host: any ForwarderHost
     let logger: any SpoolLog
+    let transactionBytes = Int.max
     private let file: SpoolFile
     private(set) var name = ""
     private var producer: (id: Int64, epoch: Int16) = (-1, -1)
