@@ -79,6 +79,19 @@ import Testing
         }
     }
 
+    @Test func uselessRecordsAndImpossibleOffsetsEndInATimeout() async throws {
+        let harness = try ConsumerHarness(6) { cluster in
+            for batch in cluster.topics["t"]?[0].batches ?? [] {
+                RecordBatch.assign(baseOffset: 0, leaderEpoch: 0, in: batch.bytes)
+            }
+        }
+        expect(await errorCode { for try await _ in harness.client.read("t", until: .end) {} }, .timedOut)
+        for end in [Int64.min, .max] {
+            try await harness.cluster { $0.topics["t"]?[0].end = end }
+            expect(await errorCode { _ = try await harness.client.admin.offsets(of: "t") }, .timedOut)
+        }
+    }
+
     @Test func anOffsetThatIsGoneFailsOrIsReset() async throws {
         let harness = try ConsumerHarness(12)
         await read(harness, gives: 0..<3, error: "no offset 3", settings: unbuffered) { $0.topics["t"]?[0].start = 6 }

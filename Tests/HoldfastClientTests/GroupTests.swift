@@ -58,6 +58,24 @@ import Testing
         expect(log, ["+0", "0:0", "-0 [:]", "+1", "1:0", "1:1", "1:2", "-1 [0: 1]"])
     }
 
+    @MainActor @Test func theLastHookCanCommitAfterACancellation() async throws {
+        let harness = try ConsumerHarness(3)
+        let task = Task {
+            var last: (records: GroupRecords, record: ConsumedRecord)?
+            try await harness.client.consume(["t"], group: "g", commit: .manual, onRevoked: { _ in
+                MainActor.preconditionIsolated()
+                if let last { try await last.records.commit(last.record) }
+            }) { records in
+                for try await record in records {
+                    last = (records, record)
+                    withUnsafeCurrentTask { $0?.cancel() }
+                }
+            }
+        }
+        expect(await errorCode { try await task.value }, .cancelled)
+        expect(try await harness.committed, [0: 1])
+    }
+
     @Test func manualCommitsNeverGoBackAndFailAfterALoss() async throws {
         let harness = try ConsumerHarness(4)
         var seen: [ConsumedRecord] = []

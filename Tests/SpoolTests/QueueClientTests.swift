@@ -21,6 +21,16 @@ import Testing
         }
     }
 
+    @Test func aMessageThatIsTooLargeFailsTheLoop() async throws {
+        try await SimulatedDriver.withClient({ $0.maximumResponseBytes = 1000 }) { client, _ in
+            let jobs = try await client.declareQueue("jobs")
+            try await client.publish(String(repeating: "x", count: 1001), exchange: "", routingKey: "jobs")
+            let taken = await code { _ = try await drain(jobs) }
+            try #require(taken == .unsupported)
+            #expect(await code { try await jobs.consume { for try await _ in $0 {} } } == .unsupported)
+        }
+    }
+
     @Test func bothWaysOfSendingKeepBodyHeadersAndProperties() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await client.declareQueue("jöbs/\t1.a_B-")

@@ -87,7 +87,7 @@ extension Command {
         let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
         if arguments.asksFirst {
-            let lag = try await admin.describeAnyGroup(name).progress.reduce(0) { $0 + ($1.lag ?? 0) }
+            let lag = try await admin.describeAnyGroup(name).progress.reduce(0) { $0 &+ ($1.lag ?? 0) }
             try arguments.confirm("Delete group '\(shown(group: name))' with \(NumberText.count(lag, "unread record"))")
         }
         try await admin.deleteGroup(name)

@@ -34,7 +34,7 @@ extension Command {
         let admin = try KafkaCluster(arguments).admin()
         if arguments.asksFirst {
             // Markers of transactions and compacted records have offsets, too.
-            let count = try await admin.offsets(of: name).reduce(0) { $0 + $1.count }
+            let count = try await admin.offsets(of: name).reduce(0) { $0 &+ $1.count }
             try arguments.confirm("Delete topic '\(name)' with up to \(NumberText.count(count, "record"))")
         }
         try await admin.deleteTopic(name)

@@ -26,6 +26,10 @@ extension KafkaClient {
                 result.then(done) { response in
                     let found = try (response.topics.first?.partitions.first).required(subject)
                     try found.errorCode.check(subject)
+                    // Callers calculate with offsets. Only a search by time may find none.
+                    guard found.offset >= (timestamp < 0 ? 0 : -1), found.offset < 1 << 56 else {
+                        return done(.failure(.temporary("the broker reports offset \(found.offset) for \(subject)")))
+                    }
                     done(.success(found.offset))
                 }
             }

@@ -76,12 +76,25 @@ final class ConsumerLoop {
         try await runtime.call(mayBeStored: true) { [machine] in machine.commit(claim, before: offset, $0.complete) }
     }
 
+    /// Runs `onRevoked` for the last time. In a cancelled task, the hook could neither save its work nor commit.
+    private func revokeAll(isolation: isolated (any Actor)? = #isolation) async throws {
+        guard let onRevoked else { return }
+        let keys = assignment.sorted()
+        guard Task.isCancelled else { return try await onRevoked(keys) }
+        // The loop's task waits, so nothing else uses the hook.
+        nonisolated(unsafe) let hook = onRevoked
+        try await Task {
+            _ = isolation
+            try await hook(keys)
+        }.value
+    }
+
     /// Revokes all partitions, commits and leaves. Returns the first error.
     nonisolated(nonsending) func close() async -> (any Error)? {
         var first: (any Error)?
         let hadPartitions = !assignment.isEmpty
         isStopped = true
-        do { if !assignment.isEmpty { try await onRevoked?(assignment.sorted()) } } catch { first = error }
+        do { if !assignment.isEmpty { try await revokeAll() } } catch { first = error }
         (assignment, onAssigned, onRevoked) = ([], nil, nil)
         do {
             try await runtime.call(ignoringCancellation: true, mayBeStored: true) { [machine] in

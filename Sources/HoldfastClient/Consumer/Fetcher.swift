@@ -175,6 +175,7 @@ final class Fetcher {
     private func onResponse(_ response: FetchResponse, _ topics: [[PartitionClaim]]) throws(HoldfastError) {
         try response.errorCode.check("fetching records")
         for node in response.nodeEndpoints { engine.metadata.add(node.nodeId, node.host, node.port) }
+        let before = turns
         for topic in response.topics {
             let name = topic.nameText
             let asked = topics.first { $0[0].isOf(topic.id, name) } ?? []
@@ -186,15 +187,21 @@ final class Fetcher {
                 result.errorCode.isError ? onRefusal(result, claim, position) : take(result, claim, position..<end)
             }
         }
+        // The broker would answer the same request at once, again and again.
+        if turns == before, response.partitions.contains(where: { $0.records.count ?? 0 > 0 }),
+            topics.joined().allSatisfy(\.isActive)
+        {
+            throw .temporary("the broker has sent other records than the requested ones")
+        }
     }
 
     private func take(_ result: FetchResponse.Partition, _ claim: PartitionClaim, _ wanted: Range<Int64>) {
-        claim.failures = .init()
         claim.available = settings.readsUncommitted ? result.highWatermark : result.lastStableOffset
         var batches: [FetchedBatch] = []
         do { try FetchedBatch.split(result, of: claim, wanted: wanted, into: &batches) } catch {
             failure = .malformed("\(claim.name) at \(batches.last?.offsets.upperBound ?? wanted.lowerBound): \(error)")
         }
+        if !batches.isEmpty || result.records.count ?? 0 == 0 { claim.failures = .init() }
         guard let last = batches.last else { return }
         turns += 1
         (claim.position, claim.turn) = (last.offsets.upperBound, turns)

@@ -17,8 +17,8 @@ extension Holdfast {
     ///     after `ClientSettings.operationTimeout`.
     ///   - onAssigned: runs before the first record of the partitions.
     ///   - onRevoked: runs after their last record and before their last commit, also when `body` ends. If the group
-    ///     has removed this member, others may have the partitions already. After a cancellation, it runs in the
-    ///     cancelled task.
+    ///     has removed this member, others may have the partitions already. After a cancellation, it runs in a new
+    ///     task on the same actor, and the call waits for it.
     nonisolated(nonsending) public func consume<Value>(
         _ topics: [String], group: String, from: ReadStart = .earliest, until: ReadEnd = .never,
         commit: CommitMode = .automatic, settings: ConsumerSettings = ConsumerSettings(),

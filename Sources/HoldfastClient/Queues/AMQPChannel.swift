@@ -19,6 +19,8 @@ package final class AMQPChannel {
     /// Reason with which the node has closed only this channel.
     package private(set) var refusal: CloseReply?
     private(set) var failure: HoldfastError?
+    /// Error for a message that is too large for this client.
+    private(set) var sizeError: HoldfastError?
     private let number: UInt16
     private var calls = Deque<(timer: ClientTimer, completion: Completion<AMQPReply>)>()
     private var isClosing = false
@@ -73,7 +75,9 @@ package final class AMQPChannel {
         case (.header, (var reply, nil)?):
             let header = try ContentHeader(frame.payload)
             guard header.bodySize <= connection.engine.settings.maximumResponseBytes else {
-                throw HoldfastError.lost("a message has \(header.bodySize) bytes; see maximumResponseBytes")
+                let problem = "a message has \(header.bodySize) bytes; see maximumResponseBytes"
+                sizeError = HoldfastError(.unsupported, problem)
+                throw HoldfastError.lost(problem)
             }
             reply.properties = header.properties
             incoming = (reply, Int(header.bodySize))

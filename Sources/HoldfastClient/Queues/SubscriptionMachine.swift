@@ -29,6 +29,7 @@ package final class SubscriptionMachine: @unchecked Sendable {
     }
 
     private static let consumer: ByteString = "holdfast"
+    private static let maximumPullAttempts = 5
 
     package var onEvent: ((Event) -> Void)?
     let queue: ByteString
@@ -42,6 +43,7 @@ package final class SubscriptionMachine: @unchecked Sendable {
     private var pause: ClientTimer?
     private var isSubscribed = false
     private var isPulling = false
+    private var failedPulls = 0
     private var isStopped = false
     /// Whether the present channel has carried an ack or a reject, and whether a lost one has.
     private var hasSettled = (present: false, lost: false)
@@ -93,9 +95,11 @@ package final class SubscriptionMachine: @unchecked Sendable {
         channel.call(.get(queue: queue, noAck: false)) { [self] result in
             switch result {
             case .success(let reply):
-                isPulling = false
+                (isPulling, failedPulls) = (false, 0)
                 onMethod(reply)
-            case .failure(let error): if channel.refusal != nil { fail(error) }
+            case .failure(let error):
+                failedPulls += 1
+                if channel.refusal != nil || failedPulls == Self.maximumPullAttempts { fail(error) }
             }
         }
     }
@@ -119,10 +123,13 @@ package final class SubscriptionMachine: @unchecked Sendable {
     }
 
     private func onFailure(_ error: HoldfastError) {
+        let sizeError = channel?.sizeError
         (channel, isSubscribed, generation) = (nil, false, generation + 1)
         hasSettled = (false, hasSettled.lost || hasSettled.present)
         onEvent?(.lost)
         guard !isStopped else { return }
+        // Each further attempt would count as a failed delivery, until the queue gives the message up.
+        if let sizeError { return fail(sizeError) }
         engine.emit(.retry, error.description, ["operation": "consuming queue '\(queue)'"])
         pause = engine.after(engine.backoff(after: 1), start)
     }
