@@ -30,7 +30,9 @@ spec:
             - --peers={{ add1 $number }}={{ $pod }}.{{ include "holdfast.domain" $ }}:7001
             {{- else }}
             - recover
-            - --admin={{ include "holdfast.admins" (list $ (without (until (int $.Values.replicas)) $number)) }}
+            {{- with without (until (int $.Values.replicas)) $number }}
+            - --admin={{ include "holdfast.admins" (list $ .) }}
+            {{- end }}
             {{- end }}
             {{- if eq . "recover" }}
             - --accept-loss
