@@ -43,8 +43,10 @@ struct ClusterChoiceTests {
         #expect(try addresses(choice(environment: ["HOLDFAST_CONTEXT": "test"])) == ["three:3"])
         #expect(try addresses(choice("--context", "local")) == addresses(choice(file: "")))
         #expect(try addresses(choice("--context", "test", environment: environment)) == ["three:3"])
-        // An empty variable counts as unset.
-        #expect(try addresses(choice(environment: ["HOLDFAST_BOOTSTRAP": ""])) == ["one:1", "two:2"])
+        #expect(try addresses(choice(environment: ["HOLDFAST_BOOTSTRAP": "env:1", "HOLDFAST_ADMIN": ""])) == ["env:1"])
+        for name in ["HOLDFAST_BOOTSTRAP", "HOLDFAST_ADMIN", "HOLDFAST_CONTEXT"] {
+            #expect(throws: CommandError.self) { try choice(environment: [name: ""]) }
+        }
     }
 
     @Test func adminPortsFollowTheSameOrder() throws {

@@ -36,6 +36,7 @@ package struct ClusterSelection: Sendable {
         contexts: () throws(CommandError) -> ContextFile = ContextFile.read
     ) throws(CommandError) {
         self.arguments = arguments
+        let empty = (PortKind.allCases.map(\.rawValue) + ["context"]).map(Self.variable).first { environment[$0] == "" }
         let environment = environment.filter { !$0.value.isEmpty }
         self.environment = environment
         let lists = { (value: (String) -> String?) in
@@ -44,6 +45,10 @@ package struct ClusterSelection: Sendable {
         let (flags, variables) = (lists(arguments.given), lists { environment[Self.variable($0)] })
         let named = arguments.given("context") ?? (flags.isEmpty ? environment[Self.variable("context")] : nil)
         isContextExplicit = named != nil
+        // A script may have failed to find the address of the cluster that it means.
+        if let empty, named == nil, flags.isEmpty, variables.isEmpty {
+            throw .usage("\(empty) is empty; give it a value, or unset it")
+        }
         if let named {
             context = try contexts().context(named)
         } else {

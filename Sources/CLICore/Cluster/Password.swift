@@ -46,8 +46,25 @@ enum Password {
 
     /// Prompts for a password at the terminal, without echo. Returns nil if there is no terminal or the input is empty.
     static func prompt(_ question: String) -> String? {
-        guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1, let typed = getpass(question) else { return nil }
-        let password = String(cString: typed)
-        return password.isEmpty ? nil : password
+        var normal = termios()
+        guard isatty(STDERR_FILENO) == 1, tcgetattr(STDIN_FILENO, &normal) == 0 else { return nil }
+        // `getpass` would make Ctrl-C a part of the password. Here it ends the line, so that the echo comes back first.
+        var hidden = normal
+        let interrupt = withUnsafeBytes(of: normal.c_cc) { $0[Int(VINTR)] }
+        withUnsafeMutableBytes(of: &hidden.c_cc) { $0[Int(VEOL)] = interrupt }
+        hidden.c_lflag = hidden.c_lflag & ~tcflag_t(ECHO | ISIG) | tcflag_t(ICANON)
+        guard tcsetattr(STDIN_FILENO, TCSAFLUSH, &hidden) == 0 else { return nil }
+        Console.error(question, terminator: "")
+        var buffer = [UInt8](repeating: 0, count: 4096)
+        let count = Glibc.read(STDIN_FILENO, &buffer, buffer.count)
+        tcsetattr(STDIN_FILENO, TCSAFLUSH, &normal)
+        Console.error("")
+        let line = buffer.prefix(max(count, 0))
+        if line.last == interrupt {
+            signal(SIGINT, SIG_DFL)
+            raise(SIGINT)
+        }
+        guard line.count > 1, line.last == UInt8(ascii: "\n") else { return nil }
+        return String(decoding: line.dropLast(), as: UTF8.self)
     }
 }

@@ -3,8 +3,10 @@
 import os
 import pty
 import shutil
+import signal
 import socket
 import subprocess
+import termios
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -140,6 +142,24 @@ def test_progress_is_shown_only_on_terminals(closed):
     assert b"\rwaiting for the cluster: " in shown and b"refused" in shown
     # The progress line is erased before the error is printed.
     assert b"\r\x1b[Kholdfast: no broker can be reached" in shown
+
+
+@pytest.mark.parametrize("key, code", [(b"\n", 1), (b"\x03", -signal.SIGINT)])
+def test_enter_or_ctrl_c_ends_the_hidden_input_of_a_password(closed, key, code):
+    ours, theirs = pty.openpty()
+    command = [require_binary(), "status", "--admin", closed, "--login", "ann"]
+    process = subprocess.Popen(command, stdin=theirs, stdout=theirs, stderr=theirs)
+    try:
+        shown = b""
+        while b": " not in shown:
+            shown += os.read(ours, 4096)
+        assert b"password of ann: " in shown and not termios.tcgetattr(theirs)[3] & termios.ECHO
+        os.write(ours, b"secret" + key)
+        assert process.wait(SOON) == code and termios.tcgetattr(theirs)[3] & termios.ECHO
+    finally:
+        process.kill()
+        os.close(ours)
+        os.close(theirs)
 
 
 BASH = """
