@@ -81,7 +81,7 @@ let package = Package(
         .testTarget(name: "RocketMQWireTests", dependencies: ["RocketMQWire", "Digests", "Bytes"]),
         .testTarget(name: "RocketMQGatewayTests", dependencies: ["RocketMQGateway", "RocketMQWire", "GatewayCore", "Node", "Simulator", "SimulatedIO", "Broker", "Records", "Compression", "Digests", "Bytes", "TestSupport"]),
         .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "Bytes", "Ports", "TestSupport"]),
-        .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "KafkaWire", "Records", "Compression", "Digests", "CPosix", "Bytes", "TestSupport"]),
+        .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "AMQPWire", "KafkaWire", "Records", "Compression", "Digests", "CPosix", "Bytes", "TestSupport"]),
         .testTarget(name: "CLITests", dependencies: ["CLI", "CLICore", "Server", "HoldfastClient", "SystemIO", "Bytes"]),
         .testTarget(
             name: "SimulatorTests",

@@ -72,7 +72,7 @@ public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible
             default: kafka.name.hasSuffix("AUTHORIZATION_FAILED") ? .notAuthorized : .refused
             }
         // Many brokers' messages begin with the subject already.
-        let detail = message.map { $0.hasPrefix(subject) ? $0 : "\(subject): \($0)" } ?? subject
+        let detail = message.map { $0.isEmpty ? subject : $0.hasPrefix(subject) ? $0 : "\(subject): \($0)" } ?? subject
         let uncertain: [KafkaErrorCode] = [
             .requestTimedOut, .notLeaderOrFollower, .notCoordinator, .coordinatorNotAvailable, .unknownServerError,
         ]

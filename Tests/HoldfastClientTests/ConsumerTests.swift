@@ -62,6 +62,17 @@ import Testing
         expect(await errorCode { for try await _ in harness.client.read("other") {} }, .notFound)
     }
 
+    @Test func aSlowLoopGetsTheRecordsOfManyResponsesInOneBatch() async throws {
+        let harness = try ConsumerHarness(30, partitions: 2) { $0.group.target = [0, 1] }
+        let settings = ConsumerSettings { $0.partitionBytes = 1 }
+        try await harness.client.consume(["t"], group: "g", until: .end, settings: settings) { records in
+            try await harness.cluster(after: 2) { _ in }
+            var found: [[Int64]] = []
+            for try await batch in records.batches { found.append(batch.map(\.offset)) }
+            expect(found, [Array(0..<30), Array(0..<30)])
+        }
+    }
+
     @Test func aMovedLeaderIsFollowedAndRetriableErrorsAreRetried() async throws {
         await read(try .init(10), gives: 0..<10, settings: unbuffered) {
             ($0.down, $0.fetchFaults) = ([1], [.leaderNotAvailable, .unknownLeaderEpoch, .notLeaderOrFollower])

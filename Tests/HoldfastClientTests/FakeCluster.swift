@@ -66,6 +66,11 @@ final class FakeCluster {
     var maximumBatchBytes = Int.max
     /// Leader that metadata names instead of the real one.
     var staleLeader: (node: Int32, epoch: Int32)?
+    /// Whether each metadata response names another broker as the controller, as in Kafka.
+    var rotatesController = false
+    /// Topics that the brokers describe instead of the real ones, for some time.
+    var staleTopics: (topics: [String: [Partition]], until: Instant) = ([:], .zero)
+    private var describedTopics: [String: [Partition]] { now < staleTopics.until ? staleTopics.topics : topics }
     var down: Set<Int32> = []
     /// Time of `FakeNetwork`.
     var now = Instant.zero
@@ -146,6 +151,18 @@ final class FakeCluster {
         case .createTopics(let body): return create(body, request)
         case .deleteTopics(let body): return delete(body, request)
         case .incrementalAlterConfigs(let body): return alter(body, request)
+        case .createPartitions(let body):
+            topics[body.topics[0].name]?.append(Partition())
+            return encode(CreatePartitionsResponse(results: [.init(name: body.topics[0].name)]), request)
+        case .describeConfigs(let body):
+            var result = DescribeConfigsResponse.Resource()
+            if describedTopics[body.resources[0].resourceName] == nil { result.errorCode = .unknownTopicOrPartition }
+            return encode(DescribeConfigsResponse(results: [result]), request)
+        case .listGroups:
+            // Each partition has one group.
+            let led = (topics["__consumer_offsets"] ?? []).enumerated().filter { $0.element.leader == node }
+            let groups = led.map { ListGroupsResponse.Group(groupId: "g\($0.offset)", protocolType: "") }
+            return encode(ListGroupsResponse(groups: groups), request)
         default:
             let topic = id(of: "t")
             return group.answer(request, topic: topic).map { encode($0, request) } ?? .hangUp
@@ -160,13 +177,15 @@ final class FakeCluster {
     }
 
     private func metadata(_ request: MetadataRequest) -> MetadataResponse {
+        let topics = describedTopics
         let names = request.topics.map { $0.compactMap(\.name) } ?? topics.keys.sorted()
         let (node, told) = staleLeader ?? (leader, epoch)
         return MetadataResponse(
             brokers: Self.nodes.filter { !unlisted.contains($0) }.map {
                 .init(nodeId: $0, host: "node\($0)", port: 9092)
             },
-            clusterId: id, controllerId: leader,
+            clusterId: id,
+            controllerId: rotatesController ? Self.nodes[requests.count { $0 == .metadata } % 3] : leader,
             topics: names.map { name in
                 guard let partitions = topics[name] else {
                     return .init(errorCode: .unknownTopicOrPartition, name: name, partitions: [])
@@ -192,6 +211,7 @@ final class FakeCluster {
         switch fault {
         case .hangUpBefore, .hangUpAfter: return .hangUp
         case .silenceAfter: return .silence
+        case _ where request.acks == 0 && node != leader: return .hangUp
         default: return request.acks == 0 ? .silence : encode(response, frame)
         }
     }

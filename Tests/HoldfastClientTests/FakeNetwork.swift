@@ -33,6 +33,9 @@ final class FakeNetwork: ClientDriver, @unchecked Sendable {
         return Holdfast(runtime)
     }
 
+    /// Receiver of the newest connection.
+    var lastHandler: (any StreamHandler)? { streams.last?.handler }
+
     func random() -> UInt64 { generator.next() }
 
     func compute<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then completion: @escaping (Value) -> Void) {

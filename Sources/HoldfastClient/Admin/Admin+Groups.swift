@@ -3,26 +3,9 @@ import HoldfastKafkaWire
 extension Admin {
     /// All groups, sorted by name.
     public func listGroups() async throws(HoldfastError) -> [GroupListing] {
-        // In Holdfast the controller coordinates all groups. In Kafka the brokers share them, by way of this topic.
-        let topic = MetadataRequest(topics: [.init(name: "__consumer_offsets")], allowAutoTopicCreation: false)
-        let others = try await call("listing the groups", topic) { (response: MetadataResponse, _) -> [Int32] in
-            let isHidden = response.topics.first?.errorCode == .topicAuthorizationFailed
-            let all = isHidden ? response.brokers.map(\.nodeId) : response.topics.flatMap(\.partitions).map(\.leaderId)
-            return Set(all).subtracting([-1, response.controllerId]).sorted()
+        try await run { kafka, completion in
+            RetryLoop(kafka.engine, "listing the groups", attempt: kafka.listGroups, completion: completion)
         }
-        var groups: [String: GroupListing] = [:]
-        for target in others.map(KafkaClient.Target.broker) + [.controller] {
-            let found = try await call("listing the groups", ListGroupsRequest(), to: target) {
-                (response: ListGroupsResponse, _) in
-                try response.errorCode.check("the groups")
-                return response.groups
-            }
-            for group in found {
-                groups["\(group.groupId)\0\(group.protocolType)"] = GroupListing(
-                    name: group.groupId, protocolType: group.protocolType, state: group.groupState)
-            }
-        }
-        return groups.sorted { $0.key < $1.key }.map(\.value)
     }
 
     /// State, members and offsets of a consumer group. Throws `notFound` if there is no such group.
@@ -184,6 +167,43 @@ extension Admin {
             let harmless: [KafkaErrorCode] = [.groupIdNotFound, .unsupportedVersion, .invalidRequest]
             guard error.code == .unsupported || harmless.contains(error.kafkaCode) else { throw error }
             return [:]
+        }
+    }
+}
+
+extension KafkaClient {
+    /// Makes one attempt to find all coordinators and to ask each. After a failure, the groups may have moved.
+    fileprivate func listGroups(_ loop: RetryLoop, _ done: @escaping Completion<[GroupListing]>) {
+        var groups: [String: GroupListing] = [:]
+        func send<Response: KafkaResponseBody>(
+            _ request: some KafkaRequestBody, to target: Target, failures: Int = 0,
+            next: @escaping (Response) throws -> Void
+        ) {
+            guard loop.isActive else { return }
+            connect(to: target, failures: failures) { result in
+                result.then(done) { $0.send(request, Response.self) { $0.then(done, next) } }
+            }
+        }
+        func ask(_ nodes: ArraySlice<Int32>) {
+            guard let node = nodes.first else { return done(.success(groups.sorted { $0.key < $1.key }.map(\.value))) }
+            send(ListGroupsRequest(), to: .broker(node)) { (response: ListGroupsResponse) in
+                try response.errorCode.check("the groups")
+                for group in response.groups {
+                    groups["\(group.groupId)\0\(group.protocolType)"] = GroupListing(
+                        name: group.groupId, protocolType: group.protocolType, state: group.groupState)
+                }
+                ask(nodes.dropFirst())
+            }
+        }
+        // In Holdfast the controller coordinates all groups. In Kafka the brokers share them, by way of this topic,
+        // and each response names a random broker as the controller.
+        let topic = MetadataRequest(topics: [.init(name: "__consumer_offsets")], allowAutoTopicCreation: false)
+        send(topic, to: .controller, failures: loop.failures) { (response: MetadataResponse) in
+            let isHidden = response.topics.first?.errorCode == .topicAuthorizationFailed
+            let all = isHidden ? response.brokers.map(\.nodeId) : response.topics.flatMap(\.partitions).map(\.leaderId)
+            let nodes = Set(all + [response.controllerId])
+            if nodes.contains(-1) { throw HoldfastError.noLeader }
+            ask(nodes.sorted()[...])
         }
     }
 }

@@ -24,7 +24,8 @@ public struct Admin: Sendable {
             name: name, numPartitions: partitions ?? -1, replicationFactor: -1, assignments: [],
             configs: configs.sorted(by: <).map { .init(name: $0.key, value: $0.value) })
         try await call("creating topic '\(name)'", CreateTopicsRequest(topics: [topic], timeoutMs: brokerTimeout)) {
-            (response: CreateTopicsResponse, loop) in
+            [engine = runtime.engine] (response: CreateTopicsResponse, loop) in
+            engine.lastCreation = engine.now
             let result = try response.topics.first.required("topic '\(name)'")
             if result.errorCode == .topicAlreadyExists, ifMissing || loop.mayHaveExecuted { return }
             try result.errorCode.check("topic '\(name)'", result.errorMessage)
@@ -47,7 +48,9 @@ public struct Admin: Sendable {
         let request = CreatePartitionsRequest(
             topics: [.init(name: name, count: total, assignments: nil)], timeoutMs: brokerTimeout, validateOnly: false)
         do {
-            try await call("adding partitions to topic '\(name)'", request) { (response: CreatePartitionsResponse, _) in
+            try await call("adding partitions to topic '\(name)'", request) {
+                [engine = runtime.engine] (response: CreatePartitionsResponse, _) in
+                engine.lastCreation = engine.now
                 let result = try response.results.first.required("topic '\(name)'")
                 try Self.check(result.errorCode, topic: name, result.errorMessage)
             }
@@ -73,7 +76,7 @@ public struct Admin: Sendable {
         try await call(operation, MetadataRequest(topics: topics, allowAutoTopicCreation: false)) {
             [engine = runtime.engine] (response: MetadataResponse, loop) in
             // The first attempt may reach a former controller.
-            try engine.metadata.update(response, isLastAttempt: loop.failures >= 2)
+            try engine.metadata.update(response, isLastAttempt: loop.failures >= 2 && !engine.mayMissPartitions)
             return response.topics.compactMap(\.name).sorted().compactMap { name in
                 engine.metadata.topics[name].map { TopicDescription(name, $0) }
             }
@@ -102,8 +105,9 @@ public struct Admin: Sendable {
         let request = DescribeConfigsRequest(
             resources: [.init(resourceType: 2, resourceName: name, configurationKeys: nil)])
         return try await call("reading the settings of topic '\(name)'", request) {
-            (response: DescribeConfigsResponse, _) in
+            [engine = runtime.engine] (response: DescribeConfigsResponse, _) in
             let result = try response.results.first.required("topic '\(name)'")
+            if engine.mayMissPartitions { try result.errorCode.check("topic '\(name)'", result.errorMessage) }
             try Self.check(result.errorCode, topic: name, result.errorMessage)
             return result.configs.map { TopicConfig(name: $0.name, value: $0.value, isDefault: $0.configSource != 1) }
                 .sorted { $0.name < $1.name }
@@ -151,7 +155,7 @@ public struct Admin: Sendable {
         try await run { $0.call(operation, target, request, read: read, completion: $1) }
     }
 
-    private func run<Value: Sendable>(
+    func run<Value: Sendable>(
         _ start: @escaping @Sendable (KafkaClient, @escaping Completion<Value>) -> RetryLoop
     ) async throws(HoldfastError) -> Value {
         if runtime.isShuttingDown { throw .shutDown }

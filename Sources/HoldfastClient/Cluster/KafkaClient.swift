@@ -121,6 +121,9 @@ package final class KafkaClient: @unchecked Sendable {
         return connections.first { $0.isReady && $0.address == address }
     }
 
+    /// Whether a broker answers at the address that the cluster names for it.
+    var reachesListedBroker: Bool { engine.metadata.brokers.keys.contains { readyConnection(to: $0) != nil } }
+
     private func node(of target: Target) -> Int32? {
         switch target {
         case .any: nil

@@ -114,15 +114,23 @@ final class FetchBuffer {
     }
 
     /// Returns the next batches. The loop has finished the earlier ones.
+    ///
+    /// The batches of a partition come together, even from many small responses. So a loop that falls behind gets
+    /// larger `ConsumedBatch`es, and catches up.
     func take() -> [FetchedBatch] {
-        var taken: [FetchedBatch] = []
+        var (taken, places) = ([[FetchedBatch]](), [ObjectIdentifier: Int]())
         lentBytes = 0
         while lentBytes < limit / 4, let batch = ready.popFirst() {
             (readyBytes, lentBytes) = (readyBytes - batch.cost, lentBytes + batch.cost)
-            taken.append(batch)
+            if let place = places[ObjectIdentifier(batch.claim)] {
+                taken[place].append(batch)
+            } else {
+                places[ObjectIdentifier(batch.claim)] = taken.count
+                taken.append([batch])
+            }
         }
         advance()
-        return taken
+        return taken.flatMap { $0 }
     }
 
     func close() { (stored, ready, onChange) = ([], [], nil) }

@@ -22,6 +22,8 @@ package final class ClientEngine: @unchecked Sendable {
     let requestTimeout: Duration
     let operationTimeout: Duration
     var metadata = ClusterMetadata()
+    /// Time at which this client has last created a topic or added partitions.
+    var lastCreation: Instant?
     /// Id that the brokers must have; nil before the first connection.
     package var clusterID: String?
     var counters = Statistics()
@@ -46,6 +48,9 @@ package final class ClientEngine: @unchecked Sendable {
     }
 
     package var now: Instant { network.now }
+
+    /// Whether a broker may lack what this client has created. Kafka's brokers learn of it after the response.
+    var mayMissPartitions: Bool { lastCreation.map { now < $0 + .seconds(2) } ?? false }
 
     /// Connections for metadata and coordinators. No long request delays these lookups.
     package var lookups: KafkaClient {

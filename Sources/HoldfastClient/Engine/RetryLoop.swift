@@ -10,7 +10,7 @@ package final class RetryLoop {
     private var pause: ClientTimer?
     private(set) var lastError: HoldfastError?
     private var lastReached: Instant
-    /// Time without a connection after which the loop fails; nil for no such limit.
+    /// Time without a connection to any broker after which the loop fails; nil for no such limit.
     var reachTimeout: Duration?
     /// Number of failed attempts.
     package private(set) var failures = 0
@@ -56,7 +56,8 @@ package final class RetryLoop {
         mayHaveExecuted = mayHaveExecuted || error.mayBeStored
         guard error.isRetriable else { return end(error) }
         let delay = engine.backoff(after: failures)
-        if error.code != .unreachable {
+        // Kafka names a dead broker as a leader for about 9 s.
+        if error.code != .unreachable || reachTimeout != nil && engine.lookups.reachesListedBroker {
             lastReached = engine.now
         } else if let reachTimeout, engine.now + delay >= lastReached + reachTimeout {
             return end(.unreachable("no broker can be reached: \(error)"))

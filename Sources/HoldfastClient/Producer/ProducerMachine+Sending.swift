@@ -77,8 +77,12 @@ extension ProducerMachine {
     private func onConnect(_ node: Int32, _ error: HoldfastError?) {
         connecting.remove(node)
         wake(at: engine.now)
-        guard let error else { return }
         for partition in active where leader(of: partition) == node {
+            guard let error else {
+                // Without acknowledgements, a former leader can only close the connection.
+                if settings.acks == .none { lookUp(partition.topic) }
+                continue
+            }
             error.isRetriable ? backOff(partition, after: error) : fail(partition, error) { $0.connection == nil }
         }
     }

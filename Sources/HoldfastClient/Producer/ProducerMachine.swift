@@ -111,6 +111,11 @@ package final class ProducerMachine: @unchecked Sendable {
                 self.lastError = result.error ?? self.lastError
                 result.then(done) {
                     let count = self.engine.metadata.topics[topic.name]?.partitions.count ?? 0
+                    if self.engine.mayMissPartitions,
+                        topic.unplaced.contains(where: { $0.entry.partition ?? 0 >= count })
+                    {
+                        throw HoldfastError.temporary("topic '\(topic.name)' has only \(count) partitions")
+                    }
                     done(count > 0 ? .success(count) : .failure(.temporary("topic '\(topic.name)' has no partitions")))
                 }
             }

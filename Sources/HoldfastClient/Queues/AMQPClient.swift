@@ -35,7 +35,9 @@ package final class AMQPClient: @unchecked Sendable {
                     let channel = try connection.openChannel()
                     channel.call(method) { result in
                         channel.close()
-                        done(result)
+                        // Each retry would close the connection again, and its consumers would lose their deliveries.
+                        let isCause = connection.unsupportedMethod == method.id
+                        done(result.mapError { isCause ? HoldfastError(.unsupported, $0.description) : $0 })
                     }
                 }
             }

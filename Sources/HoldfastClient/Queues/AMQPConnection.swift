@@ -29,6 +29,8 @@ package final class AMQPConnection: StreamHandler {
     private(set) var failure: HoldfastError?
     /// Reason why the node takes no messages now; nil if it takes them.
     private(set) var blockage: HoldfastError?
+    /// Id of the method for which the broker has closed the connection with NOT_IMPLEMENTED.
+    private(set) var unsupportedMethod: UInt32?
 
     /// Starts to connect.
     init(_ engine: ClientEngine, _ address: BrokerAddress) {
@@ -170,6 +172,7 @@ package final class AMQPConnection: StreamHandler {
         case .connectionClose(let reply):
             let (code, text) = (ReplyCode(rawValue: reply.code), "\(address): \(reply.text)")
             if code == .connectionForced { throw .lost(text) }
+            if code == .notImplemented { unsupportedMethod = reply.method }
             throw isReady ? .temporary(text) : HoldfastError(code == .accessRefused ? .loginRefused : .refused, text)
         default: throw .lost("\(address) has sent an unexpected method")
         }
