@@ -75,13 +75,15 @@ final class FakeNetwork: ClientDriver, @unchecked Sendable {
     }
 
     func run(_ engine: ClientEngine, until isDone: () -> Bool) {
-        var hasWaited = false
+        var (hasWaited, pauseMilliseconds) = (false, Int32(1))
         while case let next = settle(engine), !isDone() {
             let isWaiting = engine.isShuttingDown || calls.withLock { $0?.count ?? 0 } > 0
-            if let next, isWaiting, hasWaited, isClockRunning.withLock({ $0 }) { now = next }
-            // A task can wait for a receipt without posting a job, so the poll has a timeout.
+            if let next, isWaiting, hasWaited, isClockRunning.withLock({ $0 }) { (now, pauseMilliseconds) = (next, 0) }
+            // A task can wait for a receipt without posting a job, so the poll has a timeout. The timeout grows,
+            // because other tests can keep the task from running for a minute.
             var entry = pollfd(fd: jobs.descriptor, events: Int16(POLLIN), revents: 0)
-            hasWaited = poll(&entry, 1, now == next ? 0 : 1) == 0 && isWaiting
+            let isIdle = poll(&entry, 1, pauseMilliseconds) == 0
+            (hasWaited, pauseMilliseconds) = (isIdle && isWaiting, isIdle ? min(pauseMilliseconds + 1, 200) : 1)
             jobs.run()
         }
     }
