@@ -37,6 +37,36 @@ import Testing
         }
     }
 
+    @Test func inputThatArrivesDuringATurnGetsALaterTime() throws {
+        let loop = try EventLoop()
+        var clients: [RawClient] = []
+        var sent: (turnStart: Instant, time: Instant, wall: Int64)?
+        var lateFrames = 0
+        let server = try TestServer(loop: loop, frames()) { _, frame in
+            guard let sent else {
+                // Both sockets are ready in this turn, and the second one has not been read yet.
+                while SystemClock.wallMilliseconds == loop.wallMilliseconds {}
+                sent = (loop.now, SystemClock.now, SystemClock.wallMilliseconds)
+                for client in clients { #expect(client.send(framed([2])[...]) == 5) }
+                return
+            }
+            guard frame.array == [2], loop.now == sent.turnStart else { return }
+            #expect(loop.inputTime >= sent.time)
+            #expect(loop.wallMilliseconds >= sent.wall)
+            lateFrames += 1
+        }
+        defer { server.close() }
+        clients = try (0..<2).map { _ in try RawClient(port: server.port) }
+        #expect(turn(loop) { server.recorders.count == 2 })
+        // The kernel may deliver the bytes after the turn. Then another round is needed.
+        for round in 1...100 where lateFrames == 0 {
+            sent = nil
+            for client in clients { #expect(client.send(framed([1])[...]) == 5) }
+            try #require(turn(loop) { server.recorders.allSatisfy { $0.frames.count == 2 * round } })
+        }
+        #expect(lateFrames > 0)
+    }
+
     @Test func clientsWithLongRequestsTakeTurns() throws {
         let loop = try EventLoop()
         var settings = frames()

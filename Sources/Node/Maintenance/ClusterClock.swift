@@ -27,7 +27,7 @@ package final class ClusterClock {
 
     func onReport(_ milliseconds: Int64, from peer: NodeID) {
         if !consensus.members.isUnknownPeer(peer) {
-            clocks.record(milliseconds, of: peer, now: context.clock.now)
+            clocks.record(milliseconds, of: peer, now: context.clock.inputTime)
         }
     }
 
@@ -52,7 +52,7 @@ package final class ClusterClock {
     /// Current times of the voters whose clocks are known, ascending, and the size of a majority. Nil unless a majority
     /// of the clocks is known.
     private var knownTimes: (times: [Int64], needed: Int)? {
-        let now = context.clock.now
+        let now = context.clock.inputTime
         let voters = consensus.raft.membership.voters
         let times = voters.compactMap { voter in
             voter == context.node.rawValue

@@ -4,13 +4,14 @@ import HoldfastCSystem
 import HoldfastPorts
 
 /// Event loop of one thread, based on epoll. Other threads may call only `Mailbox.post`. One turn (iteration):
-/// 1. Wait for events, then read the clocks once.
+/// 1. Wait for events, then read the clocks. `now` keeps its value for the whole turn.
 /// 2. Call the handlers of ready descriptors, then serve the clients for which earlier turns had no time.
 /// 3. Deliver mailboxes, fire due timers, run `soon` work.
 /// 4. Call the `onTurnEnd` hooks.
 /// 5. Write the queued output of all connections.
 package final class EventLoop: Clock {
     package private(set) var now: Instant
+    package private(set) var inputTime: Instant
     package private(set) var wallMilliseconds: Int64
     package private(set) var turns: UInt64 = 0
     /// Durations of the turns, without the wait for events.
@@ -50,6 +51,7 @@ package final class EventLoop: Clock {
         readyEvents = .allocate(capacity: Self.readyCapacity)
         pieces = .allocate(capacity: Self.vectorCapacity)
         now = SystemClock.now
+        inputTime = now
         wallMilliseconds = holdfast_wall_milliseconds()
         if epoll < 0 { throw SystemError("creating an epoll descriptor", errno: -epoll) }
         let added = holdfast_epoll_add(epoll, waker.descriptor, HOLDFAST_READABLE | HOLDFAST_EDGES, Self.wakerTag)
@@ -103,9 +105,16 @@ extension EventLoop {
         if limit != 0 && !waker.prepareToSleep() { limit = 0 }
         let count = holdfast_epoll_wait(epoll, readyEvents, Int32(Self.readyCapacity), limit)
         guard count >= 0 else { fatalError("epoll_wait: errno \(-count)") }
-        now = SystemClock.now
-        wallMilliseconds = holdfast_wall_milliseconds()
+        updateInputTime()
+        now = inputTime
         return Int(count)
+    }
+
+    /// Call this after each read from a socket. The bytes may have been sent after the turn began, and a message with
+    /// an older timestamp would end its delay early. `now` stays, so that no timeout ends while other input is unread.
+    func updateInputTime() {
+        inputTime = SystemClock.now
+        wallMilliseconds = holdfast_wall_milliseconds()
     }
 
     private func dispatch(_ event: holdfast_ready) {

@@ -64,6 +64,7 @@ extension Connection {
         let count = tls?.receive(into: buffer) ?? holdfast_receive(descriptor, buffer.baseAddress, buffer.count)
         if count > 0 {
             countReceived(count)
+            loop.updateInputTime()
             return count
         }
         if count == 0 {
