@@ -25,6 +25,8 @@ final class QueueContext {
     }
 
     var now: Instant { clock.now }
+    /// Monotonic time that corresponds to `wallMilliseconds` and to the times of `ClusterClock`.
+    var inputTime: Instant { clock.inputTime }
     /// Local wall-clock time, in milliseconds since 1970. It is not the agreed time of `ClusterClock`.
     var wallMilliseconds: Int64 { clock.wallMilliseconds }
     var broker: Broker { replica.broker }

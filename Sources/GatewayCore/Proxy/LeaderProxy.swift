@@ -128,12 +128,13 @@ package final class LeaderProxy {
     /// Estimate of the leader's wall clock, in milliseconds since 1970. This node's clock until a leader is connected.
     package var leaderMilliseconds: Int64 {
         guard let leaderStatus, !hub.replica.isLeader else { return hub.node.clock.wallMilliseconds }
-        return leaderStatus.value.wallMilliseconds &+ (hub.now - leaderStatus.arrival).wholeMilliseconds
+        let age = hub.node.clock.inputTime - leaderStatus.arrival
+        return leaderStatus.value.wallMilliseconds &+ age.wholeMilliseconds
     }
 
     /// Time for which this node has lacked an entry that the leader has applied. It is measured only after `connect`.
     package var lag: Duration {
-        lagMarks.first { $0.index > hub.replica.appliedIndex }.map { hub.now - $0.since } ?? .zero
+        lagMarks.first { $0.index > hub.replica.appliedIndex }.map { max(hub.now - $0.since, .zero) } ?? .zero
     }
 
     // MARK: On the leader

@@ -154,7 +154,7 @@ final class ProxyChannel {
     }
 
     private func enqueue(_ message: ProxyMessage) {
-        if case .status(let status) = message { return peerStatus = (status, proxy.hub.now) }
+        if case .status(let status) = message { return peerStatus = (status, proxy.hub.node.clock.inputTime) }
         inbox.append(message)
         inboxBytes += message.size
     }

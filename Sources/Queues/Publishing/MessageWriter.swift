@@ -19,14 +19,14 @@ final class MessageWriter {
     ) {
         (self.context, self.scheduler, self.registry) = (context, scheduler, registry)
         (self.log, self.scanner) = (log, scanner)
-        knownTime = (time, context.now)
+        knownTime = (time, context.inputTime)
     }
 
     /// Timestamp for new messages: the latest time that is plausible by the clocks of a majority. So slow clocks on a
     /// minority cannot make messages expire early. If no such time is known, the last one is advanced by the monotonic
     /// clock.
     var arrivalTime: Int64 {
-        let now = context.now
+        let now = context.inputTime
         if let time = context.replica.clusterClock.plausibleMilliseconds?.upperBound { knownTime = (time, now) }
         return knownTime.milliseconds + (now - knownTime.at).wholeMilliseconds
     }

@@ -36,7 +36,7 @@ final class AttemptLedger {
     }
 
     /// Monotonic time, in milliseconds. The leader's view has its due times by this clock.
-    private var clock: Int64 { max((context.now - Instant.zero).wholeMilliseconds, 0) }
+    private var clock: Int64 { max((context.inputTime - Instant.zero).wholeMilliseconds, 0) }
 
     func lockEnd(for owner: LeaderSubscription) -> Int64 { clock + owner.settings.lockMilliseconds }
 
