@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+from clusters import wait_applied
 from commands import run
 from nodes import require_binary, wait_until
 
@@ -92,13 +93,14 @@ def test_offsets_are_reset_to_a_time_after_a_preview(cli, topic):
         assert json.loads(cli("group", "describe", name, "--json"))["progress"][0]["lag"] == lag
 
 
-def test_commands_show_what_the_page_shows(cli, amqp, topic):
+def test_commands_show_what_the_page_shows(cli, cluster, amqp, topic):
     name, exchange = topic(), amqp.exchange("topic")
     queue = amqp.bound_queue(exchange, "order.*")
     assert cli("exchange", "route", exchange, "--key", "order.paid") == queue + "\n"
     cli("exchange", "route", exchange, "--key", "other", code=1)
     amqp.publish(queue, b"anchor")
-    wait_until(lambda: "anchor" in cli("queue", "peek", queue), 20, "the message on this node")
+    wait_applied(cluster)
+    assert "anchor" in cli("queue", "peek", queue)
     assert amqp.ready(queue) == 1 and "committed" in cli("trace", "--queue", queue, "--offset", 0)
     cli("produce", name, stdin="rope\nchain\n")
     wait_until(lambda: all(node["onDisk"] and node["applied"] for node in json.loads(

@@ -9,6 +9,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from amqp_client import Client, bodies
 from api_client import Api
+from clusters import wait_applied
 from commands import holdfast
 from keys import admin_token, keyed_environment
 from nodes import wait_until
@@ -134,6 +135,7 @@ def test_an_interrupted_restore_is_shown_and_continues_without_duplicates(new_cl
         with subprocess.Popen([*command, "--bytes-per-second", "10000"], env=keyed_environment(cluster)) as slow:
             try:
                 unfinished(1)
+                wait_applied(cluster)
                 meanwhile()
                 await_more(name)
             finally:

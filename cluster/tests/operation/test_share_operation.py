@@ -15,9 +15,8 @@ import remoting
 import wire
 from api_client import Api
 from browser import chromium
-from clusters import follower, kafka_ports
+from clusters import follower, kafka_ports, wait_applied
 from commands import holdfast
-from grpc_clients import wait_applied
 from keys import admin_token, keyed_environment
 from nodes import REPOSITORY, ephemeral_cluster, require_binary
 from page_tab import Tab

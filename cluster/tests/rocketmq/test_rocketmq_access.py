@@ -6,7 +6,7 @@ import time
 import pytest
 
 from certificates import TLSNode, make_certificates
-from clusters import follower, kafka_ports
+from clusters import follower, kafka_ports, wait_applied
 from commands import allow, holdfast, tool
 from nodes import wait_until
 from remoting import NO_PERMISSION, SEND, Connection, send_fields
@@ -30,11 +30,6 @@ def start_secured(new_cluster, *options, **details):
     allow(cluster, "--user", "bob", "--operation", "read", "--prefix", "--group", "bob")
     wait_applied(cluster)
     return cluster
-
-
-def wait_applied(cluster):
-    last = cluster.leader().status()["last"]
-    wait_until(lambda: all(node.status()["applied"] >= last for node in cluster.nodes), SECONDS, "the followers")
 
 
 def test_both_packages_sign_their_requests(new_cluster, rocketmq):

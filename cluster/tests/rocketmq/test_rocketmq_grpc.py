@@ -11,10 +11,9 @@ import confluent_kafka
 import pytest
 
 import http2
-from clusters import follower, kafka_ports, leader_and_followers, metric
+from clusters import follower, kafka_ports, leader_and_followers, metric, wait_applied
 from commands import allow, holdfast, tool
-from grpc_clients import (SECONDS, Code, GRPCClients, Listener, collect, configure, grpc, message, service_pb2,
-                          wait_applied)
+from grpc_clients import SECONDS, Code, GRPCClients, Listener, collect, configure, grpc, message, service_pb2
 from history import QUIET
 from nodes import wait_until
 from remoting import Connection

@@ -5,8 +5,7 @@ import json
 import pytest
 
 import remoting
-from clusters import follower
-from grpc_clients import wait_applied
+from clusters import follower, wait_applied
 from remoting import NO_MESSAGE, POLLING_TIMEOUT, SYSTEM_ERROR, Connection, pop_fields
 
 

@@ -12,9 +12,9 @@ from pika.exceptions import ProbableAuthenticationError
 import remoting
 from amqp_client import Client
 from certificates import make_certificates
-from clusters import follower, kafka_ports
+from clusters import follower, kafka_ports, wait_applied
 from commands import holdfast, run, tool
-from grpc_clients import Calls, wait_applied
+from grpc_clients import Calls
 from nodes import Node, wait_until
 from wire import NO_ERROR, Connection, create_topic, string
 

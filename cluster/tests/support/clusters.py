@@ -2,6 +2,7 @@
 
 from contextlib import contextmanager
 
+from nodes import wait_until
 from wire import NO_ERROR, Connection, batch, leader_port
 
 # Options of a cluster that parks a half message after one check.
@@ -20,6 +21,12 @@ def follower(cluster):
 def leader_and_followers(cluster):
     leader = cluster.wait_ready(60, cluster.running())
     return [leader, *(node for node in cluster.running() if node is not leader)]
+
+
+def wait_applied(cluster):
+    """Waits until all running nodes have applied the entries that the leader has now."""
+    last = cluster.leader().status()["last"]
+    wait_until(lambda: all(node.status()["applied"] >= last for node in cluster.running()), 60, "the followers")
 
 
 def addresses(cluster, offset):

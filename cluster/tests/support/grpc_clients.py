@@ -9,6 +9,7 @@ from unittest import mock
 
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
+from clusters import wait_applied
 from history import QUIET
 from nodes import default_root, wait_until
 
@@ -45,11 +46,6 @@ def collect(receive, count):
 
     wait_until(more, SECONDS, f"{count} messages")
     return found
-
-
-def wait_applied(cluster):
-    last = cluster.leader().status()["last"]
-    wait_until(lambda: all(node.status()["applied"] >= last for node in cluster.running()), SECONDS, "the followers")
 
 
 def configure(cluster, kind, name, settings):
