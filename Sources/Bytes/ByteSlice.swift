@@ -83,7 +83,14 @@
 
 extension ByteSlice: Equatable {
     @usableFromInline package static func == (left: ByteSlice, right: ByteSlice) -> Bool {
-        left.count == right.count && left.unsafeBytes.elementsEqual(right.unsafeBytes)
+        guard left.count == right.count else { return false }
+        // Compares eight bytes at a time. This module has no C library, and so no `memcmp`.
+        var offset = 0
+        while offset <= left.count - 8 {
+            guard left.int64(at: offset) == right.int64(at: offset) else { return false }
+            offset += 8
+        }
+        return left.unsafeBytes[offset...].elementsEqual(right.unsafeBytes[offset...])
     }
 }
 

@@ -3,6 +3,14 @@ import Testing
 @testable import HoldfastBytes
 
 @Suite struct ReaderWriterTests {
+    @Test func slicesDifferIfOneByteOrTheLengthDiffers() {
+        for count in UInt8.zero...25 {
+            let (bytes, unaligned) = (Array(0..<count), ByteSlice([9] + Array(0...count)).slice(1, Int(count)))
+            #expect(ByteSlice(bytes) == unaligned && ByteSlice(bytes + [count]) != unaligned)
+            for changed in bytes { #expect(ByteSlice(bytes.map { $0 == changed ? 255 : $0 }) != unaligned) }
+        }
+    }
+
     @Test func integersRoundTrip() throws {
         var writer = ByteWriter(capacity: 0)
         writer.uint8(0xfe)
