@@ -16,6 +16,7 @@ case "$purpose $module" in
     # Other tests run these modules with optimisation, in the release build.
     "tests "*Tests | "tests Server" | "tests Spool" | "tests Simulator" | "tests "*Gateway*) optimisation=-Onone ;;
     "tests SystemIO" | "tests Client" | "tests CLI"*) optimisation=-Onone ;;
+    "tests SpoolSimulator" | "tests Founding" | "tests holdfast_devtools") optimisation=-Onone ;;
     # This program only simulates.
     "planted SystemIO" | "planted Client" | "planted CLICore") optimisation=-Onone ;;
     # Only two small parsers of this module are fuzzed.
