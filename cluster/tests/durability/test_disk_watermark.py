@@ -10,7 +10,7 @@ import pytest
 import kafka
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from clusters import kafka_ports, metric
+from clusters import kafka_ports, metric, wait_applied
 from commands import run
 from history import Writer, judge, read_all
 from nodes import wait_until
@@ -105,6 +105,7 @@ def test_writes_wait_while_no_node_has_space(small_disk, new_cluster):
     for disk in disks.values():
         leave_room(disk, LOW)
     leader = leader_says(cluster, True)
+    wait_applied(cluster)
     # The alarm must show in the metrics, the health check, the log and the status.
     for node in cluster.nodes:
         wait_until(lambda: metric(node, "holdfast_disk_low") == 1, SECONDS, f"the alarm of {node}")

@@ -44,6 +44,8 @@ def test_nothing_is_lost_when_the_leader_is_killed(cluster, topic):
         leader = wait_until(cluster.leader, 20, "a leader")
         writer.watch()
         leader.kill()
+        # After a slow restart, the writer may have sent all its records already.
+        writer.allowed += 1_000
         wait_until(lambda: writer.writable_at or writer.fatal, 30, "the cluster to be writable again")
         leader.start()
         cluster.wait_ready(60)

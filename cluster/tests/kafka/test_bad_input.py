@@ -11,7 +11,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from clusters import kafka_ports, neighbour
+from clusters import kafka_ports, neighbour, wait_applied
 from nodes import wait_until
 from wire import (API_VERSIONS, CORRUPT_MESSAGE, FETCH, INVALID_RECORD, MESSAGE_TOO_LARGE, METADATA, NO_ERROR, PRODUCE,
                   UNKNOWN_TOPIC_OR_PARTITION, UNSUPPORTED_VERSION, Closed, Connection, batch, crc32c, leader_port,
@@ -212,6 +212,7 @@ def test_garbage_on_the_admin_port_is_refused(cluster, topic):
                 b"GET /metrics HTTP/1.1\r\n" + b"A: b\r\n" * 20_000 + b"\r\n", b"\r\n\r\n",
                 b"POST /metrics HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n", b"")
     with neighbour(cluster, topic()):
+        wait_applied(cluster)
         for node in cluster.nodes:
             for request in requests:
                 with Connection(node.admin_port) as connection:

@@ -249,7 +249,8 @@ def read_committed(bootstrap, topic):
     consumer.assign(parts)
     ends = consumer.end_offsets(parts)
     values, deadline = [], time.monotonic() + SECONDS
-    while time.monotonic() < deadline and any(consumer.position(part) < ends[part] for part in parts):
+    while any(consumer.position(part) < ends[part] for part in parts):
+        assert time.monotonic() < deadline, f"the consumer has not reached the end of {topic}"
         for messages in consumer.poll(timeout_ms=500).values():
             values += [int(message.value) for message in messages]
     consumer.close()

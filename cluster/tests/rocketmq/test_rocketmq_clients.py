@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from clusters import follower, kafka_ports, leader_and_followers
+from clusters import follower, kafka_ports, leader_and_followers, wait_applied
 from nodes import wait_until
 from remoting import Connection
 from rocketmq_clients import (CHECKS, NEW, OLD, PACKAGES, QUICK_TIMERS, SECONDS, bodies, committed, numbered, stored,
@@ -64,11 +64,14 @@ def test_async_and_batch_sends_reach_a_pull_consumer(cluster, topic, rocketmq):
     producer, consumer = rocketmq.producer(OLD, node), rocketmq.pull_consumer(node, name)
     batch, singles = numbered(40, "batch"), numbered(40, "async")
     assert producer.call("send_batch", name, batch, tags="many")[::2] == [0, 0]
+    # These pulls do not wait, and the follower serves them from its own log.
+    wait_applied(cluster)
     got = consumer.call("pull", name, "many")
     assert [(one["body"], one["offset"]) for one in got] == list(zip(batch, range(40)))
     assert len({one["partition"] for one in got}) == 1 and len({one["id"] for one in got}) == 40
     producer.call("send_async", name, singles)
     assert [one.outcome for one in producer.wait(40)] == [0] * 40, "each callback gets SEND_OK"
+    wait_applied(cluster)
     assert sorted(one["body"] for one in consumer.call("pull", name)) == singles
 
 
