@@ -63,7 +63,10 @@ package struct BrokerChanges: Equatable, Sendable {
     }
 
     package mutating func merge(_ later: BrokerChanges) {
-        if isEmpty { return self = later }
+        if isEmpty {
+            self = later
+            return
+        }
         parts.formUnion(later.parts)
         if parts.contains(.everyPartition) {
             overflow += partitions.map(\.topic) + later.overflow

@@ -6,9 +6,10 @@ extension ByteString {
     /// like the start of an escape.
     package var escaped: String {
         guard bytes.contains(Self.backslash) else { return String(escapingInvalid: bytes) }
-        return String(escapingInvalid: bytes.indices.flatMap {
-            Self.escapedByte(at: $0, in: bytes) == nil ? [bytes[$0]] : Array(String(escaping: bytes[$0]).utf8)
-        })
+        return String(
+            escapingInvalid: bytes.indices.flatMap {
+                Self.escapedByte(at: $0, in: bytes) == nil ? [bytes[$0]] : Array(String(escaping: bytes[$0]).utf8)
+            })
     }
 
     package init(escaped text: String) {

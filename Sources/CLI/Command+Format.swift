@@ -73,7 +73,8 @@ extension Command {
         guard let file = arguments.given("config") else { return arguments }
         var words: [String] = []
         do throws(ConfigurationError) {
-            let values = try SettingValues(arguments: ["--config", file], environment: [:], readFile: readConfiguration)
+            let values = try SettingValues(
+                arguments: ["--config", file], environment: [:], readFile: readConfiguration)
             let names = ["data", "node-id", "segment-bytes"] + (arguments.has("join") ? [] : ["peers"])
             for name in names where !arguments.has(name) {
                 guard let value = try values.optionalText(name) else {

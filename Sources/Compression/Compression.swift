@@ -7,8 +7,8 @@ package enum CompressionError: Error, Equatable, Sendable {
     /// The decompressed size is more than `limit` bytes.
     case tooLarge(limit: Int)
     #if !(Gzip && Snappy && LZ4 && Zstandard)
-    /// The application has turned off the package trait of this codec.
-    case notBuilt(CompressionCodec)
+        /// The application has turned off the package trait of this codec.
+        case notBuilt(CompressionCodec)
     #endif
 }
 
@@ -30,19 +30,19 @@ package enum Compression {
         switch codec {
         case .none: try output.append(body)
         #if Gzip
-        case .gzip: try Gzip.decompress(body, into: &output)
+            case .gzip: try Gzip.decompress(body, into: &output)
         #endif
         #if Snappy
-        case .snappy: try Snappy.decompress(body, into: &output)
+            case .snappy: try Snappy.decompress(body, into: &output)
         #endif
         #if LZ4
-        case .lz4: try Lz4.decompress(body, into: &output)
+            case .lz4: try Lz4.decompress(body, into: &output)
         #endif
         #if Zstandard
-        case .zstd: try Zstandard.decompress(body, into: &output)
+            case .zstd: try Zstandard.decompress(body, into: &output)
         #endif
         #if !(Gzip && Snappy && LZ4 && Zstandard)
-        default: throw .notBuilt(codec)
+            default: throw .notBuilt(codec)
         #endif
         }
         return output.writer.finish()
@@ -61,19 +61,19 @@ package enum Compression {
         switch codec {
         case .none: body
         #if Gzip
-        case .gzip: try Gzip.compress(body)
+            case .gzip: try Gzip.compress(body)
         #endif
         #if Snappy
-        case .snappy: try Snappy.compress(body)
+            case .snappy: try Snappy.compress(body)
         #endif
         #if LZ4
-        case .lz4: try Lz4.compress(body)
+            case .lz4: try Lz4.compress(body)
         #endif
         #if Zstandard
-        case .zstd: try Zstandard.compress(body)
+            case .zstd: try Zstandard.compress(body)
         #endif
         #if !(Gzip && Snappy && LZ4 && Zstandard)
-        default: throw .notBuilt(codec)
+            default: throw .notBuilt(codec)
         #endif
         }
     }

@@ -48,9 +48,10 @@ package final class HTTP2Session {
         guard failure == nil else { return }
         self.now = now
         credit.refill(now: now)
-        check(bytes.withUnsafeBytes {
-            nghttp2_session_mem_recv(library, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count)
-        })
+        check(
+            bytes.withUnsafeBytes {
+                nghttp2_session_mem_recv(library, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count)
+            })
     }
 
     /// Removes the next event of a call, and returns it as a frame of `CallInput`.

@@ -13,7 +13,8 @@ public struct Payload: RandomAccessCollection, Hashable, Sendable, ExpressibleBy
 
     /// Copies `bytes`, such as an array or Foundation's `Data`.
     public init(_ bytes: some Collection<UInt8>) {
-        self.bytes = bytes.withContiguousStorageIfAvailable(Self.copy)
+        self.bytes =
+            bytes.withContiguousStorageIfAvailable(Self.copy)
             ?? Array(bytes).withUnsafeBufferPointer(Self.copy)
     }
 

@@ -23,11 +23,12 @@ extension KafkaSession {
         let requested = timeoutMs.map { min(max(Int($0), 1), Self.maximumTimeoutMilliseconds) }
         let timeout = requested ?? settings.commandTimeoutMilliseconds
         let now = gateway.hub.now
-        gateway.hub.dispatch(LeaderCall(
-            session: self, header: header, frame: frame, ticket: reserve(holding: frame.count + bytes),
-            deadline: now + .milliseconds(timeout),
-            leaderDeadline: now + .milliseconds(min(settings.leaderWaitMilliseconds, timeout)),
-            execute: execute, refusal: refusal))
+        gateway.hub.dispatch(
+            LeaderCall(
+                session: self, header: header, frame: frame, ticket: reserve(holding: frame.count + bytes),
+                deadline: now + .milliseconds(timeout),
+                leaderDeadline: now + .milliseconds(min(settings.leaderWaitMilliseconds, timeout)),
+                execute: execute, refusal: refusal))
     }
 
     /// Runs a read request on the leader, so that a client also sees changes that it has made through other nodes. If

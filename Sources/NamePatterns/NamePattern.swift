@@ -17,7 +17,8 @@ package final class NamePattern {
         if bytes.count > Self.maximumBytes {
             throw NamePatternError("it has \(bytes.count) bytes, at most \(Self.maximumBytes) are allowed")
         }
-        let options = UInt32(PCRE2_ANCHORED) | UInt32(PCRE2_ENDANCHORED) | UInt32(PCRE2_UTF)
+        let options =
+            UInt32(PCRE2_ANCHORED) | UInt32(PCRE2_ENDANCHORED) | UInt32(PCRE2_UTF)
             | UInt32(PCRE2_NEVER_BACKSLASH_C) | UInt32(PCRE2_NO_AUTO_CAPTURE)
         var errorCode: Int32 = 0
         var errorOffset = 0

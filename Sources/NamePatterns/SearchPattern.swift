@@ -52,13 +52,15 @@ package final class SearchPattern {
             budget -= Self.startSteps
             if budget < 0 { return nil }
             let result = withUnsafeMutablePointer(to: &budget) { budget in
-                pcre2_set_callout_8(context, { _, data in
-                    guard let budget = data?.assumingMemoryBound(to: Int.self), budget.pointee > 0 else {
-                        return PCRE2_ERROR_CALLOUT
-                    }
-                    budget.pointee -= 1
-                    return 0
-                }, budget)
+                pcre2_set_callout_8(
+                    context,
+                    { _, data in
+                        guard let budget = data?.assumingMemoryBound(to: Int.self), budget.pointee > 0 else {
+                            return PCRE2_ERROR_CALLOUT
+                        }
+                        budget.pointee -= 1
+                        return 0
+                    }, budget)
                 return pcre2_match_8(pattern.code, name, name.count, 0, 0, match, context)
             }
             return result >= 0 ? true : result == PCRE2_ERROR_NOMATCH ? false : nil

@@ -42,11 +42,14 @@ extension Node {
     package var status: NodeStatus {
         let membership = replica.raft.membership
         let others = (membership.voters + membership.learners).filter { $0 != identity.node.rawValue }
-        let followers = replica.raft.role != .leader ? [] : others.map {
-            NodeStatus.Follower(
-                node: NodeID($0), matchedIndex: replica.raft.progress(of: $0)?.matched ?? 0,
-                isConnected: connectedPeers.contains(NodeID($0)))
-        }
+        let followers =
+            replica.raft.role != .leader
+            ? []
+            : others.map {
+                NodeStatus.Follower(
+                    node: NodeID($0), matchedIndex: replica.raft.progress(of: $0)?.matched ?? 0,
+                    isConnected: connectedPeers.contains(NodeID($0)))
+            }
         let isCaughtUp = !replica.lacksState && replica.appliedIndex >= replica.raft.commitIndex
         return NodeStatus(
             node: identity.node, role: replica.raft.role, term: replica.raft.term, leader: replica.leaderID,

@@ -72,8 +72,9 @@ extension PeerFrame {
         case .chain: .chain(index: try reader.uint64(), chain: try reader.uint64())
         case .clock: .clock(milliseconds: try time(&reader))
         case .space:
-            .space(SpaceReport(
-                space: DiskSpace(free: try reader.uint64(), total: try reader.uint64()), isLow: try flag(&reader)))
+            .space(
+                SpaceReport(
+                    space: DiskSpace(free: try reader.uint64(), total: try reader.uint64()), isLow: try flag(&reader)))
         }
     }
 

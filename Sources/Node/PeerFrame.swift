@@ -56,9 +56,13 @@ enum PeerFrame {
 }
 
 enum PeerFrameKind: UInt8 {
-    case preVoteRequest = 1, preVoteReply, voteRequest, voteReply, append, appendReply, heartbeat, heartbeatReply
+    case preVoteRequest = 1
+    case preVoteReply, voteRequest, voteReply, append, appendReply, heartbeat, heartbeatReply
     case snapshot, snapshotReply, timeoutNow
-    case forward = 32, forwardReply, snapshotRead, snapshotPart
-    case hello = 37, notMember, incarnationMismatch, bootEpochs, level, relay
-    case repairRead = 48, repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted, voters
+    case forward = 32
+    case forwardReply, snapshotRead, snapshotPart
+    case hello = 37
+    case notMember, incarnationMismatch, bootEpochs, level, relay
+    case repairRead = 48
+    case repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted, voters
 }

@@ -66,7 +66,8 @@ package struct RelayedIdentity: Equatable {
 
 extension RelayMessage {
     private enum Kind: UInt8 {
-        case open = 1, bytes, credit, close, arrived, stopping
+        case open = 1
+        case bytes, credit, close, arrived, stopping
     }
 
     func encode(into writer: inout FrameWriter) {

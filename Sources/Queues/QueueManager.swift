@@ -133,7 +133,8 @@ package final class QueueManager: QueueService {
 
     /// Whether work is left for which this turn has budget.
     private var canContinue: Bool {
-        let hasWork = scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork || hostRemover.hasWork
+        let hasWork =
+            scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork || hostRemover.hasWork
             || subscriptions.hasWork
             || (halfMessages.isDue || checker.isDue || delays.isDue || orphans.isDue) && !context.replica.isCongested
         return hasWork && !context.budget.isSpent(.queues) || log.hasResults && !context.budget.isSpent(.replies)

@@ -8,7 +8,8 @@ extension Raft {
         let isPreviousKnown = log.contains(request.previous) && !isGuess(request.previous.index)
         // Both logs are equal up to the commit index, even if the terms seem to differ: if the disk has lost an entry's
         // term, this log has only a guess, which can be wrong.
-        let isPreviousCommitted = request.previous.index < committed
+        let isPreviousCommitted =
+            request.previous.index < committed
             || request.previous.index == committed && isGuess(committed)
         guard isPreviousCommitted || isPreviousKnown else {
             let hint = hint(for: request.previous)

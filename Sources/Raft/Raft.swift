@@ -212,7 +212,7 @@ extension Raft {
     /// Called at the end of every method that reports an event. Debug builds check the invariants here.
     mutating func finishInput() {
         #if DEBUG
-        checkInvariants()
+            checkInvariants()
         #endif
     }
 

@@ -50,9 +50,11 @@ package final class HoldfastServer {
         let identity = try Self.identity(disk, configuration, logger)
         let key = try configuration.readKey()
         if key == nil {
-            logger.warning("no cluster key: every process on this machine can act as a node", [
-                "missing": "\(configuration.data)/\(ClusterKey.fileName)"
-            ])
+            logger.warning(
+                "no cluster key: every process on this machine can act as a node",
+                [
+                    "missing": "\(configuration.data)/\(ClusterKey.fileName)"
+                ])
         }
         let (links, entropy) = (try Self.openLinks(loop, identity, key, configuration, logger), SystemEntropy())
         let environment = NodeEnvironment(
@@ -117,7 +119,8 @@ package final class HoldfastServer {
             listeners.memory.proceed()
         }
         let clients = hub.gateways.map { ($0.descriptor.name, address(of: $0)?.description ?? "off") }
-        let others = [("peers", "\(configuration.peerListen)"), ("admin", "\(configuration.adminListen)")]
+        let others =
+            [("peers", "\(configuration.peerListen)"), ("admin", "\(configuration.adminListen)")]
             + (configuration.rack.isEmpty ? [] : [("rack", configuration.rack)])
         logger.audit("serving", list: Array(clients.prefix(1)) + others + clients.dropFirst())
         loop.run()
@@ -225,8 +228,9 @@ extension HoldfastServer {
             throw .node(error, data: configuration.data)
         }
         guard identity.node == configuration.node else {
-            throw .configuration(ConfigurationError(
-                "\(configuration.data) belongs to node \(identity.node), not to node-id \(configuration.node)"))
+            throw .configuration(
+                ConfigurationError(
+                    "\(configuration.data) belongs to node \(identity.node), not to node-id \(configuration.node)"))
         }
         return identity
     }

@@ -42,17 +42,20 @@ final class PeerDirectory {
         let list = { (members: [MemberID]) in
             members.isEmpty ? "none" : members.map(String.init).joined(separator: ",")
         }
-        logger.info("members", [
-            "voters": list(membership.voters), "learners": list(membership.learners),
-            "index": replica.membership.configurations.lastIndex,
-        ])
+        logger.info(
+            "members",
+            [
+                "voters": list(membership.voters), "learners": list(membership.learners),
+                "index": replica.membership.configurations.lastIndex,
+            ])
         logUnreachableMembers()
     }
 
     private func updateLinks() {
-        links.setPeers(members.compactMap { id in
-            endpoint(of: id).map { PeerAddress(id: id, host: $0.host, port: $0.port) }
-        })
+        links.setPeers(
+            members.compactMap { id in
+                endpoint(of: id).map { PeerAddress(id: id, host: $0.host, port: $0.port) }
+            })
     }
 
     /// Logs members without a known address. The node continues: such a member may have been removed already.
@@ -72,9 +75,11 @@ final class PeerDirectory {
                 guard index == 0 || isNamed, let own = port.advertised else { continue }
                 let setting = isNamed ? "advertise= in listeners" : "\(name)-advertise"
                 for record in others where record.advertisement.endpoint(of: port.listener.name) == own.endpoint {
-                    logger.error("another node tells clients the same address; set \(setting) on one of them", [
-                        "node": record.id, "address": own,
-                    ])
+                    logger.error(
+                        "another node tells clients the same address; set \(setting) on one of them",
+                        [
+                            "node": record.id, "address": own,
+                        ])
                 }
             }
         }

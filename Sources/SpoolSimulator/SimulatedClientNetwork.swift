@@ -62,9 +62,10 @@ final class SimulatedClientNetwork: RunnableNetwork {
     }
 
     private var hasWork: Bool {
-        !completions.isEmpty || streams.contains { stream in
-            isClosed || !stream.unsent.isEmpty || stream.socket.map { $0.isClosed || !$0.received.isEmpty } == true
-        }
+        !completions.isEmpty
+            || streams.contains { stream in
+                isClosed || !stream.unsent.isEmpty || stream.socket.map { $0.isClosed || !$0.received.isEmpty } == true
+            }
     }
 
     /// Passes all bytes and completions that are due.

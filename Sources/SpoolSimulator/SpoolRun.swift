@@ -167,7 +167,7 @@ package final class SpoolRun: BlockingClient {
         while true {
             do {
                 return try body(host)
-            } catch where simulation.now < end && simulation.violation == nil {
+            } catch  where simulation.now < end && simulation.violation == nil {
                 host.pause(for: .milliseconds(50))
             }
         }

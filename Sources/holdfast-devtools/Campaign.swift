@@ -97,7 +97,8 @@ struct Campaign: Sendable {
         try output.write(report.summary(seconds: seconds, jobs: jobs))
         for failure in report.failures.sorted(by: { $0.seed < $1.seed }) {
             try output.write("\n" + CampaignReport.describe(failure))
-            let flag = (guest.map { " --\($0)" } ?? (withQueues ? " --queues" : ""))
+            let flag =
+                (guest.map { " --\($0)" } ?? (withQueues ? " --queues" : ""))
                 + (withRocketMQ ? " --rocketmq" : "") + (withSubscriptions ? " --subscriptions" : "")
             try output.write("replay: cluster/simulate --seed \(failure.seed)\(flag)\n")
         }

@@ -64,22 +64,23 @@ struct CampaignReport {
         rows.insert(["fault", "fired"], at: 0)
         let sorted = recoveries.sorted()
         let rate = speed(in: seconds)
-        return TextTable(rows: rows).text + "\n" + TextTable(rows: [
-            ["seeds", NumberText.grouped(runs)],
-            ["seeds with queues", NumberText.grouped(queueRuns)],
-            ["seeds with RocketMQ clients", NumberText.grouped(rocketMQRuns)],
-            ["seeds with subscriptions", NumberText.grouped(subscriptionRuns)],
-            ["events", NumberText.grouped(events)],
-            ["event hash", String(eventHash, radix: 16)],
-            ["simulated seconds", NumberText.grouped(Int(Duration.microseconds(simulated).wholeSeconds))],
-            ["simulated seconds per second and job", NumberText.fixed(rate / Double(jobs), 0)],
-            ["elections", NumberText.grouped(elections)],
-            ["acknowledged values", NumberText.grouped(acknowledged)],
-            ["nodes stopped by damaged data", "\(lostNodes)"],
-            ["recovery after the last fault, median", Self.milliseconds(sorted, 50)],
-            ["recovery after the last fault, 99 %", Self.milliseconds(sorted, 99)],
-            ["violations", "\(failures.count)"],
-        ]).text
+        return TextTable(rows: rows).text + "\n"
+            + TextTable(rows: [
+                ["seeds", NumberText.grouped(runs)],
+                ["seeds with queues", NumberText.grouped(queueRuns)],
+                ["seeds with RocketMQ clients", NumberText.grouped(rocketMQRuns)],
+                ["seeds with subscriptions", NumberText.grouped(subscriptionRuns)],
+                ["events", NumberText.grouped(events)],
+                ["event hash", String(eventHash, radix: 16)],
+                ["simulated seconds", NumberText.grouped(Int(Duration.microseconds(simulated).wholeSeconds))],
+                ["simulated seconds per second and job", NumberText.fixed(rate / Double(jobs), 0)],
+                ["elections", NumberText.grouped(elections)],
+                ["acknowledged values", NumberText.grouped(acknowledged)],
+                ["nodes stopped by damaged data", "\(lostNodes)"],
+                ["recovery after the last fault, median", Self.milliseconds(sorted, 50)],
+                ["recovery after the last fault, 99 %", Self.milliseconds(sorted, 99)],
+                ["violations", "\(failures.count)"],
+            ]).text
     }
 
     private static func milliseconds(_ sorted: [UInt64], _ percent: Int) -> String {

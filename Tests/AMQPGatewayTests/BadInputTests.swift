@@ -73,11 +73,13 @@ struct BadInputTests {
             [.publish("x") { $0.replyTo = "amq.rabbitmq.reply-to" }],
             [.methods(.consume(queue: "q", consumer: "", arguments: ["x-priority": .text("high")]))],
         ]
-        try check(refused.map { ($0, "channel 406") } + [
-            ([.methods(.get(queue: "", noAck: true))], "channel 404"), ([.consume("missing")], "channel 404"),
-            ([.publish("x", by: "missing")], "channel 404"), ([.methods(.queueDeclare(name: "amq.q"))], "channel 403"),
-            ([.beginning(size: 2), .frame(.body, [1])], "open"),
-        ])
+        try check(
+            refused.map { ($0, "channel 406") } + [
+                ([.methods(.get(queue: "", noAck: true))], "channel 404"), ([.consume("missing")], "channel 404"),
+                ([.publish("x", by: "missing")], "channel 404"),
+                ([.methods(.queueDeclare(name: "amq.q"))], "channel 403"),
+                ([.beginning(size: 2), .frame(.body, [1])], "open"),
+            ])
     }
 
     /// Each kind of frame in each state of a channel. "-" means that nothing is answered.

@@ -32,7 +32,7 @@ struct ConsumerTimeoutTests {
 
     @Test(arguments: [ClusterLevel.sharedBatches, .policies])
     func aGetTimesOutFromLevel8On(level: ClusterLevel) throws {
-        let cluster = try AMQPCluster(node: { $0.levels = .first ... level })
+        let cluster = try AMQPCluster(node: { $0.levels = .first...level })
         let (client, patient) = (try cluster.connect(), try cluster.connect(declaring: "r"))
         try client.declare("q", [], Self.timeout(100))
         try client.call(.publish("a"), .get)

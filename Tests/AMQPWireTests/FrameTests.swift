@@ -50,9 +50,10 @@ struct FrameTests {
     }
 
     /// A frame that is too large is refused before its payload arrives.
-    @Test(arguments: [
-        [3, 0, 1, 0, 0, 16, 1], [3, 0, 1, 255, 255, 255, 255], [9, 0, 0, 0, 0, 0, 0], [8, 0, 0, 0, 0, 0, 0, 0],
-    ] as [[UInt8]])
+    @Test(
+        arguments: [
+            [3, 0, 1, 0, 0, 16, 1], [3, 0, 1, 255, 255, 255, 255], [9, 0, 0, 0, 0, 0, 0], [8, 0, 0, 0, 0, 0, 0, 0],
+        ] as [[UInt8]])
     func badFramesAreFrameErrors(bytes: [UInt8]) {
         #expect(#expect(throws: AMQPError.self) { try frames(of: [ByteSlice(bytes)]) }?.code == .frameError)
     }

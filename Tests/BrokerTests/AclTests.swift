@@ -63,10 +63,11 @@ struct AclTests {
         for _ in 0..<300 {
             var all: [AclBinding] = []
             for _ in 0..<random.below(8) {
-                all.append(binding(
-                    names[random.below(5)], ["x", "y", "*"][random.below(3)],
-                    [.read, .write, .describe, .all][random.below(4)], isPrefix: random.below(2) == 0,
-                    isDenial: random.below(4) == 0, host: ["h", "*"][random.below(2)]))
+                all.append(
+                    binding(
+                        names[random.below(5)], ["x", "y", "*"][random.below(3)],
+                        [.read, .write, .describe, .all][random.below(4)], isPrefix: random.below(2) == 0,
+                        isDenial: random.below(4) == 0, host: ["h", "*"][random.below(2)]))
             }
             var table = AclTable()
             table.add(all, index: 1)

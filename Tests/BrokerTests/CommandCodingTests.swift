@@ -8,125 +8,153 @@ import Testing
 struct CommandCodingTests {
     private let commands: [Command] = [
         .topics(.create(name: "a.b-c_1", id: TopicID(high: 1, low: .max), partitionCount: 3, configs: [])),
-        .topics(.create(
-            name: "é", id: .zero, partitionCount: .max,
-            configs: [
-                ConfigEntry(name: "x", value: ""), ConfigEntry(name: "", value: String(repeating: "v", count: 70_000)),
-            ])),
+        .topics(
+            .create(
+                name: "é", id: .zero, partitionCount: .max,
+                configs: [
+                    ConfigEntry(name: "x", value: ""),
+                    ConfigEntry(name: "", value: String(repeating: "v", count: 70_000)),
+                ])),
         .topics(.delete(7)),
         .topics(.addPartitions(topic: 7, total: 12)),
-        .topics(.configure(
-            topic: 1, changes: [ConfigChange(name: "a", value: nil), ConfigChange(name: "b", value: "c")],
-            replacesAll: true)),
+        .topics(
+            .configure(
+                topic: 1, changes: [ConfigChange(name: "a", value: nil), ConfigChange(name: "b", value: "c")],
+                replacesAll: true)),
         .topics(.configure(topic: 1, changes: [], replacesAll: false)),
         .configuration(.set(.brokers, changes: [ConfigChange(name: "a", value: "b")], replacesAll: true)),
         .configuration(.set(.group("é"), changes: [ConfigChange(name: "a", value: nil)], replacesAll: false)),
         .producers(.allocate(bumping: nil)),
         .producers(.allocate(bumping: ProducerIdentity(id: 9, epoch: 4))),
         .records(.produce(ProduceTable(items: []))),
-        .records(.produce(
-            ProduceTable(items: [
-                ProduceItem(
-                    key: PartitionKey(topic: 1, partition: 2), baseOffset: 3, recordCount: 4, position: 112, length: 61,
-                    maxTimestamp: -5),
-                ProduceItem(
-                    key: PartitionKey(topic: 6, partition: 7), baseOffset: 8, recordCount: 9, position: 173, length: 99,
-                    maxTimestamp: 10, producerId: 11, producerEpoch: 12, baseSequence: 13, flags: 3),
-            ]))),
+        .records(
+            .produce(
+                ProduceTable(items: [
+                    ProduceItem(
+                        key: PartitionKey(topic: 1, partition: 2), baseOffset: 3, recordCount: 4, position: 112,
+                        length: 61,
+                        maxTimestamp: -5),
+                    ProduceItem(
+                        key: PartitionKey(topic: 6, partition: 7), baseOffset: 8, recordCount: 9, position: 173,
+                        length: 99,
+                        maxTimestamp: 10, producerId: 11, producerEpoch: 12, baseSequence: 13, flags: 3),
+                ]))),
         .records(.delete(PartitionKey(topic: 1, partition: 0), before: -1)),
         .groups(.store(GroupGeneration(group: "g"))),
-        .groups(.store(
-            GroupGeneration(
-                group: "é", number: -7, protocolType: "consumer", protocolName: "range", leader: "m",
-                members: [
-                    GroupMember(
-                        id: "m", instance: "i", clientID: "c", clientHost: "/h", rebalanceTimeoutMilliseconds: -1,
-                        sessionTimeoutMilliseconds: 6_000, subscription: ByteSlice([1, 2]), assignment: .empty)
-                ]))),
-        .groups(.change(
-            ConsumerMembershipChange(
-                group: "é", epoch: 3, assignor: "uniform",
-                changed: [
-                    ConsumerMember(
-                        id: "m", instance: "i", rack: "r", clientID: "c", clientHost: "/h",
-                        rebalanceTimeoutMilliseconds: 1, topics: ["t", "u"], pattern: "v.*", assignor: "range",
-                        epoch: -2, previousEpoch: 1),
-                    ConsumerMember(
-                        id: "n", instance: nil, rack: nil, clientID: "c", clientHost: "/h",
-                        rebalanceTimeoutMilliseconds: 1, topics: [], assignor: nil),
-                ], removed: ["o", ""]))),
+        .groups(
+            .store(
+                GroupGeneration(
+                    group: "é", number: -7, protocolType: "consumer", protocolName: "range", leader: "m",
+                    members: [
+                        GroupMember(
+                            id: "m", instance: "i", clientID: "c", clientHost: "/h", rebalanceTimeoutMilliseconds: -1,
+                            sessionTimeoutMilliseconds: 6_000, subscription: ByteSlice([1, 2]), assignment: .empty)
+                    ]))),
+        .groups(
+            .change(
+                ConsumerMembershipChange(
+                    group: "é", epoch: 3, assignor: "uniform",
+                    changed: [
+                        ConsumerMember(
+                            id: "m", instance: "i", rack: "r", clientID: "c", clientHost: "/h",
+                            rebalanceTimeoutMilliseconds: 1, topics: ["t", "u"], pattern: "v.*", assignor: "range",
+                            epoch: -2, previousEpoch: 1),
+                        ConsumerMember(
+                            id: "n", instance: nil, rack: nil, clientID: "c", clientHost: "/h",
+                            rebalanceTimeoutMilliseconds: 1, topics: [], assignor: nil),
+                    ], removed: ["o", ""]))),
         .groups(.change(ConsumerMembershipChange(group: "é", to: ofBothProtocols))),
         .groups(.change(ConsumerMembershipChange(group: "é", to: withAssignmentEpochs))),
         .queues(.update(withPriorities)),
-        .transactions(.end(
-            TransactionEnd(name: "é", producer: ProducerIdentity(id: 9, epoch: 4), commits: false, next: .bump))),
-        .offsets(.commit(
-            group: "g",
-            offsets: [
-                CommittedOffset(key: PartitionKey(topic: 1, partition: 2), offset: 3, leaderEpoch: -1, metadata: "note")
-            ])),
+        .transactions(
+            .end(
+                TransactionEnd(name: "é", producer: ProducerIdentity(id: 9, epoch: 4), commits: false, next: .bump))),
+        .offsets(
+            .commit(
+                group: "g",
+                offsets: [
+                    CommittedOffset(
+                        key: PartitionKey(topic: 1, partition: 2), offset: 3, leaderEpoch: -1, metadata: "note")
+                ])),
         .groups(.delete("g")),
         .clock(.confirm(5)),
         .clock(.reportSkew(since: 0)),
         .offsets(.delete(group: "g", keys: [PartitionKey(topic: 1, partition: 2)])),
         .offsets(.expire(before: -1)),
-        .quotas(.set(QuotaEntity(user: .standard, client: .named("é")), changes: [
-            QuotaChange(kind: .producerByteRate, bits: .max), QuotaChange(kind: .requestPercentage, bits: nil),
-        ])),
+        .quotas(
+            .set(
+                QuotaEntity(user: .standard, client: .named("é")),
+                changes: [
+                    QuotaChange(kind: .producerByteRate, bits: .max), QuotaChange(kind: .requestPercentage, bits: nil),
+                ])),
         .quotas(.set(QuotaEntity(user: nil, client: .standard), changes: [])),
-        .access(.add([
-            AclBinding(
-                resource: AclResource(type: .transactionalID, name: "é", isPrefix: true),
-                rule: AclRule(principal: "User:*", host: "*", operation: .idempotentWrite, isDenial: true))
-        ])),
+        .access(
+            .add([
+                AclBinding(
+                    resource: AclResource(type: .transactionalID, name: "é", isPrefix: true),
+                    rule: AclRule(principal: "User:*", host: "*", operation: .idempotentWrite, isDenial: true))
+            ])),
         .access(.remove([])),
-        .access(.setCredential(
-            user: "é", .sha512,
-            ScramCredential(
-                salt: ByteSlice([1]), iterations: 4096, storedKey: ByteSlice([2, 3]), serverKey: .empty))),
+        .access(
+            .setCredential(
+                user: "é", .sha512,
+                ScramCredential(
+                    salt: ByteSlice([1]), iterations: 4096, storedKey: ByteSlice([2, 3]), serverKey: .empty))),
         .access(.setCredential(user: "", .sha256, nil)),
         .transactions(.initialize(name: "é", timeoutMilliseconds: -1, expected: nil)),
         .transactions(.initialize(name: "t", timeoutMilliseconds: 1, expected: ProducerIdentity(id: 9, epoch: 4))),
-        .transactions(.add(
-            name: "t", producer: ProducerIdentity(id: 9, epoch: 4),
-            partitions: [PartitionKey(topic: 1, partition: 2), PartitionKey(topic: 1, partition: 3)], group: nil)),
+        .transactions(
+            .add(
+                name: "t", producer: ProducerIdentity(id: 9, epoch: 4),
+                partitions: [PartitionKey(topic: 1, partition: 2), PartitionKey(topic: 1, partition: 3)], group: nil)),
         .transactions(.add(name: "t", producer: ProducerIdentity(id: 9, epoch: 4), partitions: [], group: "g")),
-        .transactions(.addOffsets(
-            name: "t", producer: ProducerIdentity(id: 9, epoch: 4), group: "g",
-            offsets: [CommittedOffset(key: PartitionKey(topic: 1, partition: 2), offset: 5, metadata: "n")])),
-        .transactions(.end(
-            TransactionEnd(name: "t", producer: ProducerIdentity(id: 9, epoch: 4), commits: true, next: .keep))),
-        .transactions(.end(
-            TransactionEnd(
-                name: "t", producer: ProducerIdentity(id: 9, epoch: 4), commits: false,
-                next: .initialize(timeoutMilliseconds: 5, expected: ProducerIdentity(id: 9, epoch: 4))))),
+        .transactions(
+            .addOffsets(
+                name: "t", producer: ProducerIdentity(id: 9, epoch: 4), group: "g",
+                offsets: [CommittedOffset(key: PartitionKey(topic: 1, partition: 2), offset: 5, metadata: "n")])),
+        .transactions(
+            .end(
+                TransactionEnd(name: "t", producer: ProducerIdentity(id: 9, epoch: 4), commits: true, next: .keep))),
+        .transactions(
+            .end(
+                TransactionEnd(
+                    name: "t", producer: ProducerIdentity(id: 9, epoch: 4), commits: false,
+                    next: .initialize(timeoutMilliseconds: 5, expected: ProducerIdentity(id: 9, epoch: 4))))),
         .transactions(.end(Self.markedEnd)),
         .transactions(.expire(before: 7)),
         .producers(.expire(before: 8)),
-        .queues(.declare(
-            QueueDeclaration(name: Self.name, isDurable: true, isAutoDelete: false, arguments: ["x": .int32(1)]),
-            id: TopicID(high: 1, low: 2))),
+        .queues(
+            .declare(
+                QueueDeclaration(name: Self.name, isDurable: true, isAutoDelete: false, arguments: ["x": .int32(1)]),
+                id: TopicID(high: 1, low: 2))),
         .queues(.update(Self.delivery)),
-        .routing(.declare(
-            ExchangeDeclaration(
-                name: Self.name, type: .headers, isDurable: false, isAutoDelete: true, isInternal: true,
-                arguments: ["alternate-exchange": .text("a")]))),
+        .routing(
+            .declare(
+                ExchangeDeclaration(
+                    name: Self.name, type: .headers, isDurable: false, isAutoDelete: true, isInternal: true,
+                    arguments: ["alternate-exchange": .text("a")]))),
         .routing(.delete(Self.name, ifUnused: true)),
         .routing(.bind(source: Self.name, Binding(key: "k.#", destination: .queue(7), arguments: ["a": .void]))),
         .routing(.unbind(source: Self.name, Binding(key: "", destination: .exchange("e"), arguments: [:]))),
-        .queues(.declareExclusive(
-            QueueDeclaration(name: Self.name, isDurable: false, isAutoDelete: true, arguments: [:]), .max)),
+        .queues(
+            .declareExclusive(
+                QueueDeclaration(name: Self.name, isDurable: false, isAutoDelete: true, arguments: [:]), .max)),
         .queues(.update(withSessions)),
         .queues(.update(withSharedBatches)),
         .virtualHosts(.set("shop", VirtualHost.Options())), .virtualHosts(.adopt(["/", "é"])),
         .virtualHosts(.beginDeletion("shop")), .virtualHosts(.endDeletion("shop")),
         .virtualHosts(.changePolicy("shop", .delete("p"))),
-        .virtualHosts(.changePolicy("shop", .set(
-            Policy(name: "p", pattern: "^a", priority: -1, target: .queues, definition: ["expires": .int64(5)])))),
+        .virtualHosts(
+            .changePolicy(
+                "shop",
+                .set(
+                    Policy(name: "p", pattern: "^a", priority: -1, target: .queues, definition: ["expires": .int64(5)]))
+            )),
         .virtualHosts(.mute("shop", MutedName("e", isExchange: true), isMuted: true)),
-        .accounts(.set(
-            user: "ann", tags: ["monitoring"], salt: ByteSlice(utf8: "salt"),
-            hash: PasswordHash(.sha256, bytes: ByteSlice([UInt8](repeating: 7, count: 36))))),
+        .accounts(
+            .set(
+                user: "ann", tags: ["monitoring"], salt: ByteSlice(utf8: "salt"),
+                hash: PasswordHash(.sha256, bytes: ByteSlice([UInt8](repeating: 7, count: 36))))),
         .accounts(.delete(user: "ann")), .accounts(.completeCredentials(user: "ann", [])),
         .accounts(.setPermission(Permission(user: "ann", host: "shop", configure: "^a", write: ".*", read: ""))),
         .accounts(.deletePermission(user: "ann", host: "shop")),
@@ -243,7 +271,9 @@ struct CommandCodingTests {
     }()
 
     @Test func theRowsOfASharedBatchMustAgree() {
-        let changes: [(inout ProduceItem) -> Void] = [{ $0.position += 1 }, { $0.length += 1 }, { $0.recordCount += 1 }]
+        let changes: [(inout ProduceItem) -> Void] = [
+            { $0.position += 1 }, { $0.length += 1 }, { $0.recordCount += 1 },
+        ]
         for change in changes {
             var update = Self.withSharedBatches
             change(&update.table.items[2])

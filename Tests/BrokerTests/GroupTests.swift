@@ -186,7 +186,8 @@ struct GroupTests {
         try leader.run(.offsets(.commit(group: "g", offsets: [commit(0, 1), commit(1, 2)])))
         let snapshot = ByteSlice.joined(leader.broker.encodeSnapshot()).array
         // Both offsets get the same key.
-        let place = try #require(snapshot.indices.last { Array(snapshot[$0...].prefix(8)) == [0, 0, 0, 0, 0, 0, 0, 1] })
+        let place = try #require(
+            snapshot.indices.last { Array(snapshot[$0...].prefix(8)) == [0, 0, 0, 0, 0, 0, 0, 1] })
         var damaged = snapshot
         damaged[place + 7] = 0
         #expect(throws: DecodeError.self) { try Broker(snapshot: ByteSlice(damaged)) }

@@ -74,11 +74,13 @@ struct RandomLog {
             return .transactions(.add(name: name, producer: producer, partitions: [], group: group))
         case 4:
             let offsets = [CommittedOffset(key: key(), offset: Int64(serial)), CommittedOffset(key: key(), offset: 1)]
-            return .transactions(.addOffsets(
-                name: name, producer: producer, group: "group-\(random.below(4))", offsets: offsets))
+            return .transactions(
+                .addOffsets(
+                    name: name, producer: producer, group: "group-\(random.below(4))", offsets: offsets))
         default:
-            return .transactions(.add(
-                name: name, producer: producer, partitions: [existingKey(), existingKey(), key()], group: nil))
+            return .transactions(
+                .add(
+                    name: name, producer: producer, partitions: [existingKey(), existingKey(), key()], group: nil))
         }
     }
 
@@ -112,7 +114,8 @@ struct RandomLog {
         {
             let there = transaction.partitions.filter { leader.broker.partition($0) != nil }
             let key = there.isEmpty ? key : there[random.below(there.count)]
-            let place = Int64(key.topic) << 40 | Int64(key.partition) << 32 | transaction.producer.id << 16
+            let place =
+                Int64(key.topic) << 40 | Int64(key.partition) << 32 | transaction.producer.id << 16
                 | Int64(transaction.producer.epoch)
             let sequence = sequences[place] ?? 0
             let bytes = batch(
@@ -147,10 +150,11 @@ struct RandomLog {
                     rebalanceTimeoutMilliseconds: 1, sessionTimeoutMilliseconds: 2,
                     subscription: ByteSlice(utf8: "s\(serial)"), assignment: ByteSlice(utf8: "a\(serial)"))
             }
-            return .groups(.store(
-                GroupGeneration(
-                    group: group, number: Int32(serial), protocolType: "consumer",
-                    protocolName: members.isEmpty ? nil : "range", leader: members.first?.id, members: members)))
+            return .groups(
+                .store(
+                    GroupGeneration(
+                        group: group, number: Int32(serial), protocolType: "consumer",
+                        protocolName: members.isEmpty ? nil : "range", leader: members.first?.id, members: members)))
         case 5:
             let members = (0..<random.below(3)).map { number in
                 var member = ConsumerMember(
@@ -163,16 +167,19 @@ struct RandomLog {
                 if serial % 4 == 0 { member.classic = ofBothProtocols.members[0].classic }
                 return member
             }
-            return .groups(.change(
-                ConsumerMembershipChange(
-                    group: group, epoch: Int32(serial), assignor: "uniform", changed: members,
-                    removed: ["m\(random.below(4))-0"], replacesAll: serial % 5 == 0)))
+            return .groups(
+                .change(
+                    ConsumerMembershipChange(
+                        group: group, epoch: Int32(serial), assignor: "uniform", changed: members,
+                        removed: ["m\(random.below(4))-0"], replacesAll: serial % 5 == 0)))
         case 2, 7: return .groups(.delete(group))
         case 3: return .offsets(.delete(group: group, keys: [key(), key()]))
         case 4: return .offsets(.expire(before: leader.clock - Int64(random.below(2_000))))
-        case 8: return .quotas(.set(
-            QuotaEntity(user: random.below(2) == 0 ? nil : .named("u\(random.below(3))"), client: .standard),
-            changes: [QuotaChange(kind: .consumerByteRate, bits: random.below(3) == 0 ? nil : random.next())]))
+        case 8:
+            return .quotas(
+                .set(
+                    QuotaEntity(user: random.below(2) == 0 ? nil : .named("u\(random.below(3))"), client: .standard),
+                    changes: [QuotaChange(kind: .consumerByteRate, bits: random.below(3) == 0 ? nil : random.next())]))
         case 11: return .producers(.expire(before: leader.clock - Int64(random.below(5_000))))
         case 12: return access()
         default:
@@ -187,9 +194,10 @@ struct RandomLog {
         if random.below(3) == 0 {
             let key = ByteSlice([UInt8(random.below(200))])
             let credential = ScramCredential(salt: key, iterations: 4096, storedKey: key, serverKey: key)
-            return .access(.setCredential(
-                user: "u\(random.below(4))", random.below(2) == 0 ? .sha256 : .sha512,
-                random.below(3) == 0 ? nil : credential))
+            return .access(
+                .setCredential(
+                    user: "u\(random.below(4))", random.below(2) == 0 ? .sha256 : .sha512,
+                    random.below(3) == 0 ? nil : credential))
         }
         let bindings = (0..<random.below(4)).map { _ in
             AclBinding(
@@ -210,23 +218,26 @@ struct RandomLog {
         case 0..<4:
             let configs =
                 random.below(2) == 0 ? [] : [ConfigEntry(name: "message.timestamp.type", value: "LogAppendTime")]
-            return .topics(.create(
-                name: "topic-\(random.below(6))", id: topicID(serial), partitionCount: UInt32(random.below(4)),
-                configs: configs))
+            return .topics(
+                .create(
+                    name: "topic-\(random.below(6))", id: topicID(serial), partitionCount: UInt32(random.below(4)),
+                    configs: configs))
         case 4: return .topics(.delete(topic))
         case 5: return .topics(.addPartitions(topic: topic, total: UInt32(random.below(6))))
         case 6:
             let value = random.below(3) == 0 ? nil : "\(random.below(40_000))"
-            return .topics(.configure(
-                topic: topic, changes: [ConfigChange(name: "max.message.bytes", value: value)],
-                replacesAll: random.below(2) == 0))
+            return .topics(
+                .configure(
+                    topic: topic, changes: [ConfigChange(name: "max.message.bytes", value: value)],
+                    replacesAll: random.below(2) == 0))
         case 7:
             let owner = random.below(3) == 0 ? ConfigOwner.brokers : .group("g\(random.below(3))")
             let names = ["message.max.bytes", "consumer.session.timeout.ms"]
             let value = random.below(3) == 0 ? nil : "\(20_000 + random.below(40_000))"
-            return .configuration(.set(
-                owner, changes: [ConfigChange(name: names[owner == .brokers ? 0 : 1], value: value)],
-                replacesAll: random.below(2) == 0))
+            return .configuration(
+                .set(
+                    owner, changes: [ConfigChange(name: names[owner == .brokers ? 0 : 1], value: value)],
+                    replacesAll: random.below(2) == 0))
         case 8, 9: return .producers(.allocate(bumping: nil))
         case 10:
             let bumping = producers.isEmpty ? nil : producers[random.below(producers.count)]

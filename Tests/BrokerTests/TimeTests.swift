@@ -25,12 +25,14 @@ struct TimeTests {
     }
 
     private func commit(_ partition: UInt32, _ offset: Int64) -> Command {
-        .offsets(.commit(
-            group: "g",
-            offsets: [
-                CommittedOffset(
-                    key: PartitionKey(topic: 0, partition: partition), offset: offset, leaderEpoch: -1, metadata: "")
-            ]))
+        .offsets(
+            .commit(
+                group: "g",
+                offsets: [
+                    CommittedOffset(
+                        key: PartitionKey(topic: 0, partition: partition), offset: offset, leaderEpoch: -1, metadata: ""
+                    )
+                ]))
     }
 
     private func times(_ leader: Leader) -> [Int64]? { leader.broker.offsets(ofGroup: "g").map(\.committedAt) }

@@ -130,8 +130,9 @@ struct TraceTests {
                     let sender = ProducerIdentity(
                         id: producers[chosen].id, epoch: producers[chosen].epoch - (late ? 1 : 0))
                     let sequence = late ? Int32(random.below(12)) : next[chosen]
-                    guard case .accepted(let base, _, _) = leader.admit(
-                        batch("r", count: count, producer: sender, sequence: sequence), key)
+                    guard
+                        case .accepted(let base, _, _) = leader.admit(
+                            batch("r", count: count, producer: sender, sequence: sequence), key)
                     else { continue }
                     if !late { next[chosen] += Int32(count) }
                     for number in 0..<count {

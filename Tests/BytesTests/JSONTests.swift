@@ -20,8 +20,9 @@ import Testing
     }
 
     @Test func escapesAndNumbersAreParsed() throws {
-        #expect(try JSONValue(parsing: #" [ "\u0041\ud83d\ude00\/" , 1.5e1 ] "#)
-            == .array([.string("A😀/"), .double(15)]))
+        #expect(
+            try JSONValue(parsing: #" [ "\u0041\ud83d\ude00\/" , 1.5e1 ] "#)
+                == .array([.string("A😀/"), .double(15)]))
     }
 
     @Test(arguments: [

@@ -67,7 +67,8 @@ struct ClusterChoiceTests {
     }
 
     @Test func addressesMayBeURLsWithoutPorts() throws {
-        let ports = try PortKind.admin.ports("a, https://[::1]/#/queues,http://c:1/", "")
+        let ports =
+            try PortKind.admin.ports("a, https://[::1]/#/queues,http://c:1/", "")
             + PortKind.kafka.ports("SASL_SSL://d", "") + PortKind.amqp.ports("amqps://e", "")
         let found = ports.map { "\($0.address) \($0.usesTLS)" }
         #expect(found == ["a:8081 true", "[::1]:8081 true", "c:1 false", "d:9092 true", "e:5671 true"])

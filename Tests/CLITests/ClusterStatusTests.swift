@@ -28,22 +28,24 @@ struct ClusterStatusTests {
             try responded(3, leader: 1, term: 4),
         ])
         #expect(status.leader == 1 && status.term == 4)
-        #expect(status.table.hasPrefix("""
-            NODE  ROLE         TERM  LEADER  COMMIT  APPLIED  LAG  READY  DISK FREE      ADMIN
-            1     leader       4     1       90      89       0    yes    1.4 MiB (low)  127.0.0.1:8081
-            ?     unreachable  -     -       -       -        -    no     -              127.0.0.1:8082 (refused)
-            3     follower     4     1       90      87       17   yes    4.3 MiB        127.0.0.1:8083
+        #expect(
+            status.table.hasPrefix(
+                """
+                NODE  ROLE         TERM  LEADER  COMMIT  APPLIED  LAG  READY  DISK FREE      ADMIN
+                1     leader       4     1       90      89       0    yes    1.4 MiB (low)  127.0.0.1:8081
+                ?     unreachable  -     -       -       -        -    no     -              127.0.0.1:8082 (refused)
+                3     follower     4     1       90      87       17   yes    4.3 MiB        127.0.0.1:8083
 
-            TOPIC   PARTITIONS  RECORDS  BYTES  COPIES
-            orders  2           5        1234   3/3 (2 in touch)
+                TOPIC   PARTITIONS  RECORDS  BYTES  COPIES
+                orders  2           5        1234   3/3 (2 in touch)
 
-            GROUP    MEMBERS  PARTITIONS  LAG
-            billing  2        2           41
+                GROUP    MEMBERS  PARTITIONS  LAG
+                billing  2        2           41
 
-            leader: node 1, term 4; 2 of 3 nodes answered
-            records are refused: disks are low on space
+                leader: node 1, term 4; 2 of 3 nodes answered
+                records are refused: disks are low on space
 
-            """))
+                """))
         let json = try JSONValue(parsing: status.json.encoded)
         #expect(json["leader"]?.int == 1 && json["term"]?.int == 4)
         #expect(json["nodes"]?.elements.map { $0["reachable"]?.flag } == [true, false, true])

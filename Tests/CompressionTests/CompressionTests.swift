@@ -9,10 +9,11 @@ struct CompressionTests {
 
     private func bytes(_ count: Int, variety: UInt64) -> ByteSlice {
         var state: UInt64 = 99
-        return ByteSlice((0..<count).map { _ in
-            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
-            return UInt8((state >> 40) % variety)
-        })
+        return ByteSlice(
+            (0..<count).map { _ in
+                state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+                return UInt8((state >> 40) % variety)
+            })
     }
 
     @Test(arguments: codecs) func compressedBytesRoundTrip(_ codec: CompressionCodec) throws {

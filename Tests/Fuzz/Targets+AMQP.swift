@@ -23,7 +23,9 @@ extension FuzzTarget {
 
     static let amqpTable = FuzzTarget(
         "amqp-table", "field tables and message properties; those that decode survive encoding",
-        seeds: { [FieldTable.sample.encoded, FieldTable.nested(depth: 64).encoded, MessageProperties.sample.encode()] },
+        seeds: {
+            [FieldTable.sample.encoded, FieldTable.nested(depth: 64).encoded, MessageProperties.sample.encode()]
+        },
         run: { input in
             if let table = accepted({ try FieldTable(input) }) {
                 require(try FieldTable(table.encoded) == table, "\(table) survives encoding")

@@ -99,16 +99,20 @@ extension FuzzTarget {
             .records(.produce(ProduceTable(items: [item(0, sequence: 0, at: 112), item(nil, sequence: -1, at: 212)]))),
             .records(.produce(ProduceTable(items: [item(0, sequence: 3, at: 61)]))), .records(.replace(replacement)),
             .topics(.addPartitions(topic: 0, total: 4)),
-            .topics(.configure(
-                topic: 0, changes: [
-                    ConfigChange(name: "max.message.bytes", value: "5000"),
-                    ConfigChange(name: "retention.ms", value: nil),
-                ], replacesAll: false)),
-            .configuration(.set(
-                .brokers, changes: [ConfigChange(name: "log.retention.ms", value: "7")], replacesAll: true)),
-            .configuration(.set(
-                .group("g"), changes: [ConfigChange(name: "consumer.session.timeout.ms", value: "50000")],
-                replacesAll: false)),
+            .topics(
+                .configure(
+                    topic: 0,
+                    changes: [
+                        ConfigChange(name: "max.message.bytes", value: "5000"),
+                        ConfigChange(name: "retention.ms", value: nil),
+                    ], replacesAll: false)),
+            .configuration(
+                .set(
+                    .brokers, changes: [ConfigChange(name: "log.retention.ms", value: "7")], replacesAll: true)),
+            .configuration(
+                .set(
+                    .group("g"), changes: [ConfigChange(name: "consumer.session.timeout.ms", value: "50000")],
+                    replacesAll: false)),
             .records(.delete(PartitionKey(topic: 0, partition: 1), before: 1)),
             .topics(.create(name: "u", id: TopicID(high: 3, low: 4), partitionCount: 1, configs: [])),
             .topics(.delete(1)),
@@ -135,8 +139,11 @@ extension FuzzTarget {
         (step.moves, step.deliveredLimit, step.marks) = ([move], 16, .wasConsumed)
         return [
             .queues(.declare(declaration, id: TopicID(high: 5, low: 6))),
-            .routing(.declare(ExchangeDeclaration(
-                name: exchange, type: .topic, isDurable: true, isAutoDelete: true, isInternal: false, arguments: [:]))),
+            .routing(
+                .declare(
+                    ExchangeDeclaration(
+                        name: exchange, type: .topic, isDurable: true, isAutoDelete: true, isInternal: false,
+                        arguments: [:]))),
             .routing(.bind(source: exchange, binding)), .queues(.update(delivery)),
             .queues(.update(QueueUpdate(steps: [step]))), .routing(.unbind(source: exchange, binding)),
             .routing(.delete(exchange, ifUnused: true)),

@@ -36,9 +36,11 @@ extension FuzzTarget {
     static let memberships = FuzzTarget(
         "memberships", "the configurations in a snapshot file",
         seeds: {
-            let advertisement = Advertisement(rack: "r", listeners: [
-                ListenerAddress("kafka", Endpoint(host: "kafka", port: 65_535))
-            ])
+            let advertisement = Advertisement(
+                rack: "r",
+                listeners: [
+                    ListenerAddress("kafka", Endpoint(host: "kafka", port: 65_535))
+                ])
             let later = GroupConfiguration(
                 membership: Membership(voters: [1, 2], learners: [3]),
                 records: [

@@ -9,7 +9,10 @@ extension FuzzTarget {
         seeds: { recordedHandshake + [PeerHandshake.refusal("no").encode()] },
         run: { input in
             guard let frame = accepted({ try PeerHandshake.decode(input) }) else { return }
-            if case .refusal = frame { return _ = try PeerHandshake.decode(frame.encode()) }
+            if case .refusal = frame {
+                _ = try PeerHandshake.decode(frame.encode())
+                return
+            }
             require(frame.encode() == input, "\(frame) survives encoding")
         })
 

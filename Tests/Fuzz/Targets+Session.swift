@@ -68,13 +68,14 @@ extension FuzzTarget {
             frame(FetchRequest.one("t", from: 0)), frame(FetchRequest.one("t", from: 2, maxWaitMs: 20)),
             frame(heartbeat(epoch: 0)), frame(heartbeat(epoch: 1)), frame(heartbeat(epoch: -1)),
             frame(ListOffsetsRequest.one(-1, in: "t")), frame(ListOffsetsRequest.one(1000, in: "t")),
-        ] + ApiCase.all.map { api in
-            let header = KafkaRequestHeader(apiKey: api.key, apiVersion: api.versions.upperBound, correlationId: 3)
-            return .joined([
-                ByteWriter.bytes { header.encode(into: &$0) },
-                api.request.encodedBytes(TestValues(counting: 1), version: api.versions.upperBound),
-            ])
-        }
+        ]
+            + ApiCase.all.map { api in
+                let header = KafkaRequestHeader(apiKey: api.key, apiVersion: api.versions.upperBound, correlationId: 3)
+                return .joined([
+                    ByteWriter.bytes { header.encode(into: &$0) },
+                    api.request.encodedBytes(TestValues(counting: 1), version: api.versions.upperBound),
+                ])
+            }
     }
 
     private static func heartbeat(epoch: Int32) -> ConsumerGroupHeartbeatRequest {

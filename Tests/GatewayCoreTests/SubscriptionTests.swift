@@ -155,10 +155,11 @@ struct SubscriptionTests {
     }
 
     @Test func settingsAndNamesAreChecked() {
-        let cases = [
-            ("by_duration:P1DT2M", true), ("by_duration:PT5S", true), ("by_duration:P", false), ("none", false),
-            ("by_duration:P1M", false), ("by_duration:PT99999999999H", false),
-        ].map { ("share.auto.offset.reset", $0, $1) }
+        let cases =
+            [
+                ("by_duration:P1DT2M", true), ("by_duration:PT5S", true), ("by_duration:P", false), ("none", false),
+                ("by_duration:P1M", false), ("by_duration:PT99999999999H", false),
+            ].map { ("share.auto.offset.reset", $0, $1) }
             + [("1ms, 12h", true), ("13h", false), ("", false), ("5", false)].map { ("holdfast.retry.delays", $0, $1) }
         for (name, value, isValid) in cases {
             #expect((ConfigCatalog.ofSubscriptions.refusal(of: name, value: value) == nil) == isValid, "\(value)")

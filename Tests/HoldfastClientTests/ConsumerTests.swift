@@ -162,8 +162,10 @@ import Testing
                 var builder = RecordBatchBuilder(producerId: 7, capacity: 99, attributes: RecordBatch.transactionalBit)
                 builder.append(key: nil, value: ByteSlice(utf8: "v\(offset)"), timestamp: offset)
                 try cluster.append(builder.finish())
-                try cluster.append(RecordBatch.marker(
-                    commits: offset != 2, producerId: 7, producerEpoch: 0, baseOffset: 0, leaderEpoch: 1, timestamp: 0))
+                try cluster.append(
+                    RecordBatch.marker(
+                        commits: offset != 2, producerId: 7, producerEpoch: 0, baseOffset: 0, leaderEpoch: 1,
+                        timestamp: 0))
             }
             cluster.topics["t"]?[0].aborted = [.init(producerId: 7, firstOffset: 2)]
         }

@@ -190,11 +190,13 @@ final class FakeCluster {
                 guard let partitions = topics[name] else {
                     return .init(errorCode: .unknownTopicOrPartition, name: name, partitions: [])
                 }
-                return .init(name: name, topicId: id(of: name), partitions: partitions.indices.map {
-                    .init(
-                        partitionIndex: Int32($0), leaderId: partitions[$0].leader ?? node, leaderEpoch: told,
-                        replicaNodes: Self.nodes, isrNodes: Self.nodes)
-                })
+                return .init(
+                    name: name, topicId: id(of: name),
+                    partitions: partitions.indices.map {
+                        .init(
+                            partitionIndex: Int32($0), leaderId: partitions[$0].leader ?? node, leaderEpoch: told,
+                            replicaNodes: Self.nodes, isrNodes: Self.nodes)
+                    })
             })
     }
 
@@ -204,9 +206,11 @@ final class FakeCluster {
         let fault = faults.isEmpty ? Fault.none : faults.removeFirst()
         var response = ProduceResponse()
         for topic in request.topics {
-            response.append(topic: topic.name, partitions: request.partitions[topic.partitions].map {
-                produce($0, topic.nameText, acks: request.acks, node, fault)
-            })
+            response.append(
+                topic: topic.name,
+                partitions: request.partitions[topic.partitions].map {
+                    produce($0, topic.nameText, acks: request.acks, node, fault)
+                })
         }
         switch fault {
         case .hangUpBefore, .hangUpAfter: return .hangUp
@@ -224,9 +228,10 @@ final class FakeCluster {
             return .init(index: part.index, errorCode: code, baseOffset: -1, currentLeader: known)
         }
         guard let records = part.records, let header = Self.header(records) else { return refusal(.corruptMessage) }
-        seen.append(SeenProduce(
-            node: node, partition: part.index, producer: header.producerId, sequence: header.baseSequence,
-            count: header.recordCount, acks: acks))
+        seen.append(
+            SeenProduce(
+                node: node, partition: part.index, producer: header.producerId, sequence: header.baseSequence,
+                count: header.recordCount, acks: acks))
         switch fault {
         case .hangUpBefore: return refusal(.networkException)
         case .code(let code): return refusal(code)
@@ -295,28 +300,30 @@ final class FakeCluster {
         let fault = fetchFaults.isEmpty ? KafkaErrorCode.none : fetchFaults.removeFirst()
         for topic in request.topics {
             let (stored, asked) = (topics.first { id(of: $0.key) == topic.id }, request.partitions[topic.partitions])
-            response.append(topic: topic.name, id: topic.id, partitions: asked.map { wanted in
-                guard let partition = stored?.value[Int(wanted.index)] else {
-                    return failed(wanted.index, .unknownTopicId)
-                }
-                if fault.isError { return failed(wanted.index, fault) }
-                if node != partition.leader ?? leader { return failed(wanted.index, .notLeaderOrFollower) }
-                if wanted.fetchOffset < partition.start || wanted.fetchOffset > partition.end {
-                    return failed(wanted.index, .offsetOutOfRange)
-                }
-                let found = partition.batches.filter {
-                    $0.baseOffset + Int64($0.header.recordCount) > wanted.fetchOffset
-                }
-                var bytes = found.flatMap { batch in batch.bytes.withUnsafeBytes { Array($0) } }
-                // Brokers may cut the last batch, never the first.
-                let limit = max(Int(wanted.maxBytes), found.first?.bytes.count ?? 0)
-                if bytes.count > limit { bytes.removeLast(bytes.count - limit) }
-                return .init(
-                    index: wanted.index, highWatermark: partition.end, lastStableOffset: partition.end,
-                    logStartOffset: partition.start,
-                    abortedTransactions: request.isolationLevel == 1 ? partition.aborted : nil,
-                    records: .inline(ByteSlice(bytes)))
-            })
+            response.append(
+                topic: topic.name, id: topic.id,
+                partitions: asked.map { wanted in
+                    guard let partition = stored?.value[Int(wanted.index)] else {
+                        return failed(wanted.index, .unknownTopicId)
+                    }
+                    if fault.isError { return failed(wanted.index, fault) }
+                    if node != partition.leader ?? leader { return failed(wanted.index, .notLeaderOrFollower) }
+                    if wanted.fetchOffset < partition.start || wanted.fetchOffset > partition.end {
+                        return failed(wanted.index, .offsetOutOfRange)
+                    }
+                    let found = partition.batches.filter {
+                        $0.baseOffset + Int64($0.header.recordCount) > wanted.fetchOffset
+                    }
+                    var bytes = found.flatMap { batch in batch.bytes.withUnsafeBytes { Array($0) } }
+                    // Brokers may cut the last batch, never the first.
+                    let limit = max(Int(wanted.maxBytes), found.first?.bytes.count ?? 0)
+                    if bytes.count > limit { bytes.removeLast(bytes.count - limit) }
+                    return .init(
+                        index: wanted.index, highWatermark: partition.end, lastStableOffset: partition.end,
+                        logStartOffset: partition.start,
+                        abortedTransactions: request.isolationLevel == 1 ? partition.aborted : nil,
+                        records: .inline(ByteSlice(bytes)))
+                })
         }
         return response
     }
@@ -326,24 +333,28 @@ final class FakeCluster {
     }
 
     private func offsets(_ request: ListOffsetsRequest, _ node: Int32) -> ListOffsetsResponse {
-        ListOffsetsResponse(topics: request.topics.map { topic in
-            .init(name: topic.name, partitions: topic.partitions.map { wanted in
-                guard let partition = topics[topic.name]?[Int(wanted.partitionIndex)] else {
-                    return .init(partitionIndex: wanted.partitionIndex, errorCode: .unknownTopicOrPartition)
-                }
-                if node != partition.leader ?? leader {
-                    return .init(partitionIndex: wanted.partitionIndex, errorCode: .notLeaderOrFollower)
-                }
-                let offset: Int64
-                switch wanted.timestamp {
-                case -1: offset = partition.end
-                case -2: offset = partition.start
-                default:
-                    offset = partition.batches.first { $0.header.maxTimestamp >= wanted.timestamp }?.baseOffset ?? -1
-                }
-                return .init(partitionIndex: wanted.partitionIndex, offset: offset)
+        ListOffsetsResponse(
+            topics: request.topics.map { topic in
+                .init(
+                    name: topic.name,
+                    partitions: topic.partitions.map { wanted in
+                        guard let partition = topics[topic.name]?[Int(wanted.partitionIndex)] else {
+                            return .init(partitionIndex: wanted.partitionIndex, errorCode: .unknownTopicOrPartition)
+                        }
+                        if node != partition.leader ?? leader {
+                            return .init(partitionIndex: wanted.partitionIndex, errorCode: .notLeaderOrFollower)
+                        }
+                        let offset: Int64
+                        switch wanted.timestamp {
+                        case -1: offset = partition.end
+                        case -2: offset = partition.start
+                        default:
+                            offset =
+                                partition.batches.first { $0.header.maxTimestamp >= wanted.timestamp }?.baseOffset ?? -1
+                        }
+                        return .init(partitionIndex: wanted.partitionIndex, offset: offset)
+                    })
             })
-        })
     }
 
     // MARK: Topics

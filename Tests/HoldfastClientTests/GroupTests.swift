@@ -62,10 +62,13 @@ import Testing
         let harness = try ConsumerHarness(3)
         let task = Task {
             var last: (records: GroupRecords, record: ConsumedRecord)?
-            try await harness.client.consume(["t"], group: "g", commit: .manual, onRevoked: { _ in
-                MainActor.preconditionIsolated()
-                if let last { try await last.records.commit(last.record) }
-            }) { records in
+            try await harness.client.consume(
+                ["t"], group: "g", commit: .manual,
+                onRevoked: { _ in
+                    MainActor.preconditionIsolated()
+                    if let last { try await last.records.commit(last.record) }
+                }
+            ) { records in
                 for try await record in records {
                     last = (records, record)
                     withUnsafeCurrentTask { $0?.cancel() }
@@ -151,10 +154,12 @@ import Testing
     }
 
     /// The transaction of the second batch fails. `starts` has the first offset of each batch that the loop gets.
-    @Test(arguments: [
-        ("throw before", [0, 3, 6, 3, 6]), ("throw after", [0, 3, 3, 6]), ("retry", [0, 3, 6]), ("loss", [0, 3, 3, 6]),
-        ("unknown", [0, 3, 6]), ("new topic", [0, 3, 0, 3, 6]),
-    ] as [(String, [Int64])])
+    @Test(
+        arguments: [
+            ("throw before", [0, 3, 6, 3, 6]), ("throw after", [0, 3, 3, 6]), ("retry", [0, 3, 6]),
+            ("loss", [0, 3, 3, 6]),
+            ("unknown", [0, 3, 6]), ("new topic", [0, 3, 0, 3, 6]),
+        ] as [(String, [Int64])])
     func aLoopDoesNotPassAnAbortedBatch(fault: String, starts: [Int64]) async throws {
         let harness = try ConsumerHarness(9)
         let (transactor, settings) = (harness.client.transactor(id: "x"), ConsumerSettings { $0.batchRecords = 3 })

@@ -200,7 +200,8 @@ private final class TwinRun {
         if random.below(2) == 0 { fixture.disk.filesBeingSent = Set(store.segments.map { $0.file }) }
         guard let operations = store.reset(to: snapshot, base: base) else {
             #expect(store.spares.ready.isEmpty && !fixture.disk.filesBeingSent.isEmpty)
-            return fixture.disk.filesBeingSent = []
+            fixture.disk.filesBeingSent = []
+            return
         }
         fixture.disk.filesBeingSent = []
         submit(operations) { $0.restart(after: base, with: snapshot, coming) }
@@ -295,11 +296,14 @@ private final class TwinRun {
     }
 
     private func isBetween(_ found: Twin, _ before: Twin, _ after: Twin) -> Bool {
-        let isHardState = (found.term == before.term && found.vote == before.vote)
+        let isHardState =
+            (found.term == before.term && found.vote == before.vote)
             || (found.term == after.term && found.vote == after.vote)
-        let isStart = (found.first == before.first && found.base == before.base)
+        let isStart =
+            (found.first == before.first && found.base == before.base)
             || (found.first == after.first && found.base == after.base)
-        let isSnapshot = (found.snapshot == before.snapshot && found.base == before.base)
+        let isSnapshot =
+            (found.snapshot == before.snapshot && found.base == before.base)
             || (found.snapshot == after.snapshot && found.base == after.base)
         guard isHardState && isStart && isSnapshot else { return false }
         if before.resets != after.resets {

@@ -20,9 +20,11 @@ import Testing
         let leader = try #require(cluster.leader)
         for moved in [leader, try #require(members.first { $0.id != leader.id })] {
             cluster.crash(moved, losesPower: false)
-            let next = Advertisement(rack: "new", listeners: [
-                ListenerAddress("kafka", Endpoint(host: "elsewhere\(moved.id)", port: 1))
-            ])
+            let next = Advertisement(
+                rack: "new",
+                listeners: [
+                    ListenerAddress("kafka", Endpoint(host: "elsewhere\(moved.id)", port: 1))
+                ])
             try cluster.start(moved, advertisement: next)
             #expect(moved.node?.status.isReady == false, "clients of the others would look for it in the wrong place")
             #expect(cluster.run(until: { members.allSatisfy { logged(moved, at: $0) == next } }))

@@ -11,10 +11,12 @@ import Testing
             MemberRecord(id: 1, incarnation: 77),
             MemberRecord(
                 id: 9, incarnation: .max, peer: Endpoint(host: "::1", port: 65_535),
-                advertisement: Advertisement(rack: "é", listeners: [
-                    ListenerAddress("kafka", Endpoint(host: "kafka.example", port: 1)),
-                    ListenerAddress("kafka-ssl", Endpoint(host: "::2", port: 2)),
-                ])),
+                advertisement: Advertisement(
+                    rack: "é",
+                    listeners: [
+                        ListenerAddress("kafka", Endpoint(host: "kafka.example", port: 1)),
+                        ListenerAddress("kafka-ssl", Endpoint(host: "::2", port: 2)),
+                    ])),
         ])
 
     @Test func survivesItsEncoding() throws {

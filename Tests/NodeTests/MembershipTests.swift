@@ -98,7 +98,8 @@ import Testing
                 guard let leader = cluster.leader?.node?.replica else { return false }
                 return cluster.members.allSatisfy { member in
                     guard let replica = member.node?.replica else { return true }
-                    let hasAll = replica.appliedIndex == leader.log.lastIndex
+                    let hasAll =
+                        replica.appliedIndex == leader.log.lastIndex
                         && replica.log.lastChainChecksum == leader.log.lastChainChecksum
                     return hasAll || !leader.membership.configuration.membership.contains(member.id.rawValue)
                 }
@@ -589,7 +590,8 @@ import Testing
             let membership = replica.membership.configuration.membership
             // A removed process does not come back, so it is not added again.
             if !membership.contains(id), member.isRemoved { return }
-            let change: MembershipChange = membership.learners.contains(id)
+            let change: MembershipChange =
+                membership.learners.contains(id)
                 ? .promote(id) : membership.contains(id) ? .remove(id) : .addLearner(id)
             if case .remove = change, membership.voters.count < 3 { return }
             replica.change(change) { if case .committed = $0 { story.changes += 1 } }

@@ -47,8 +47,10 @@ import Testing
         replica.callbacks.onEvent = { events.append("\($0)") }
         leave(Self.minimum, on: member)
         cluster.run(milliseconds: 1_000)
-        #expect(replica.diskSpace.lastReading == SpaceReport(
-            space: DiskSpace(free: Self.minimum, total: member.disk.capacity), isLow: false))
+        #expect(
+            replica.diskSpace.lastReading
+                == SpaceReport(
+                    space: DiskSpace(free: Self.minimum, total: member.disk.capacity), isLow: false))
         #expect(!replica.diskSpace.areWritesBlocked && events.isEmpty)
         leave(Self.minimum - 1, on: member)
         cluster.run(milliseconds: 1_000)

@@ -44,11 +44,13 @@ import Testing
         #expect(raft.lastPosition == .zero && raft.leader == nil)
     }
 
-    @Test("§5.3 AppendEntries 2: reply false if log has no entry at prevLogIndex with prevLogTerm", arguments: [
-        (Position(index: 4, term: 2), Position(index: 3, term: 2)),
-        (Position(index: 3, term: 3), Position(index: 3, term: 2)),
-        (Position(index: 3, term: 1), Position(index: 2, term: 1)),
-    ])
+    @Test(
+        "§5.3 AppendEntries 2: reply false if log has no entry at prevLogIndex with prevLogTerm",
+        arguments: [
+            (Position(index: 4, term: 2), Position(index: 3, term: 2)),
+            (Position(index: 3, term: 3), Position(index: 3, term: 2)),
+            (Position(index: 3, term: 1), Position(index: 2, term: 1)),
+        ])
     func appendThatDoesNotFitIsRefused(_ previous: Position, _ hint: Position) {
         var raft = member(term: 3, runs: [TermRun(term: 1, first: 1), TermRun(term: 2, first: 3)], last: 3)
         raft.step(append(3, after: previous, last: previous.index, runs: []), from: 2)
@@ -103,11 +105,13 @@ import Testing
         #expect(raft.vote == nil)
     }
 
-    @Test("§5.2, §5.4 RequestVote 2: grant if votedFor is null or the candidate, its log up to date", arguments: [
-        (nil, Position(index: 3, term: 2), true), (2, Position(index: 3, term: 2), true),
-        (3, Position(index: 3, term: 2), false), (nil, Position(index: 9, term: 1), false),
-        (nil, Position(index: 2, term: 2), false), (nil, Position(index: 1, term: 3), true),
-    ] as [(MemberID?, Position, Bool)])
+    @Test(
+        "§5.2, §5.4 RequestVote 2: grant if votedFor is null or the candidate, its log up to date",
+        arguments: [
+            (nil, Position(index: 3, term: 2), true), (2, Position(index: 3, term: 2), true),
+            (3, Position(index: 3, term: 2), false), (nil, Position(index: 9, term: 1), false),
+            (nil, Position(index: 2, term: 2), false), (nil, Position(index: 1, term: 3), true),
+        ] as [(MemberID?, Position, Bool)])
     func votesAreGivenOnceAndToTheUpToDate(_ vote: MemberID?, _ last: Position, _ isGranted: Bool) {
         var raft = member(term: 5, vote: vote, runs: [TermRun(term: 1, first: 1), TermRun(term: 2, first: 3)], last: 3)
         raft.step(.voteRequest(VoteRequest(term: 5, last: last, isTransfer: false)), from: 2)

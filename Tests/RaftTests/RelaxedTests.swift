@@ -110,17 +110,19 @@ import Testing
         var outcome: VoteTally.Outcome
     }
 
-    @Test("Votes of rejoining members win an election only if all voters agree", arguments: [
-        Votes(sure: [1, 2], outcome: .won),
-        Votes(sure: [1, 3], rejoining: [2], outcome: .won),
-        Votes(sure: [1], rejoining: [2], outcome: .pending),
-        Votes(sure: [2], rejoining: [1, 3], outcome: .won),
-        Votes(rejoining: [1, 2, 3], outcome: .won),
-        Votes(rejoining: [1, 2], outcome: .pending),
-        Votes(sure: [1], refused: [3], outcome: .pending),
-        Votes(sure: [1], rejoining: [2], refused: [3], outcome: .lost),
-        Votes(rejoining: [1], refused: [3], outcome: .lost),
-    ])
+    @Test(
+        "Votes of rejoining members win an election only if all voters agree",
+        arguments: [
+            Votes(sure: [1, 2], outcome: .won),
+            Votes(sure: [1, 3], rejoining: [2], outcome: .won),
+            Votes(sure: [1], rejoining: [2], outcome: .pending),
+            Votes(sure: [2], rejoining: [1, 3], outcome: .won),
+            Votes(rejoining: [1, 2, 3], outcome: .won),
+            Votes(rejoining: [1, 2], outcome: .pending),
+            Votes(sure: [1], refused: [3], outcome: .pending),
+            Votes(sure: [1], rejoining: [2], refused: [3], outcome: .lost),
+            Votes(rejoining: [1], refused: [3], outcome: .lost),
+        ])
     func votes(_ votes: Votes) {
         var tally = VoteTally()
         for voter in votes.sure { tally.record(voter, isGranted: true) }
@@ -140,8 +142,9 @@ import Testing
     @Test func rejoiningEndsWhenTheGoalIsCommittedAndFlushed() {
         var raft = member(last: 3, isRejoining: true, lossCount: 2)
         func beat(_ lossCount: UInt64, _ commit: LogIndex) -> RaftMessage {
-            .heartbeat(Heartbeat(
-                term: 5, commit: 0, round: 0, rejoin: RejoinGoal(lossCount: lossCount, commit: commit)))
+            .heartbeat(
+                Heartbeat(
+                    term: 5, commit: 0, round: 0, rejoin: RejoinGoal(lossCount: lossCount, commit: commit)))
         }
         raft.step(beat(1, 3), from: 2)
         raft.step(beat(2, 5), from: 2)

@@ -10,10 +10,11 @@ struct MessageIDTests {
         return Record(offset: 0, timestamp: 0, key: ByteSlice(utf8: "k"), value: nil, headers: list)
     }
 
-    @Test(arguments: [
-        ("", 0, "m"), ("", 1, "u"), ("", 2, nil), ("order", 0, "7"), ("blank", 0, nil), ("missing", 0, nil),
-        ("KEYS", 0, "k"), ("x-record-key", 0, "k"),
-    ] as [(String, Int, ByteString?)])
+    @Test(
+        arguments: [
+            ("", 0, "m"), ("", 1, "u"), ("", 2, nil), ("order", 0, "7"), ("blank", 0, nil), ("missing", 0, nil),
+            ("KEYS", 0, "k"), ("x-record-key", 0, "k"),
+        ] as [(String, Int, ByteString?)])
     func aMessageKeepsItsIDInEachProtocol(setting: String, omitted: Int, id: ByteString?) {
         let source = MessageIDSource(setting: setting)
         var record = record(Self.headers.dropFirst(omitted))

@@ -67,7 +67,10 @@ struct LockTests {
     }
 
     @Test func theLargeRequestsOfOthersDoNotFailALock() throws {
-        let cluster = try RocketMQCluster(count: 1) { _ in } rocketMQ: { $0.maximumHeldBytes = 20_000 }
+        let cluster = try RocketMQCluster(count: 1) { _ in
+        } rocketMQ: {
+            $0.maximumHeldBytes = 20_000
+        }
         let (clients, other) = (try (0..<4).map { _ in try cluster.connect() }, try cluster.connect())
         let large = RemotingCommand(.getAllTopicList, body: ByteSlice([UInt8](repeating: 0, count: 17_000)))
         let requests = clients.map { $0.post(large) }
@@ -77,7 +80,8 @@ struct LockTests {
     }
 
     @Test func oneUserCannotTakeAllLocks() throws {
-        let cluster = try RocketMQCluster(count: 1) { _ in } rocketMQ: {
+        let cluster = try RocketMQCluster(count: 1) { _ in
+        } rocketMQ: {
             ($0.consumers.maximumLocks, $0.consumers.lockLifetime) = (4, .seconds(1))
         }
         try cluster.apply(try cluster.hub.topics.planPartitions(of: "t", total: 4))

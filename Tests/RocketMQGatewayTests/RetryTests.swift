@@ -115,7 +115,10 @@ struct RetryTests {
     private func redrive(_ limit: Int) -> String {
         var outcome = "none"
         cluster.leader.rocketMQ?.consumers.redrives.redrive(group: "g", limit: limit) { result in
-            guard case .success(let (moved, left)) = result else { return outcome = "failed" }
+            guard case .success(let (moved, left)) = result else {
+                outcome = "failed"
+                return
+            }
             outcome = "\(moved) moved, \(left) left"
         }
         cluster.run(milliseconds: 300)

@@ -131,9 +131,10 @@ struct TopicTests {
             offset: 3, timestamp: 4, key: ByteSlice([0xff]), value: nil,
             headers: [header("null", nil), header("a", "\u{2}TAGS\u{1}x"), header("hf.rocketmq", "short")])
         var message = encoder.message(record)
-        #expect(message.properties.map { "\($0.name.text)=\($0.value.text)" } == [
-            "KEYS.base64=/w==", "null=", "a.base64=AlRBR1MBeA==",
-        ])
+        #expect(
+            message.properties.map { "\($0.name.text)=\($0.value.text)" } == [
+                "KEYS.base64=/w==", "null=", "a.base64=AlRBR1MBeA==",
+            ])
         #expect(message.body.isEmpty && message.bornTimestamp == 4 && message.storeTimestamp == 4)
         let long = String(repeating: "x", count: 32_750)
         record.headers = [header("long", long), header("b\u{1}", ""), header("", ""), header("TAGS", "t"), forged]

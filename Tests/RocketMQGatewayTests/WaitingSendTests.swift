@@ -120,7 +120,9 @@ struct WaitingSendTests {
     }
 
     @Test func commitsThatALowDiskRefusesUseUpNoChecks() throws {
-        let cluster = try RocketMQCluster(count: 1) { $0.minimumFreeBytes = 1 << 20 } rocketMQ: {
+        let cluster = try RocketMQCluster(count: 1) {
+            $0.minimumFreeBytes = 1 << 20
+        } rocketMQ: {
             ($0.halfMessages.checkInterval, $0.halfMessages.maximumChecks) = (.seconds(1), 2)
         }
         let (client, disk) = (try cluster.connect(), cluster.leader.disk)

@@ -63,7 +63,8 @@ struct CommandTests {
 
     @Test func responsesHaveTheLayoutsThatClientsRead() {
         var request = RemotingCommand(.getMaxOffset, opaque: 7)
-        let json = #"{"code":22,"flag":1,"language":"OTHER","opaque":7,"version":409,"remark":"\u0022","#
+        let json =
+            #"{"code":22,"flag":1,"language":"OTHER","opaque":7,"version":409,"remark":"\u0022","#
             + #""extFields":{"o":"-5"}}"#
         let response = { request.response(.queryNotFound, remark: "\"", fields: ["o": -5], body: ByteSlice([9])) }
         let length = UInt8(json.utf8.count)

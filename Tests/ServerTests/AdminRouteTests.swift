@@ -22,7 +22,8 @@ import Testing
     /// `AdminGuard` asks for the admin token only if the method is POST.
     @Test func changesAndBackupsUsePOST() {
         for (path, route) in AdminRoute.all {
-            let isProtected = route.target == .leaderThenApply || path.hasPrefix("/restore/") || path == "/login"
+            let isProtected =
+                route.target == .leaderThenApply || path.hasPrefix("/restore/") || path == "/login"
                 || path.hasPrefix("/backup/") || path.hasPrefix("/cluster/") || path.hasSuffix("/close")
             #expect((route.method == .post) == isProtected, "\(path)")
         }

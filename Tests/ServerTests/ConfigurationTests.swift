@@ -17,11 +17,12 @@ import Testing
     private func configuration(
         _ arguments: [String], environment: [String: String] = [:], files: [String: String] = [:]
     ) throws -> Configuration {
-        try Configuration(SettingValues(arguments: arguments, environment: environment) {
-            (path: String) throws(ConfigurationError) in
-            guard let text = files[path] else { throw ConfigurationError("\(path) cannot be read") }
-            return text
-        })
+        try Configuration(
+            SettingValues(arguments: arguments, environment: environment) {
+                (path: String) throws(ConfigurationError) in
+                guard let text = files[path] else { throw ConfigurationError("\(path) cannot be read") }
+                return text
+            })
     }
 
     private func complaint(
@@ -48,11 +49,12 @@ import Testing
     }
 
     @Test func kafkasLimitsAreSettings() throws {
-        let made = try configuration(Self.minimum + [
-            "--transaction-max-timeout-ms", "3600000", "--producer-id-expiration-ms", "5000",
-            "--transactional-id-expiration-ms", "6000", "--group-max-session-ms", "7200000",
-            "--fetch-session-partitions", "7",
-        ])
+        let made = try configuration(
+            Self.minimum + [
+                "--transaction-max-timeout-ms", "3600000", "--producer-id-expiration-ms", "5000",
+                "--transactional-id-expiration-ms", "6000", "--group-max-session-ms", "7200000",
+                "--fetch-session-partitions", "7",
+            ])
         let (kafka, tasks) = (try section(KafkaConfiguration.self, of: made).settings, made.nodeSettings.tasks)
         #expect(kafka.transactions.maximumTimeoutMilliseconds == 3_600_000)
         #expect(kafka.groups.maximumSessionMilliseconds == 7_200_000 && kafka.maximumSessionPartitions == 7)
@@ -154,18 +156,21 @@ import Testing
                 "\($0.listener) \($0.endpoint)"
             }
         }
-        #expect(try advertised([]) == [
-            "kafka 127.0.0.1:9092", "kafka-sasl 127.0.0.1:9094", "kafka-sasl-ssl 127.0.0.1:9095",
-        ])
+        #expect(
+            try advertised([]) == [
+                "kafka 127.0.0.1:9092", "kafka-sasl 127.0.0.1:9094", "kafka-sasl-ssl 127.0.0.1:9095",
+            ])
         let closed = ["--plain-listener", "false"]
         #expect(try advertised(closed) == ["kafka-sasl 127.0.0.1:9094", "kafka-sasl-ssl 127.0.0.1:9095"])
         #expect(complaint(Self.minimum + closed).contains("clients have no port"))
-        #expect(try advertised(["--secure-host", "::1"]) == [
-            "kafka 127.0.0.1:9092", "kafka-sasl [::1]:9094", "kafka-sasl-ssl [::1]:9095",
-        ])
-        #expect(try advertised(["--kafka-listen", "0.0.0.0:1", "--kafka-advertise", "h:7"]) == [
-            "kafka h:7", "kafka-sasl h:9", "kafka-sasl-ssl h:10",
-        ])
+        #expect(
+            try advertised(["--secure-host", "::1"]) == [
+                "kafka 127.0.0.1:9092", "kafka-sasl [::1]:9094", "kafka-sasl-ssl [::1]:9095",
+            ])
+        #expect(
+            try advertised(["--kafka-listen", "0.0.0.0:1", "--kafka-advertise", "h:7"]) == [
+                "kafka h:7", "kafka-sasl h:9", "kafka-sasl-ssl h:10",
+            ])
     }
 
     @Test func onlyTheDefaultAMQPPortIsOptional() throws {
@@ -179,11 +184,15 @@ import Testing
         #expect(complaint(Self.minimum + onlyTLS).contains("--tls-certificate is required"))
     }
 
-    @Test(arguments: [
-        ([], false), (["--amqp-login", "true"], true), (["--authorization", "true"], true),
-        (["--sasl-port-offset", "1"], true), (["--authorization", "true", "--amqp-login", "false"], false),
-        (["--plain-listener", "false", "--ssl-port-offset", "1", "--tls-certificate", "c", "--tls-key", "k"], true),
-    ] as [([String], Bool)])
+    @Test(
+        arguments: [
+            ([], false), (["--amqp-login", "true"], true), (["--authorization", "true"], true),
+            (["--sasl-port-offset", "1"], true), (["--authorization", "true", "--amqp-login", "false"], false),
+            (
+                ["--plain-listener", "false", "--ssl-port-offset", "1", "--tls-certificate", "c", "--tls-key", "k"],
+                true
+            ),
+        ] as [([String], Bool)])
     func amqpNeedsLoginsIfKafkaClientsAreChecked(_ extra: [String], _ expected: Bool) throws {
         #expect(try amqpListeners(extra).map { $0.listener.needsLogin } == [expected])
         let said = complaint(Self.minimum + extra + ["--amqp-remote-guests", "true"])

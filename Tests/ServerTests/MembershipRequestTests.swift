@@ -18,8 +18,9 @@ import Testing
 
     @Test func validRequestsAreParsed() throws {
         let body = #"{"node": 4, "peer": "[::1]:7004", "kafka": "kafka4:9092"}"#
-        guard case .add(NodeID(4), let peer, let listeners) = try MembershipRequest(
-            Parameters(path: "/cluster/add", body: ByteSlice(utf8: body)))
+        guard
+            case .add(NodeID(4), let peer, let listeners) = try MembershipRequest(
+                Parameters(path: "/cluster/add", body: ByteSlice(utf8: body)))
         else {
             Issue.record("not understood as adding node 4")
             return

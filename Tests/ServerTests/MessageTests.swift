@@ -7,13 +7,14 @@ import Testing
 
 /// Messages for the mistakes that operators make most often.
 @Suite struct MessageTests {
-    @Test(arguments: [
-        (1_195_725_856, false, "an HTTP client connected to the Kafka port"),
-        (369_295_617, false, "a TLS client connected to the plain port"),
-        (-1, false, "frame length -1 is not between 1 and 104857600"),
-        // Only the first frame can be the start of another protocol.
-        (1_195_725_856, true, "frame length 1195725856 is not between 1 and 104857600"),
-    ] as [(Int32, Bool, String)])
+    @Test(
+        arguments: [
+            (1_195_725_856, false, "an HTTP client connected to the Kafka port"),
+            (369_295_617, false, "a TLS client connected to the plain port"),
+            (-1, false, "frame length -1 is not between 1 and 104857600"),
+            // Only the first frame can be the start of another protocol.
+            (1_195_725_856, true, "frame length 1195725856 is not between 1 and 104857600"),
+        ] as [(Int32, Bool, String)])
     func clientsOfOtherProtocolsAreNamed(_ length: Int32, _ hasReceived: Bool, _ expected: String) {
         let reason = CloseReason.badFrame(.badLength(length, limit: 104_857_600))
         #expect(GatewayConnection.describe(reason, hasReceived: hasReceived, protocolName: "Kafka") == expected)

@@ -10,16 +10,17 @@ import Testing
         page.gauge("role", "the role", 1, labels: "role=\"leader\"")
         page.gauge("role", "the role", 0, labels: "role=\"follower\"")
         page.counter("requests_total", "requests", 7)
-        #expect(page.text == """
-            # HELP role the role
-            # TYPE role gauge
-            role{role="leader"} 1
-            role{role="follower"} 0
-            # HELP requests_total requests
-            # TYPE requests_total counter
-            requests_total 7
+        #expect(
+            page.text == """
+                # HELP role the role
+                # TYPE role gauge
+                role{role="leader"} 1
+                role{role="follower"} 0
+                # HELP requests_total requests
+                # TYPE requests_total counter
+                requests_total 7
 
-            """)
+                """)
     }
 
     @Test func bucketsAreCumulative() {

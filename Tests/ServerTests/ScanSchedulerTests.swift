@@ -53,7 +53,8 @@ import Testing
             var local = 0
             depths.insert(withUnsafeMutablePointer(to: &local) { Int(bitPattern: $0) })
             time += ScanScheduler.shortestStep
-        } then: {}
+        } then: {
+        }
         while scans.count > 0 { _ = turn() }
         #expect(depths.count == 1)
     }

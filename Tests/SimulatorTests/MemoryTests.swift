@@ -8,7 +8,8 @@ import Testing
 
 /// A campaign plays a hundred thousand runs in one process, so each run must free its memory.
 struct MemoryTests {
-    @Test(arguments: [1, 2, 3, 1_000_001, 1_000_003, 1_000_035, 2_000_000, 2_000_002, 2_000_010, 6_000_008] as [UInt64])
+    @Test(
+        arguments: [1, 2, 3, 1_000_001, 1_000_003, 1_000_035, 2_000_000, 2_000_002, 2_000_010, 6_000_008] as [UInt64])
     func aFinishedRunIsFreed(_ seed: UInt64) throws {
         weak var node: Node?
         weak var gateway: KafkaGateway?

@@ -13,10 +13,11 @@ struct RocketMQHistoryTests {
             ?? history.audit(ends: [orders: Int64(log.count)])
     }
 
-    @Test(arguments: [
-        ([0, 1, 2, 3], nil), ([0, 3], nil), ([], "T1"), ([3, 0], "T1"), ([0, 4], "T1"), ([0, 3, 3], "T2"),
-        ([0, 1], "T2"), ([0, 2, 1], "T2"), ([0, 3, 1, 2], "T2"),
-    ] as [([Int], String?)])
+    @Test(
+        arguments: [
+            ([0, 1, 2, 3], nil), ([0, 3], nil), ([], "T1"), ([3, 0], "T1"), ([0, 4], "T1"), ([0, 3, 3], "T2"),
+            ([0, 1], "T2"), ([0, 2, 1], "T2"), ([0, 3, 1, 2], "T2"),
+        ] as [([Int], String?)])
     func sendsAreStoredOnceAndInOrder(log: [Int], violation: String?) {
         #expect(history.acknowledged(history.send(to: orders), at: 0) == nil)
         _ = (history.send(count: 2, to: orders), history.send(to: orders))
@@ -30,9 +31,10 @@ struct RocketMQHistoryTests {
         #expect(audit([1, 0])?.prefix(2) == (secondSend > 20 ? "T2" : nil))
     }
 
-    @Test(arguments: [
-        (true, [0], nil), (false, [], nil), (true, [], "T3"), (false, [0], "T3"), (true, [0, 0], "T3"),
-    ] as [(Bool, [Int], String?)])
+    @Test(
+        arguments: [
+            (true, [0], nil), (false, [], nil), (true, [], "T3"), (false, [0], "T3"), (true, [0, 0], "T3"),
+        ] as [(Bool, [Int], String?)])
     func theFirstEndOfAHalfMessageWins(commits: Bool, log: [Int], violation: String?) {
         #expect(history.acknowledged(history.send(.half(0), to: orders), at: 7) == nil)
         history.willEnd(0, commits: commits)

@@ -20,11 +20,13 @@ import Testing
     }
 
     /// Messages 0 and 1 are for a queue, and 2 reaches none. Message 3 is not confirmed.
-    @Test(arguments: [
-        ([0, 1], [2], nil), ([0, 1, 3], [2, 2], nil), ([0], [2], "message 1 is neither"),
-        ([0, 1], [], "message 2 is neither"), ([0, 1, 1], [2], "1 follows message 1"),
-        ([1, 0], [2], "0 follows message 1"), ([0, 1], [1, 2], "1 is a dead letter"), ([0, 1, 2], [], "not belong"),
-    ] as [([Int], [Int], String?)])
+    @Test(
+        arguments: [
+            ([0, 1], [2], nil), ([0, 1, 3], [2, 2], nil), ([0], [2], "message 1 is neither"),
+            ([0, 1], [], "message 2 is neither"), ([0, 1, 1], [2], "1 follows message 1"),
+            ([1, 0], [2], "0 follows message 1"), ([0, 1], [1, 2], "1 is a dead letter"),
+            ([0, 1, 2], [], "not belong"),
+        ] as [([Int], [Int], String?)])
     func theCheckRejectsBadHistories(stored: [Int], dead: [Int], words: String?) {
         var history = SpoolHistory()
         let queue = SpoolHistory.Destination(topic: "q")

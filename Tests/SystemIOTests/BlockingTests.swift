@@ -50,7 +50,6 @@ import Testing
         var admin: AdminAddress { AdminAddress(host: "127.0.0.1", port: number, tls: nil) }
     }
 
-
     /// After a failed request, this tells whether the server may have carried it out.
     @Test func errorsTellWhetherThereWasAConnection() {
         #expect(!BlockingError.system(SystemError("connecting", "a:1", errno: 111)).wasConnected)

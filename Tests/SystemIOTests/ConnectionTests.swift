@@ -29,10 +29,11 @@ import Testing
             client.send(Array(stream[..<split]), loop)
             if split > 0 { #expect(turn(loop) { server.recorders[split].connection?.bytesReceived == UInt64(split) }) }
             client.send(Array(stream[split...]), loop)
-            #expect(turn(loop) {
-                client.poll()
-                return client.received.count >= stream.count
-            })
+            #expect(
+                turn(loop) {
+                    client.poll()
+                    return client.received.count >= stream.count
+                })
             #expect(client.received == stream)
         }
     }
@@ -121,10 +122,11 @@ import Testing
         #expect(server.recorders[1].frames == [[9]])
         #expect(server.recorders[1].closeCalls == 1)
         good.send(framed([7, 7]), loop)
-        #expect(turn(loop) {
-            good.poll()
-            return good.received == framed([7, 7])
-        })
+        #expect(
+            turn(loop) {
+                good.poll()
+                return good.received == framed([7, 7])
+            })
         #expect(server.listener?.connectionCount == 1)
     }
 
@@ -135,11 +137,12 @@ import Testing
         let stream = framed(randomBytes(9 << 20, seed: 1)) + framed([1, 2, 3])
         let client = try RawClient(port: server.port)
         var rest = stream[...]
-        #expect(turn(loop) {
-            rest = rest.dropFirst(client.send(rest))
-            client.poll()
-            return client.received.count >= stream.count
-        })
+        #expect(
+            turn(loop) {
+                rest = rest.dropFirst(client.send(rest))
+                client.poll()
+                return client.received.count >= stream.count
+            })
         #expect(client.received == stream)
     }
 
@@ -152,10 +155,11 @@ import Testing
         defer { server.close() }
         let client = try RawClient(port: server.port)
         client.send(framed([0]), loop)
-        #expect(turn(loop) {
-            client.poll()
-            return client.received.count >= 12_000
-        })
+        #expect(
+            turn(loop) {
+                client.poll()
+                return client.received.count >= 12_000
+            })
         let expected = (0..<2_000).flatMap { framed([UInt8($0 & 255), UInt8($0 >> 8)]) }
         #expect(client.received == expected)
         #expect(server.recorders[0].drained == 1)
@@ -230,15 +234,17 @@ import Testing
         #expect(queued > 0)
         let quick = try RawClient(port: server.port)
         quick.send(framed([2]), loop)
-        #expect(turn(loop) {
-            quick.poll()
-            return quick.received == [2]
-        })
+        #expect(
+            turn(loop) {
+                quick.poll()
+                return quick.received == [2]
+            })
         #expect(server.recorders[0].drained == 0)
-        #expect(turn(loop) {
-            slow.poll(limit: 100_000)
-            return slow.received.count == 8 << 20
-        })
+        #expect(
+            turn(loop) {
+                slow.poll(limit: 100_000)
+                return slow.received.count == 8 << 20
+            })
         #expect(slow.received.allSatisfy { $0 == 5 })
         #expect(turn(loop) { server.recorders[0].drained == 1 })
         #expect(server.recorders[0].connection?.queuedBytes == 0)
@@ -255,10 +261,11 @@ import Testing
         defer { server.close() }
         let client = try RawClient(port: server.port)
         client.send(framed([1]) + [UInt8](repeating: 1, count: 100_000), loop)
-        #expect(turn(loop) {
-            client.poll()
-            return client.isAtEnd
-        })
+        #expect(
+            turn(loop) {
+                client.poll()
+                return client.isAtEnd
+            })
         #expect(client.received == last)
         client.close()
         #expect(turn(loop) { server.recorders[0].closed != nil })
@@ -316,10 +323,11 @@ import Testing
         let second = try RawClient(port: server.port)
         #expect(turn(loop) { server.recorders.count == 2 })
         let third = try RawClient(port: server.port)
-        #expect(turn(loop) {
-            third.poll()
-            return third.isAtEnd
-        })
+        #expect(
+            turn(loop) {
+                third.poll()
+                return third.isAtEnd
+            })
         #expect(server.listener?.refusedConnections == 1)
         first.close()
         #expect(turn(loop) { server.listener?.connectionCount == 1 })
@@ -352,10 +360,11 @@ import Testing
         #expect(loop.turns == turnsBefore + 1 && failures.count == 1)
         for descriptor in taken { Glibc.close(descriptor) }
         client.send(framed([5]), loop)
-        #expect(turn(loop) {
-            client.poll()
-            return client.received == framed([5])
-        })
+        #expect(
+            turn(loop) {
+                client.poll()
+                return client.received == framed([5])
+            })
     }
 
     @Test func aPortInUseIsNamedInTheError() throws {

@@ -27,10 +27,11 @@ import Testing
         let server = try HTTPServer(loop: loop, settings: settings(change), respond: describe)
         let client = try RawClient(port: server.port)
         client.send(Array(text.utf8), loop)
-        #expect(turn(loop) {
-            client.poll()
-            return client.isAtEnd
-        })
+        #expect(
+            turn(loop) {
+                client.poll()
+                return client.isAtEnd
+            })
         server.close()
         loop.turn(maximumWait: .zero)
         return String(decoding: client.received, as: UTF8.self)
@@ -74,10 +75,11 @@ import Testing
         for _ in 0..<200 { loop.turn(maximumWait: .zero) }
         // The kernel buffers less than 20 MiB for a connection on loopback.
         #expect(served > 0 && served < 20)
-        #expect(turn(loop) {
-            client.poll()
-            return client.received.count > 60 << 20
-        })
+        #expect(
+            turn(loop) {
+                client.poll()
+                return client.received.count > 60 << 20
+            })
         #expect(served == 60)
         server.close()
     }
@@ -97,10 +99,11 @@ import Testing
             return client
         }
         func getsAnswer(_ client: RawClient) -> Bool {
-            #expect(turn(loop) {
-                client.poll()
-                return client.isAtEnd || client.received.count > size
-            })
+            #expect(
+                turn(loop) {
+                    client.poll()
+                    return client.isAtEnd || client.received.count > size
+                })
             return !client.isAtEnd
         }
         // Answers that were read do not count, so the first client keeps its connection.
@@ -153,10 +156,11 @@ import Testing
             client.send([byte], loop)
             loop.turn(maximumWait: .milliseconds(1))
         }
-        #expect(turn(loop) {
-            client.poll()
-            return String(decoding: client.received, as: UTF8.self).hasSuffix("GET /a []")
-        })
+        #expect(
+            turn(loop) {
+                client.poll()
+                return String(decoding: client.received, as: UTF8.self).hasSuffix("GET /a []")
+            })
         server.close()
     }
 
@@ -173,10 +177,11 @@ import Testing
         client.poll()
         #expect(client.received.isEmpty)
         waiting[0].send(.json("{}", status: 202))
-        #expect(turn(loop) {
-            client.poll()
-            return client.isAtEnd
-        })
+        #expect(
+            turn(loop) {
+                client.poll()
+                return client.isAtEnd
+            })
         let answer = String(decoding: client.received, as: UTF8.self)
         #expect(answer.hasPrefix("HTTP/1.1 202 Accepted\r\nContent-Type: application/json"))
         #expect(answer.contains("{}HTTP/1.1 500 "))
@@ -205,10 +210,11 @@ import Testing
         #expect(isAnswered(idle) && isAnswered(busy))
         let late = try RawClient(port: server.port)
         #expect(isAnswered(late) && isAnswered(busy))
-        #expect(turn(loop) {
-            idle.poll()
-            return idle.isAtEnd
-        })
+        #expect(
+            turn(loop) {
+                idle.poll()
+                return idle.isAtEnd
+            })
         #expect(server.evictedConnections == 1)
         server.close()
     }

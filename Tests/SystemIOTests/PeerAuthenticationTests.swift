@@ -82,7 +82,7 @@ import Testing
 
     @Test func repeatedRefusalsAreLoggedOnce() {
         var filter = RefusalLogFilter()
-        let retries = (Array<UInt64>(0..<300) + [400]).filter { filter.shouldLog("same", now: .zero + .seconds($0)) }
+        let retries = ([UInt64](0..<300) + [400]).filter { filter.shouldLog("same", now: .zero + .seconds($0)) }
         #expect(retries == [0, 400])
         #expect(filter.shouldLog("other", now: .zero + .seconds(401)) && filter.count == 302)
     }

@@ -258,10 +258,11 @@ import Testing
     ) throws -> (handshake: PeerHandshake?, raw: [UInt8]) {
         let client = try RawClient(port: target.links.port)
         client.send(bytes, loop)
-        #expect(turn(loop) {
-            client.poll()
-            return client.isAtEnd || (!expectEnd && !client.received.isEmpty)
-        })
+        #expect(
+            turn(loop) {
+                client.poll()
+                return client.isAtEnd || (!expectEnd && !client.received.isEmpty)
+            })
         guard client.received.count > 4 else { return (nil, client.received) }
         return (try PeerHandshake.decode(ByteSlice(client.received[4...])), client.received)
     }
@@ -357,10 +358,11 @@ import Testing
     /// Says hello to node 2 as node 1, and returns the answer to its challenge.
     private func proof(_ loop: EventLoop, _ client: RawClient, key: ClusterKey = Self.key) -> [UInt8] {
         client.send(hello(1, 2), loop)
-        #expect(turn(loop) {
-            client.poll()
-            return client.received.count > PeerHandshake.nonceSize
-        })
+        #expect(
+            turn(loop) {
+                client.poll()
+                return client.received.count > PeerHandshake.nonceSize
+            })
         let transcript = ByteSlice(Array(hello(1, 2).dropFirst(4)) + Array(client.received.dropFirst(4)))
         return framed(PeerHandshake.proof(key.sign(transcript, as: .dialler)).encode().array)
     }
@@ -387,10 +389,11 @@ import Testing
         var strangers: [RawClient] = []
         for _ in 1...2 {
             strangers += try (1...20).map { _ in try RawClient(port: two.links.port) }
-            #expect(turn(loop) {
-                for stranger in strangers { stranger.poll() }
-                return strangers.count { !$0.isAtEnd } == 4
-            })
+            #expect(
+                turn(loop) {
+                    for stranger in strangers { stranger.poll() }
+                    return strangers.count { !$0.isAtEnd } == 4
+                })
             #expect(connected(loop, one, two))
         }
         #expect(two.events == ["up 1"] && two.refusals == ["more than 4 connections have not completed the handshake"])
@@ -418,10 +421,11 @@ import Testing
         newer.send(proof(loop, newer) + framed([UInt8](repeating: 8, count: 5000)), loop)
         #expect(turn(loop) { two.events == ["up 1", "down 1", "up 1", "frame 1"] })
         #expect(two.frames == [[UInt8](repeating: 8, count: 5000)])
-        #expect(turn(loop) {
-            older.poll()
-            return older.isAtEnd
-        })
+        #expect(
+            turn(loop) {
+                older.poll()
+                return older.isAtEnd
+            })
         for _ in 0..<3 { loop.turn(maximumWait: .zero) }
         #expect(two.events.count == 4)
         shutDown(loop, two)
@@ -432,7 +436,7 @@ import Testing
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         two.links.setPeers([one.address])
         one.links.setPeers([
-            PeerAddress(id: two.id, host: "localhost", port: two.links.port),
+            PeerAddress(id: two.id, host: "localhost", port: two.links.port)
         ])
         #expect(turn(loop) { one.links.connectedPeers == [two.id] })
         shutDown(loop, one, two)

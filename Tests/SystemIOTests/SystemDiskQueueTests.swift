@@ -242,10 +242,11 @@ import Testing
         #expect(connection.queuedBytes == expected.count)
         // Closing the file must not affect queued ranges.
         bench.disk.close(file)
-        #expect(turn(bench.loop) {
-            client.poll(limit: 50_000)
-            return client.received.count >= expected.count
-        })
+        #expect(
+            turn(bench.loop) {
+                client.poll(limit: 50_000)
+                return client.received.count >= expected.count
+            })
         #expect(client.received == expected)
         #expect(turn(bench.loop) { server.recorders[0].drained == 1 })
         #expect(connection.queuedBytes == 0)
@@ -265,10 +266,11 @@ import Testing
         #expect(turn(bench.loop) { connection.bytesSent > 0 && connection.isBlocked })
         bench.queue.read(file, offset: 0, count: 10, token: 5)
         #expect(turn(bench.loop) { bench.completions.count == 1 })
-        #expect(turn(bench.loop) {
-            slow.poll(limit: 200_000)
-            return slow.received.count >= content.count
-        })
+        #expect(
+            turn(bench.loop) {
+                slow.poll(limit: 200_000)
+                return slow.received.count >= content.count
+            })
         #expect(slow.received == content)
         // The socket may still use the file's pages.
         #expect(bench.disk.renumber(file) == nil)
@@ -287,10 +289,11 @@ import Testing
             try recorder.connection?.send(file: file, offset: 0, length: 1 << 20)
             bench.loop.turn(maximumWait: .zero)
             if round % 2 == 0 { recorder.connection?.close(.closedLocally("test")) } else { client.close() }
-            #expect(turn(bench.loop) {
-                client.poll()
-                return recorder.closed != nil
-            })
+            #expect(
+                turn(bench.loop) {
+                    client.poll()
+                    return recorder.closed != nil
+                })
             #expect(recorder.closeCalls == 1)
         }
         #expect(turn(bench.loop) { server.listener?.connectionCount == 0 })

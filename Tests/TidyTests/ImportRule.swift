@@ -16,7 +16,8 @@ enum ImportRule {
     }
 
     /// Headers that both Linux and macOS have, and those of the client's C modules and libraries.
-    private static let portableHeaders = Set("""
+    private static let portableHeaders = Set(
+        """
         arm_acle checksum errno fcntl holdfast_posix immintrin lz4 lz4frame netdb netinet/in netinet/tcp poll pthread \
         signal snappy-c stdbool stddef stdint stdlib string sys/random sys/socket sys/stat time unistd zlib zstd \
         zstd_errors

@@ -196,7 +196,8 @@ import Testing
     }
 
     @Test func commentsAndStringsAreBlanked() {
-        let text = "a /* b /* c */ d */ e // f\n\"g \\(h(\"i\")) j\" k #\"l \"m\\#(n)\"# o "
+        let text =
+            "a /* b /* c */ d */ e // f\n\"g \\(h(\"i\")) j\" k #\"l \"m\\#(n)\"# o "
             + "\"\"\"\np \"q\" \\\"\"\"\n\"\"\" r"
         let code = String(decoding: CodeMask.code(of: Array(text.utf8)), as: UTF8.self)
         #expect(code.utf8.count == text.utf8.count)

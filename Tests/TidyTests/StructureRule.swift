@@ -99,7 +99,8 @@ enum StructureRule {
         }
         var found = file.tokens.indices.compactMap { index -> Violation? in
             let token = file.tokens[index]
-            let isImport = file.tokens.text(at: index - 1) == "import"
+            let isImport =
+                file.tokens.text(at: index - 1) == "import"
                 && (token.text.hasSuffix("Gateway") || token.text.hasSuffix("Wire"))
             let word = token.text.lowercased()
             guard isImport || (token.isWord && protocols.contains { word.contains($0) }) else { return nil }

@@ -10,9 +10,10 @@ enum TextRule {
             let marked = markers.filter { marker in words.contains { $0 == marker } }.map {
                 file.violation(index + 1, "unfinished", "\($0): finish it, or make it an issue")
             }
-            return marked + machinePaths.filter { isAbsolute($0, in: line) }.map {
-                file.violation(index + 1, "machine path", "\($0)… exists on one machine only")
-            }
+            return marked
+                + machinePaths.filter { isAbsolute($0, in: line) }.map {
+                    file.violation(index + 1, "machine path", "\($0)… exists on one machine only")
+                }
         }
     }
 

@@ -29,9 +29,10 @@ enum TreeRule {
             let isProgram = files.contains { $0.name == "main.swift" && !$0.tokens.isEmpty }
             if isC || declares || isProgram { return nil }
             return Violation(path: folder, line: 0, rule: "placeholder", words: "declares nothing")
-        } + repository.files.filter { $0.stem == "Placeholder" || $0.bytes.isEmpty }.map {
-            $0.violation(0, "placeholder", "an empty file or one that says it is a placeholder")
         }
+            + repository.files.filter { $0.stem == "Placeholder" || $0.bytes.isEmpty }.map {
+                $0.violation(0, "placeholder", "an empty file or one that says it is a placeholder")
+            }
     }
 
     /// Finds package dependencies, and unsafe flags, with which no other package could depend on `HoldfastClient`.

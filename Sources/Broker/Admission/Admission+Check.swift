@@ -60,7 +60,8 @@ extension Admission {
         _ header: RecordBatchHeader, _ settings: TopicSettings, at time: ClosedRange<Int64>
     ) throws(BrokerError) {
         let limits = settings.timestampLimits
-        let refusal = limits.refusal(of: header.maxTimestamp, at: time)
+        let refusal =
+            limits.refusal(of: header.maxTimestamp, at: time)
             ?? limits.refusal(of: header.baseTimestamp, at: time)
         if let refusal { throw refusal }
     }

@@ -64,7 +64,8 @@ package struct DedupWindows: Sendable {
     mutating func configure(_ number: UInt32, as topic: Topic?) {
         guard let topic, let settings = DedupSettings(topic.overrides) else {
             update(number) { $0 = DedupWindow($0.settings, owner: $0.owner) }
-            return windowOfTopic[number] = nil
+            windowOfTopic[number] = nil
+            return
         }
         if windowOfTopic[number] != nil { return update(number) { $0.settings = settings } }
         windowOfTopic[number] = CopyOnWrite(DedupWindow(settings, owner: topic.queue?.declaration.owner ?? ""))

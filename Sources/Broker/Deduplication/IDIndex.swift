@@ -131,7 +131,10 @@ struct IDIndex: Sendable {
 
     /// Frees memory after ids have left `list`.
     mutating func shrink(to list: borrowing IDList) {
-        if list.count == 0 { return self = IDIndex() }
+        if list.count == 0 {
+            self = IDIndex()
+            return
+        }
         while list.count < (pages.count - 1) * (Self.pageIDs * 7 / 8) {
             let last = pages.removeLast()
             let page = pages.count - Self.highestBit(of: pages.count)

@@ -26,7 +26,8 @@ package struct ProducedIDs: Sendable {
             if positions == repeats { return }
             if positions.isEmpty || positions.count == header.recordCount {
                 bytesWithoutRepeats = positions.isEmpty ? bytes : RecordBatch.emptied(bytes)
-                return repeats = positions
+                repeats = positions
+                return
             }
             var records = RecordIterator(header: header, body: body)
             records.maximumHeaderBytes = 0

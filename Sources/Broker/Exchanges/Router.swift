@@ -130,7 +130,8 @@ package struct Router: Sendable {
     ) {
         if let known = topicMatches[cacheKey] {
             search.steps += 2 + known.count
-            return search.found += known
+            search.found += known
+            return
         }
         let before = search.found.count
         search.steps += BindingSearch.lookUpSteps

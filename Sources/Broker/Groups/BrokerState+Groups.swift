@@ -42,9 +42,10 @@ extension Broker {
 
     /// All consumer groups, not sorted.
     package var allGroups: [ConsumerGroup] {
-        state.groups.elements + state.offsets.elements.filter { state.groups.slot($0.name) == nil }.map {
-            ConsumerGroup(name: $0.name, emptySince: $0.createdAt)
-        }
+        state.groups.elements
+            + state.offsets.elements.filter { state.groups.slot($0.name) == nil }.map {
+                ConsumerGroup(name: $0.name, emptySince: $0.createdAt)
+            }
     }
 
     /// Names of all consumer groups, not sorted. This is much faster than `allGroups`, but a name may appear twice.

@@ -21,9 +21,12 @@ extension Broker {
     /// this only on the restored state from which a new cluster starts.
     package mutating func holdExpiry() -> [QueueName] {
         // Only a leader knows which policy applies. So a policy with a time counts for its whole virtual host.
-        let timedHosts = Set(virtualHosts.all.filter { host in
-            host.policies.lazy.map(\.definition).contains { $0["message-ttl"] ?? $0["expires"] ?? $0["max-age"] != nil }
-        }.map(\.name))
+        let timedHosts = Set(
+            virtualHosts.all.filter { host in
+                host.policies.lazy.map(\.definition).contains {
+                    $0["message-ttl"] ?? $0["expires"] ?? $0["max-age"] != nil
+                }
+            }.map(\.name))
         let names = topicNumbers.compactMap { number -> QueueName? in
             guard let queue = queue(ofTopic: number), let partition = partition(PartitionKey(queue: number)) else {
                 return nil

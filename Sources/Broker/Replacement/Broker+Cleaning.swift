@@ -89,7 +89,8 @@ extension PartitionState {
         let retention = limits.settings.deleteRetention
         let mayRemoveTombstones =
             cleaning.tombstoneOffset >= 0 && limits.time >= cleaning.tombstoneTime.saturatingAdding(retention)
-        let isDirty = dirtyBytes > 0
+        let isDirty =
+            dirtyBytes > 0
             && UInt64(dirtyBytes).multipliedFullWidth(by: 1_000_000)
                 > UInt64(bytes).multipliedFullWidth(by: UInt64(limits.settings.minimumDirtyMillionths))
         // Before `cleaning.through`, each key already has only one record, so a compaction is useful only beyond this

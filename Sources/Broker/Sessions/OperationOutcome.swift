@@ -60,7 +60,8 @@ extension [OperationOutcome] {
 
 extension OperationOutcome: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
-        case unrouted = 1, refused, failed, committed, removed
+        case unrouted = 1
+        case refused, failed, committed, removed
     }
 
     package func encode(into writer: inout ByteWriter) {

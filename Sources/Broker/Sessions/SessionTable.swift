@@ -99,7 +99,8 @@ extension SessionTable {
 
 extension SessionChange: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
-        case open = 1, claim, progress, forget, end
+        case open = 1
+        case claim, progress, forget, end
     }
 
     package func encode(into writer: inout ByteWriter) {

@@ -61,7 +61,8 @@ package struct SubscriptionSettings: Equatable, Sendable {
         let isKafka = kind == .kafka
         deliveryLimit = (isKafka ? limits.first : limits.last).flatMap { UInt32($0) } ?? (isKafka ? 5 : 17)
         let fifo = ConfigEntry(name: Self.messageTypeName, value: "fifo")
-        isOrdered = value("holdfast.ordered").map { $0 == "true" }
+        isOrdered =
+            value("holdfast.ordered").map { $0 == "true" }
             ?? (!isKafka && topics.contains { broker.topic(number: $0)?.overrides.contains(fifo) == true })
         isReadCommitted = !isKafka || value("share.isolation.level") == "read_committed"
         lockMilliseconds = value("share.record.lock.duration.ms").flatMap { Int64($0) } ?? 30_000

@@ -63,7 +63,8 @@ extension StorageTimes: BinaryCodable {
     init(from reader: inout ByteReader) throws(DecodeError) {
         distance = try reader.read()
         marks = try reader.read()
-        let isValid = marks.isAscending { $0.index < $1.index && $0.time < $1.time }
+        let isValid =
+            marks.isAscending { $0.index < $1.index && $0.time < $1.time }
             && marks.first.map { $0.index > 0 && $0.time >= 0 } ?? true
         if distance < 1 || marks.count >= Self.maximumMarks || !isValid { throw .badValue("storage times", distance) }
     }

@@ -114,7 +114,8 @@ extension TopicDirectory {
     ) -> BrokerError? {
         guard let slot = slot(topic) else { return .unknownTopic }
         let isInternal = topics[slot].queue?.marks.contains(.isInternal) == true
-        let suitsQueue = level >= .sessions && !replacesAll && !isInternal && !changes.isEmpty
+        let suitsQueue =
+            level >= .sessions && !replacesAll && !isInternal && !changes.isEmpty
             && changes.allSatisfy { DedupSettings.names.contains($0.name) }
         return topics[slot].queue != nil && !suitsQueue ? .topicIsQueue : changes.map(\.name).duplicateNameError
     }

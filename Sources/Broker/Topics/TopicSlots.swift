@@ -29,7 +29,10 @@ struct TopicSlots: Sendable {
             return Int(pages[page][position])
         }
         set {
-            if number >= ExclusiveQueues.firstNumber { return exclusive[number] = newValue }
+            if number >= ExclusiveQueues.firstNumber {
+                exclusive[number] = newValue
+                return
+            }
             let (page, position) = Int(number).quotientAndRemainder(dividingBy: Self.pageSize)
             if pages[page].isEmpty { pages[page] = Array(repeating: -1, count: Self.pageSize) }
             pages[page][position] = newValue.map { Int32($0) } ?? -1

@@ -54,7 +54,8 @@ extension BrokerState {
     private mutating func bump(_ slot: Int, keepsProducer: Bool) {
         let old = transactions[slot].producer
         let isEpochExhausted = old.epoch >= Int16.max - 1
-        let new = isEpochExhausted
+        let new =
+            isEpochExhausted
             ? producers.allocate(bumping: nil, index: appliedIndex)
             : ProducerIdentity(id: old.id, epoch: old.epoch + 1)
         producers.record(new)

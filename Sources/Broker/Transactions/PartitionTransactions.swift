@@ -61,9 +61,10 @@ extension RecordBatchHeader {
     /// `aborted` transactions. The batch must be below the last stable offset.
     package func isVisible(aborted: [PartitionTransactions.Aborted]) -> Bool {
         if isControl { return false }
-        return !isTransactional || !aborted.contains {
-            $0.producer == producerId && ($0.firstOffset...$0.lastOffset).contains(baseOffset)
-        }
+        return !isTransactional
+            || !aborted.contains {
+                $0.producer == producerId && ($0.firstOffset...$0.lastOffset).contains(baseOffset)
+            }
     }
 }
 

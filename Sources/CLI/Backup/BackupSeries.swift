@@ -81,7 +81,8 @@ struct BackupSeries {
     func finishNext(keeping count: Int) throws -> String {
         let older = try Self.backups(on: disk)
         let number = "\((older.last?.number ?? 0) + 1)"
-        let name = String(repeating: "0", count: max(6 - number.count, 0)) + number
+        let name =
+            String(repeating: "0", count: max(6 - number.count, 0)) + number
             + formatUTC(SystemClock.wallMilliseconds, as: "-%FT%H%M%SZ")
         try disk.rename(Self.draft, to: name)
         try disk.syncDirectory("")

@@ -91,7 +91,8 @@ struct BackupTopic {
     /// Returns the wanted records of a stored batch, without a producer and without gaps; nil if there are none.
     private func restorable(_ batch: ByteSlice, _ header: RecordBatchHeader, _ cursor: Cursor) throws -> ByteSlice? {
         let (transactions, offsets) = (cursor.partition.transactions, header.baseOffset..<header.lastOffset + 1)
-        let isOpen = header.isTransactional
+        let isOpen =
+            header.isTransactional
             && transactions.open.contains { $0.producer == header.producerId && $0.firstOffset <= header.baseOffset }
         guard !isOpen, header.recordCount > 0,
             header.isVisible(aborted: transactions.aborted(from: offsets.lowerBound, before: offsets.upperBound))

@@ -26,7 +26,8 @@ extension Command {
             """
     ) { arguments throws(CommandError) in
         let path = try arguments.text("to")
-        let rate = arguments.has("bytes-per-second")
+        let rate =
+            arguments.has("bytes-per-second")
             ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil
         let keep = arguments.has("keep") ? try arguments.integer("keep", in: 1...10_000) : nil
         let nodes = try AdminNodes(arguments)

@@ -45,7 +45,8 @@ extension Command {
             try ClusterImage.finishInterrupted(on: disk)
             return pending
         }
-        try Output.printAll("""
+        try Output.printAll(
+            """
             recovered \(arguments.given("to") ?? path) for node \(identity.node) of cluster \(identity.cluster)
             Stop all other old nodes, then start this one. New nodes join with this cluster id and the same key.
 
@@ -56,7 +57,7 @@ extension Command {
     private static func openStopped(_ path: String) throws -> SystemDisk {
         do {
             return try SystemDisk(root: path, creating: false)
-        } catch where error.errno == EWOULDBLOCK {
+        } catch  where error.errno == EWOULDBLOCK {
             throw BackupError("another process is using it; stop the node first")
         }
     }

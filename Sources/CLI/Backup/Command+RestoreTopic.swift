@@ -24,7 +24,8 @@ extension Command {
             """
     ) { arguments throws(CommandError) in
         guard arguments.operands.count == 1 else { throw .usage("name one topic or queue; see --help") }
-        let rate = arguments.has("bytes-per-second")
+        let rate =
+            arguments.has("bytes-per-second")
             ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil
         var run = RestoreRun(nodes: try AdminNodes(arguments), bytesPerSecond: rate)
         let path = try BackupSeries.newest(in: try arguments.text("from"))

@@ -41,7 +41,8 @@ final class BenchMeter {
         let rate = NumberText.grouped(Int(Double(records) / took))
         let megabytes = NumberText.fixed(Double(bytes) / took / Self.megabyte, 1)
         let noun = records == 1 ? "record" : "records"
-        let line = "\(NumberText.grouped(records)) \(noun) \(verb) in \(NumberText.fixed(took, 2)) s: "
+        let line =
+            "\(NumberText.grouped(records)) \(noun) \(verb) in \(NumberText.fixed(took, 2)) s: "
             + "\(rate) records/s, \(megabytes) MB/s\n"
         let snapshot = latencies.snapshot()
         let columns: [(String, UInt64)] = [
@@ -49,8 +50,9 @@ final class BenchMeter {
             ("p99", snapshot.quantile(perMille: 990)), ("p99.9", snapshot.quantile(perMille: 999)),
             ("max", snapshot.maximum),
         ]
-        return line + "\n" + TextTable(rows: [
-            [what] + columns.map(\.0), ["latency"] + columns.map { NumberText.milliseconds(.nanoseconds($0.1)) },
-        ]).text
+        return line + "\n"
+            + TextTable(rows: [
+                [what] + columns.map(\.0), ["latency"] + columns.map { NumberText.milliseconds(.nanoseconds($0.1)) },
+            ]).text
     }
 }

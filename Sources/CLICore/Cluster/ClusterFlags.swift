@@ -2,16 +2,17 @@ import HoldfastClient
 
 extension Flag {
     /// Flags of every command that uses a cluster. One of the addresses is enough.
-    package static let cluster = clusterFlags([
-        Flag("bootstrap", "HOST:PORT,...", "Kafka addresses of some nodes", default: PortKind.kafka.local),
-        Flag("admin", "HOST:PORT,...", "admin addresses, instead or in addition; https://HOST:PORT for TLS"),
-        Flag("amqp", "HOST:PORT,...", "AMQP addresses, if those that the nodes name cannot be reached"),
-    ] + access + [
-        Flag("key-file", "FILE", "the file cluster.key of a node, for changes at the admin port without a login"),
-        Flag("token-file", "FILE", "file with the output of 'holdfast token', instead of --key-file"),
-        Flag("timeout", "SECONDS", "give up after this time, such as 5 or 2m"),
-        Flag("timeout-ms", "MS", "like --timeout, in milliseconds"),
-    ])
+    package static let cluster = clusterFlags(
+        [
+            Flag("bootstrap", "HOST:PORT,...", "Kafka addresses of some nodes", default: PortKind.kafka.local),
+            Flag("admin", "HOST:PORT,...", "admin addresses, instead or in addition; https://HOST:PORT for TLS"),
+            Flag("amqp", "HOST:PORT,...", "AMQP addresses, if those that the nodes name cannot be reached"),
+        ] + access + [
+            Flag("key-file", "FILE", "the file cluster.key of a node, for changes at the admin port without a login"),
+            Flag("token-file", "FILE", "file with the output of 'holdfast token', instead of --key-file"),
+            Flag("timeout", "SECONDS", "give up after this time, such as 5 or 2m"),
+            Flag("timeout-ms", "MS", "like --timeout, in milliseconds"),
+        ])
 
     private static let access = [
         Flag("context", "NAME", "a cluster saved with 'holdfast context add'"),

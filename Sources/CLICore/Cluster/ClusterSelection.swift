@@ -17,7 +17,11 @@ package struct ClusterSelection: Sendable {
         Set(Flag.cluster.map { variable($0.name) } + [passwordVariable])
     }
 
-    private enum Source { case flags, environment, context(String), local }
+    private enum Source {
+        case flags, environment
+        case context(String)
+        case local
+    }
 
     private let arguments: Arguments
     /// Lists of addresses by the names of their flags. All come from `source`: two sources may name two clusters.

@@ -100,21 +100,33 @@ package struct ClusterStatus {
         var text = TextTable(rows: [titles] + nodes.map(row)).text
         if !topics.isEmpty {
             let titles = ["TOPIC", "PARTITIONS", "RECORDS", "BYTES", "COPIES"]
-            text += "\n" + TextTable(rows: [titles] + topics.map { topic in
-                [
-                    topic["name"]?.text ?? "?", Self.number(topic["partitions"]), Self.number(topic["records"]),
-                    Self.number(topic["bytes"]), copies(of: topic),
-                ]
-            }).text + hint("topic", shown: topics.count)
+            text +=
+                "\n"
+                + TextTable(
+                    rows: [titles]
+                        + topics.map { topic in
+                            [
+                                topic["name"]?.text ?? "?", Self.number(topic["partitions"]),
+                                Self.number(topic["records"]),
+                                Self.number(topic["bytes"]), copies(of: topic),
+                            ]
+                        }
+                ).text + hint("topic", shown: topics.count)
         }
         if !groups.isEmpty {
             var columns = [("MEMBERS", "members"), ("PARTITIONS", "partitions"), ("LAG", "lag")]
             if groups.contains(where: { $0["retries"] != nil }) {
                 columns += [("RETRIES", "retries"), ("DEAD LETTERS", "deadLetters")]
             }
-            text += "\n" + TextTable(rows: [["GROUP"] + columns.map(\.0)] + groups.map { group in
-                [Command.shown(group: group["name"]?.text ?? "?")] + columns.map { Self.number(group[$0.1]) }
-            }).text + hint("group", shown: groups.count)
+            text +=
+                "\n"
+                + TextTable(
+                    rows: [["GROUP"] + columns.map(\.0)]
+                        + groups.map { group in
+                            [Command.shown(group: group["name"]?.text ?? "?")]
+                                + columns.map { Self.number(group[$0.1]) }
+                        }
+                ).text + hint("group", shown: groups.count)
         }
         return text + queueTable + GroupText.lines(ofWaiting: waiting) + "\n" + summary + "\n"
     }
@@ -153,7 +165,8 @@ package struct ClusterStatus {
         guard let level = best?["level"]?.int else { return "" }
         let older = documents.filter { $0["maxLevel"]?.int ?? 0 <= level }.map { Self.number($0["node"]) }
         if older.count == documents.count { return "" }
-        let step = older.isEmpty
+        let step =
+            older.isEmpty
             ? "'holdfast cluster upgrade' raises it" : "nodes with an older build: \(older.joined(separator: ", "))"
         return "\ncluster level \(level); \(step)"
     }

@@ -141,14 +141,16 @@ package struct CommandLineTool: Sendable {
             let choices = group.map { "'\($0.name)'" }.joined(separator: ", ")
             guard words.count > 1, !words[1].hasPrefix("-") else { return "'\(first)' needs one more word: \(choices)" }
             let verbs = group.map { String($0.name.dropFirst(first.count + 1)) }
-            let near = Spelling.nearest(to: words[1], among: verbs).map { "did you mean '\(first) \($0)'?" }
+            let near =
+                Spelling.nearest(to: words[1], among: verbs).map { "did you mean '\(first) \($0)'?" }
                 ?? commands.first { $0.name == words[1] }.map { "did you mean '\($0.name)'?" }
             return "unknown command '\(first) \(words[1])'; " + (near ?? "there is \(choices)")
         }
         let names = commands.map(\.name)
         // "create topic" means "topic create".
         let swapped = words.prefix(2).reversed().joined(separator: " ")
-        let best = names.first { Spelling.distance(swapped, $0) <= 1 }
+        let best =
+            names.first { Spelling.distance(swapped, $0) <= 1 }
             ?? Spelling.nearest(to: first, among: names.map { String($0.prefix { $0 != " " }) })
             ?? names.first { first.count >= 3 && $0.hasPrefix(first) }
         let near = best.map { "; did you mean '\($0)'?" } ?? ""
@@ -161,10 +163,12 @@ package struct CommandLineTool: Sendable {
         let names = commands.map(\.name)
         let rows = sections.flatMap { title, words -> [[String]] in
             let nouns = words.split(separator: " ").map(String.init)
-            let lines = [nouns.filter(names.contains).joined(separator: ", ")] + nouns.map { noun in
-                let verbs = names.filter { $0.hasPrefix(noun + " ") }.map { $0.dropFirst(noun.count + 1) }
-                return verbs.isEmpty ? "" : noun + " " + verbs.joined(separator: "|")
-            }
+            let lines =
+                [nouns.filter(names.contains).joined(separator: ", ")]
+                + nouns.map { noun in
+                    let verbs = names.filter { $0.hasPrefix(noun + " ") }.map { $0.dropFirst(noun.count + 1) }
+                    return verbs.isEmpty ? "" : noun + " " + verbs.joined(separator: "|")
+                }
             return lines.filter { !$0.isEmpty }.enumerated().map { [$0 == 0 ? title + ":" : "", $1] }
         }
         return """

@@ -74,7 +74,8 @@ package struct ClusterChange {
         var nextLine = Instant.zero
         while true {
             guard let failure = request("promote", body), failure.code != "already-member" else { return }
-            let isWaiting = failure.code == "not-caught-up" || failure.isTemporary
+            let isWaiting =
+                failure.code == "not-caught-up" || failure.isTemporary
                 || failure.isOutcomeUnknown
             guard isWaiting else { throw nodes.refusal(failure) }
             guard SystemClock.now < deadline else {

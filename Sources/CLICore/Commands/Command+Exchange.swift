@@ -3,11 +3,12 @@ import HoldfastBytes
 extension Command {
     private static let exchangeFlag = Flag("exchange", "NAME", "name of the exchange", need: .required, isOperand: true)
     private static let exchangeFlags = [.vhost, .json] + Flag.cluster
-    private static let bindingFlags = [
-        exchangeFlag, Flag("queue", "QUEUE", "queue that gets the messages"),
-        Flag("to-exchange", "EXCHANGE", "exchange that gets the messages, instead of a queue"),
-        Flag("key", "KEY", "routing key or pattern [empty]"), .argument,
-    ] + exchangeFlags
+    private static let bindingFlags =
+        [
+            exchangeFlag, Flag("queue", "QUEUE", "queue that gets the messages"),
+            Flag("to-exchange", "EXCHANGE", "exchange that gets the messages, instead of a queue"),
+            Flag("key", "KEY", "routing key or pattern [empty]"), .argument,
+        ] + exchangeFlags
 
     static let exchangeList = Command(
         "exchange list", "list the exchanges of a virtual host", flags: exchangeFlags
@@ -36,10 +37,12 @@ extension Command {
         ] + exchangeFlags
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
-        let response = try admin.post("/exchange/declare", [
-            ("type", .string(try arguments.text("type"))), ("internal", .bool(arguments.has("internal"))),
-            try admin.declaredArguments(),
-        ])
+        let response = try admin.post(
+            "/exchange/declare",
+            [
+                ("type", .string(try arguments.text("type"))), ("internal", .bool(arguments.has("internal"))),
+                try admin.declaredArguments(),
+            ])
         return try admin.print(response, or: "declared exchange '\(try arguments.text("exchange"))'\n")
     }
 
@@ -92,9 +95,12 @@ extension Command {
         let (kind, flag) = arguments.has("queue") ? ("queue", "queue") : ("exchange", "to-exchange")
         let destination = try arguments.text(flag)
         var admin = try QueueAdmin(arguments, about: "exchange")
-        let response = try admin.post("/exchange/\(action)", [
-            (kind, .string(destination)), ("key", .string(arguments.given("key") ?? "")), try admin.declaredArguments(),
-        ])
+        let response = try admin.post(
+            "/exchange/\(action)",
+            [
+                (kind, .string(destination)), ("key", .string(arguments.given("key") ?? "")),
+                try admin.declaredArguments(),
+            ])
         let source = try arguments.text("exchange")
         return try admin.print(response, or: "\(done) the binding from '\(source)' to \(kind) '\(destination)'\n")
     }

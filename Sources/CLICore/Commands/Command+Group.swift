@@ -142,17 +142,29 @@ extension GroupDescription {
         .object([
             ("name", .text(name)), ("state", .text(state)), ("protocol", .text(protocolType)),
             ("assignor", .text(assignor)),
-            ("members", .array(members.map { member in
-                .object([
-                    ("id", .text(member.id)), ("instance", .text(member.instance)), ("client", .text(member.client)),
-                    ("host", .text(member.host)), ("partitions", .array(member.partitions.map { .object($0.json) })),
-                ])
-            })),
-            ("progress", .array(progress.map { row in
-                .object(row.partition.json + [
-                    ("committed", .number(row.committed)), ("end", .number(row.end)), ("lag", .number(row.lag)),
-                ])
-            })),
+            (
+                "members",
+                .array(
+                    members.map { member in
+                        .object([
+                            ("id", .text(member.id)), ("instance", .text(member.instance)),
+                            ("client", .text(member.client)),
+                            ("host", .text(member.host)),
+                            ("partitions", .array(member.partitions.map { .object($0.json) })),
+                        ])
+                    })
+            ),
+            (
+                "progress",
+                .array(
+                    progress.map { row in
+                        .object(
+                            row.partition.json + [
+                                ("committed", .number(row.committed)), ("end", .number(row.end)),
+                                ("lag", .number(row.lag)),
+                            ])
+                    })
+            ),
         ])
     }
 }

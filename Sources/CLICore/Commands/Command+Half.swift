@@ -23,10 +23,11 @@ extension Command {
             messages += page["messages"]?.elements ?? []
             (next, now) = (page["next"]?.int, page["time"]?.int ?? 0)
         }
-        let columns = [
-            ("OFFSET", "offset"), ("TRANSACTION", "transactionId"), ("PRODUCER GROUP", "producerGroup"),
-            ("TOPIC", "topic"), ("PARTITION", "partition"),
-        ] + (state == "open" ? [("CHECKS", "checks")] : [])
+        let columns =
+            [
+                ("OFFSET", "offset"), ("TRANSACTION", "transactionId"), ("PRODUCER GROUP", "producerGroup"),
+                ("TOPIC", "topic"), ("PARTITION", "partition"),
+            ] + (state == "open" ? [("CHECKS", "checks")] : [])
         let rows = messages.map { message in
             let age = Duration.milliseconds(max(now &- (message["time"]?.int ?? now), 0))
             return columns.map { QueueText.cell(message[$0.1]) } + ["\(age.wholeSeconds) s"]

@@ -39,7 +39,8 @@ extension Command {
             problems.append("only \(ports.count) of \(named) nodes answer at their admin port")
         }
         let all = try selection.adminAddresses(of: ports)
-        let isAlone = selection.isDefault
+        let isAlone =
+            selection.isDefault
             && ClusterStatus.query([all[0]], token: nil, timeoutMilliseconds: timeout)[0].isOnlyMember
         for address in isAlone ? [all[0]] : all {
             Progress.show("asking \(address)")

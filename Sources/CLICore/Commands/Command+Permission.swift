@@ -33,9 +33,10 @@ extension Command {
 
     static let permissionSet = Command(
         "permission set", "let a user use the queues and exchanges whose names match",
-        flags: [userFlag] + patternNames.map {
-            Flag($0, $0.uppercased(), "regular expression for the names to \($0)", need: .required, isOperand: true)
-        } + [.vhost] + Flag.cluster,
+        flags: [userFlag]
+            + patternNames.map {
+                Flag($0, $0.uppercased(), "regular expression for the names to \($0)", need: .required, isOperand: true)
+            } + [.vhost] + Flag.cluster,
         details: """
             The patterns work as in RabbitMQ: '.*' matches all names, and '' none. They apply only to RabbitMQ clients.
 

@@ -2,10 +2,11 @@ import HoldfastBytes
 
 extension Command {
     private static let policyFlag = Flag("policy", "NAME", "name of the policy", need: .required, isOperand: true)
-    private static let policyFlags = [
-        Flag(switch: "dry-run", "only say what would happen"),
-        Flag(switch: "yes", "go on even if messages leave their queues, or queues expire"), .vhost, .json,
-    ] + Flag.cluster
+    private static let policyFlags =
+        [
+            Flag(switch: "dry-run", "only say what would happen"),
+            Flag(switch: "yes", "go on even if messages leave their queues, or queues expire"), .vhost, .json,
+        ] + Flag.cluster
 
     static let policyList = Command(
         "policy list", "list the policies, the strongest first",
@@ -40,10 +41,13 @@ extension Command {
         let text = try arguments.text("definition")
         let definition: JSONValue
         do { definition = try JSONValue(parsing: text) } catch { throw .usage("the definition is \(error)") }
-        return try changePolicy("set", arguments, [
-            ("pattern", .string(arguments.given("pattern") ?? "")), ("definition", definition),
-            ("priority", .string(try arguments.text("priority"))), ("applyTo", .string(try arguments.text("apply-to"))),
-        ])
+        return try changePolicy(
+            "set", arguments,
+            [
+                ("pattern", .string(arguments.given("pattern") ?? "")), ("definition", definition),
+                ("priority", .string(try arguments.text("priority"))),
+                ("applyTo", .string(try arguments.text("apply-to"))),
+            ])
     }
 
     static let policyDelete = Command(

@@ -100,7 +100,8 @@ extension Command {
             moved += count
         }
         let isStuck = moved < wanted && left > 0
-        let text = "moved \(messages(moved)); \(left) left in queue '\(try arguments.text("queue"))'\n"
+        let text =
+            "moved \(messages(moved)); \(left) left in queue '\(try arguments.text("queue"))'\n"
             + (isStuck ? "The broker has not dead-lettered these messages, or their queue is full or deleted.\n" : "")
         _ = try admin.print(.object([("moved", .integer(moved)), ("left", .integer(left))]), or: text)
         return isStuck ? 1 : 0

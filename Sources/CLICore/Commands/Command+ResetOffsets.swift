@@ -43,9 +43,10 @@ extension Command {
             try arguments.confirm("Reset the offsets of group '\(shown(group: name))'")
             try await admin.resetOffsets(offsets, in: topic, of: name)
         }
-        let json = JSONValue.array(sorted.map { key, next in
-            .object(key.json + [("nextOffset", .number(next))] + (isDry ? [("committed", .number(old[key]))] : []))
-        })
+        let json = JSONValue.array(
+            sorted.map { key, next in
+                .object(key.json + [("nextOffset", .number(next))] + (isDry ? [("committed", .number(old[key]))] : []))
+            })
         let text = isDry ? table + "nothing was changed\n" : arguments.asksFirst ? "the offsets are reset\n" : table
         try Output.printAll(arguments.has("json") ? json.encoded + "\n" : text)
         return 0

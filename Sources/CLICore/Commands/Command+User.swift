@@ -64,7 +64,8 @@ extension Command {
         let name = try arguments.text("name")
         var nodes = try AdminNodes(arguments)
         let secret = try Password.readInput("new secret of \(name): ")
-        _ = try nodes.request("/user/set-key", posting: .object([("name", .string(name)), ("secret", .string(secret))]))
+        _ = try nodes.request(
+            "/user/set-key", posting: .object([("name", .string(name)), ("secret", .string(secret))]))
         try Output.printAll("\(name) can sign requests\n")
         return 0
     }

@@ -10,22 +10,29 @@ enum GroupText {
     static func page(ofGroup group: JSONValue) -> String {
         let cell = { (name: String) in QueueText.cell(group[name]) }
         let (members, progress) = (group["members"]?.elements ?? [], group["progress"]?.elements ?? [])
-        var text = "group '\(cell("name"))': \(cell("state")), protocol \(cell("protocol")), "
+        var text =
+            "group '\(cell("name"))': \(cell("state")), protocol \(cell("protocol")), "
             + NumberText.count(members.count, "member") + "\n"
         if group["fromLeader"]?.flag == false { text += "No leader has responded, so this may be out of date.\n" }
         if group["retries"] != nil {
             if group["shared"] == nil || group["retries"]?.int != 0 { text += "retries due: \(cell("retries")); " }
-            text += "dead letters: \(cell("deadLetters"))"
+            text +=
+                "dead letters: \(cell("deadLetters"))"
                 + (group["deadLetterTopic"]?.text.map { " (topic \($0))" } ?? "") + "\n"
         }
         if let counts = group["shared"] {
-            text += lines(ofShared: counts, progress)
+            text +=
+                lines(ofShared: counts, progress)
                 + "\n" + table(group["allSettings"]?.elements ?? [], [("SETTING", "name"), ("VALUE", "value")])
         } else if !progress.isEmpty {
-            text += "\n" + table(progress, [
-                ("TOPIC", "topic"), ("PARTITION", "partition"), ("COMMITTED", "committed"), ("END", "end"),
-                ("LAG", "lag"), group["retries"] == nil ? ("MEMBER", "member") : ("LOCKED BY", "lockedBy"),
-            ])
+            text +=
+                "\n"
+                + table(
+                    progress,
+                    [
+                        ("TOPIC", "topic"), ("PARTITION", "partition"), ("COMMITTED", "committed"), ("END", "end"),
+                        ("LAG", "lag"), group["retries"] == nil ? ("MEMBER", "member") : ("LOCKED BY", "lockedBy"),
+                    ])
         }
         guard !members.isEmpty else { return text }
         let rows = members.map { member -> [String] in

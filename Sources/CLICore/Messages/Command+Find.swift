@@ -62,7 +62,8 @@ extension Command {
         }
         let rows = messages.map { message -> [String] in
             let fields = message["rocketmq"]
-            let cells = [message["topic"], message["partition"], message["offset"], message["key"]?["data"]]
+            let cells =
+                [message["topic"], message["partition"], message["offset"], message["key"]?["data"]]
                 + ["id", "tags", "retries"].map { fields?[$0] }
             return cells.map(QueueText.cell) + [String(QueueText.cell(message["value"]?["data"]).prefix(60))]
         }

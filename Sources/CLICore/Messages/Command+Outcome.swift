@@ -54,7 +54,8 @@ private struct OutcomeQuery {
         guard arguments.has("producer-id") else {
             throw .usage("give --message-id, or --producer-id, --epoch, --sequence and --partition")
         }
-        path = "/outcome?producer-id=\(try arguments.integer("producer-id", in: 0...Int.max))"
+        path =
+            "/outcome?producer-id=\(try arguments.integer("producer-id", in: 0...Int.max))"
             + "&epoch=\(try arguments.integer("epoch", in: 0...Int(Int16.max)))"
             + "&sequence=\(try arguments.integer("sequence", in: 0...Int(Int32.max)))"
             + "&topic=\(AdminNodes.percentEncoded(topic))"

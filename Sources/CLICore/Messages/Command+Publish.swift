@@ -69,7 +69,8 @@ extension Command {
             // Messages that arrive later stay. Otherwise a pipe back into this queue would never end.
             let ready = try await queue.counts().messages
             try Interruption.shutDown(client)
-            count = follows
+            count =
+                follows
                 ? try await queue.consume(prefetch: 1) { try await take(limit, of: $0, name, format) }
                 : try await queue.take { try await take(min(limit, max(ready, 1)), of: $0, name, format) }
         }

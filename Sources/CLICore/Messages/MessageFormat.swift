@@ -17,12 +17,14 @@ struct PrintedMessage {
 
     var json: JSONValue {
         let headers = headers.map { JSONValue.object([("name", .string($0.name)), ("value", Self.json($0.value))]) }
-        let place: [(String, JSONValue)] = amqp.map { [("amqp", $0)] }
+        let place: [(String, JSONValue)] =
+            amqp.map { [("amqp", $0)] }
             ?? [("topic", .string(topic)), ("partition", .number(partition)), ("offset", .number(offset))]
-        return .object(place + [
-            ("timestamp", .number(timestamp)), ("key", Self.json(key)), ("value", Self.json(value)),
-            ("headers", .array(headers)),
-        ])
+        return .object(
+            place + [
+                ("timestamp", .number(timestamp)), ("key", Self.json(key)), ("value", Self.json(value)),
+                ("headers", .array(headers)),
+            ])
     }
 
     private static func json(_ payload: Payload?) -> JSONValue {
@@ -58,7 +60,9 @@ struct MessageFormat {
         isJSON = arguments.has("json")
         let prefix = (arguments.has("print-offset") ? "%p:%o\t" : "") + (arguments.has("print-key") ? "%k\t" : "")
         var rest = (prefix + (try arguments.text("format")))[...]
-        let escapes: [Substring: String] = ["\\n": "\n", "\\t": "\t", "\\r": "\r", "\\0": "\0", "\\\\": "\\", "%%": "%"]
+        let escapes: [Substring: String] = [
+            "\\n": "\n", "\\t": "\t", "\\r": "\r", "\\0": "\0", "\\\\": "\\", "%%": "%",
+        ]
         while !rest.isEmpty {
             var word = rest.prefix { $0 != "%" && $0 != "\\" }
             if !word.isEmpty {

@@ -32,9 +32,10 @@ extension GatewayHub {
     /// Logs a refused login. An unknown name is not logged: it may be a password in the wrong field.
     package func auditRefusedLogin(of name: String?, host: String, listener: String, reason: String) {
         let user = name.flatMap { broker.users.contains($0) ? $0 : nil } ?? "(unknown)"
-        users.onAudit?(AuditEvent(
-            .refusedLogin, user: user, host: host, listener: listener, action: "log in", resource: "the cluster",
-            details: reason))
+        users.onAudit?(
+            AuditEvent(
+                .refusedLogin, user: user, host: host, listener: listener, action: "log in", resource: "the cluster",
+                details: reason))
     }
 }
 
@@ -57,9 +58,10 @@ extension Rights {
     }
 
     private func audit(_ kind: AuditEvent.Kind, _ action: String, _ resource: String, _ details: String) {
-        hub.users.onAudit?(AuditEvent(
-            kind, user: client.user, host: client.host, listener: client.listener.name, action: action,
-            resource: resource, details: details))
+        hub.users.onAudit?(
+            AuditEvent(
+                kind, user: client.user, host: client.host, listener: client.listener.name, action: action,
+                resource: resource, details: details))
     }
 
     /// Text of a refusal for the client.

@@ -23,7 +23,8 @@ extension GatewayHub {
         let users = broker.users
         let choice = keyedHash("model", name).uint64(at: 0)
         let other = users.entries.isEmpty ? nil : users.entries[Int(choice % UInt64(users.entries.count))]
-        let mechanism = chosen ?? users.firstMechanism(of: name)
+        let mechanism =
+            chosen ?? users.firstMechanism(of: name)
             ?? other.flatMap { users.firstMechanism(of: $0.name) } ?? .sha256
         let model = other.map { users.credential(of: $0.name, mechanism) ?? $0.credential } ?? .decoy
         // Build the decoy for a known user, too, so that timing does not reveal whether the user exists.

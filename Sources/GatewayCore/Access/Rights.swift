@@ -23,7 +23,8 @@ package final class Rights {
         self.hub = hub
         self.client = client
         let settings = hub.settings.access
-        areUnlimited = !settings.isEnforced
+        areUnlimited =
+            !settings.isEnforced
             || settings.superUsers.contains(client.principal) && !client.isAnonymousOnSecuredPort
     }
 

@@ -99,7 +99,10 @@ package final class WriteTracker: CommitWaiter {
     }
 
     private func release(through index: UInt64) {
-        if isTransactional || !hub.holdsAcknowledgements { return releasedIndex = max(releasedIndex, index) }
+        if isTransactional || !hub.holdsAcknowledgements {
+            releasedIndex = max(releasedIndex, index)
+            return
+        }
         hub.acknowledgements.whenReleased(index) { [self] in
             releasedIndex = max(releasedIndex, index)
             delegate?.onWriteProgress()

@@ -154,7 +154,10 @@ final class ProxyChannel {
     }
 
     private func enqueue(_ message: ProxyMessage) {
-        if case .status(let status) = message { return peerStatus = (status, proxy.hub.node.clock.inputTime) }
+        if case .status(let status) = message {
+            peerStatus = (status, proxy.hub.node.clock.inputTime)
+            return
+        }
         inbox.append(message)
         inboxBytes += message.size
     }

@@ -66,7 +66,8 @@ enum ProxyMessage: Equatable {
 
 extension ProxyMessage {
     private enum Kind: UInt8, BinaryCodable {
-        case append = 1, find, stored, notStored, unconfirmed, call, response, failure, notice, status, exceedsShare
+        case append = 1
+        case find, stored, notStored, unconfirmed, call, response, failure, notice, status, exceedsShare
         case commands, events, allAttached
     }
 

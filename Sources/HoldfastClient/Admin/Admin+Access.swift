@@ -17,27 +17,27 @@ extension Admin {
     }
 
     #if TLS
-    /// Creates a user, or changes the user's password (KIP-554). Only salted hashes are sent, never the password.
-    public func setPassword(of user: String, to password: String) async throws(HoldfastError) {
-        typealias Upsertion = AlterUserScramCredentialsRequest.Upsertion
-        let upsertions: [Upsertion] = try await runtime.call { [engine = runtime.engine] call in
-            var writer = ByteWriter(capacity: 48)
-            for _ in 0..<6 { writer.uint64(engine.network.random()) }
-            let salts = writer.finish()
-            engine.network.compute {
-                [Digest.sha256, .sha512].enumerated().map { index, digest in
-                    // Brokers accept 4096 to 16384 iterations. They number the mechanisms from 1.
-                    let salt = salts.slice(index * 24, 24)
-                    return Upsertion(
-                        name: user, mechanism: Int8(index + 1), iterations: 8192, salt: salt,
-                        saltedPassword: digest.pbkdf2(ByteSlice(utf8: password), salt: salt, iterations: 8192))
+        /// Creates a user, or changes the user's password (KIP-554). Only salted hashes are sent, never the password.
+        public func setPassword(of user: String, to password: String) async throws(HoldfastError) {
+            typealias Upsertion = AlterUserScramCredentialsRequest.Upsertion
+            let upsertions: [Upsertion] = try await runtime.call { [engine = runtime.engine] call in
+                var writer = ByteWriter(capacity: 48)
+                for _ in 0..<6 { writer.uint64(engine.network.random()) }
+                let salts = writer.finish()
+                engine.network.compute {
+                    [Digest.sha256, .sha512].enumerated().map { index, digest in
+                        // Brokers accept 4096 to 16384 iterations. They number the mechanisms from 1.
+                        let salt = salts.slice(index * 24, 24)
+                        return Upsertion(
+                            name: user, mechanism: Int8(index + 1), iterations: 8192, salt: salt,
+                            saltedPassword: digest.pbkdf2(ByteSlice(utf8: password), salt: salt, iterations: 8192))
+                    }
+                } then: {
+                    call.finish(.success($0))
                 }
-            } then: {
-                call.finish(.success($0))
             }
+            try await alterUser("setting a password", .init(deletions: [], upsertions: upsertions))
         }
-        try await alterUser("setting a password", .init(deletions: [], upsertions: upsertions))
-    }
     #endif
 
     /// Deletes a user. Open connections stay open. Throws `notFound` if there is no such user.
@@ -118,9 +118,11 @@ extension Admin {
         of owner: QuotaOwner, _ changes: [(name: String, value: Double?)]
     ) async throws(HoldfastError) {
         let request = AlterClientQuotasRequest(entries: [
-            .init(entity: owner.parts, operations: changes.map {
-                .init(key: $0.name, valueBits: ($0.value ?? 0).bitPattern, remove: $0.value == nil)
-            })
+            .init(
+                entity: owner.parts,
+                operations: changes.map {
+                    .init(key: $0.name, valueBits: ($0.value ?? 0).bitPattern, remove: $0.value == nil)
+                })
         ])
         try await call("setting quotas", request) { (response: AlterClientQuotasResponse, _) in
             let result = try response.entries.first.required("the quotas")

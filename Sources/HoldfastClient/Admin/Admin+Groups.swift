@@ -66,9 +66,11 @@ extension Admin {
     /// Sets committed offsets of a group, and creates a missing group. Other partitions keep their offsets. Throws
     /// `refused` (NON_EMPTY_GROUP) if the group has members.
     public func commitOffsets(_ offsets: [TopicPartition: Int64], of name: String) async throws(HoldfastError) {
-        let request = OffsetCommitRequest(groupId: name, topics: offsets.byTopic.map { topic, offsets in
-            .init(name: topic, partitions: offsets.map { .init(partitionIndex: $0, committedOffset: $1) })
-        })
+        let request = OffsetCommitRequest(
+            groupId: name,
+            topics: offsets.byTopic.map { topic, offsets in
+                .init(name: topic, partitions: offsets.map { .init(partitionIndex: $0, committedOffset: $1) })
+            })
         try await call("setting the offsets of group '\(name)'", request, to: .group(name)) {
             (response: OffsetCommitResponse, _) in
             for topic in response.topics {

@@ -120,9 +120,11 @@ public struct Admin: Sendable {
         _ name: String, _ changes: [(name: String, value: String?)]
     ) async throws(HoldfastError) {
         let request = IncrementalAlterConfigsRequest(resources: [
-            .init(resourceType: 2, resourceName: name, configs: changes.map {
-                .init(name: $0.name, operation: $0.value == nil ? 1 : 0, value: $0.value)
-            })
+            .init(
+                resourceType: 2, resourceName: name,
+                configs: changes.map {
+                    .init(name: $0.name, operation: $0.value == nil ? 1 : 0, value: $0.value)
+                })
         ])
         try await call("changing the settings of topic '\(name)'", request) {
             (response: IncrementalAlterConfigsResponse, _) in

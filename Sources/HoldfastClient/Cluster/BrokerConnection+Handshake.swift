@@ -31,7 +31,8 @@ extension BrokerConnection {
     /// An address can pass to another cluster. Producer ids and offsets would have another meaning there.
     private func checkCluster(_ done: @escaping Completion<Void>) {
         let cutOff = "; it may have no connection to a leader"
-        hint = engine.settings.login == nil && engine.counters.connectionsOpened == 0
+        hint =
+            engine.settings.login == nil && engine.counters.connectionsOpened == 0
             ? " at the first request; it may want a login" : cutOff
         send(MetadataRequest(topics: []), MetadataResponse.self) { [self] result in
             result.then(done) { response in
@@ -70,26 +71,26 @@ extension BrokerConnection {
 
     private func logInByScram(_ login: Login, _ password: String, _ done: @escaping Completion<Void>) {
         #if TLS
-        let nonce = String(engine.network.random(), radix: 36) + String(engine.network.random(), radix: 36)
-        let digest: Digest = login.mechanism == .scramSHA256 ? .sha256 : .sha512
-        let opening = ScramClient(digest, user: login.user, password: password, nonce: nonce)
-        let distrust = { [address] (error: any Error) in
-            HoldfastError(.untrusted, "\(address) cannot be trusted with a login: \(error)")
-        }
-        authenticate(opening.firstMessage, login, done) { [self] challenge in
-            engine.network.compute {
-                var client = opening
-                return Result { (try client.finalMessage(for: challenge), client) }
-            } then: { result in
-                result.mapError(distrust).then(done) { proof, client in
-                    self.authenticate(proof, login, done) { signature in
-                        done(Result { try client.verify(signature) }.mapError(distrust))
+            let nonce = String(engine.network.random(), radix: 36) + String(engine.network.random(), radix: 36)
+            let digest: Digest = login.mechanism == .scramSHA256 ? .sha256 : .sha512
+            let opening = ScramClient(digest, user: login.user, password: password, nonce: nonce)
+            let distrust = { [address] (error: any Error) in
+                HoldfastError(.untrusted, "\(address) cannot be trusted with a login: \(error)")
+            }
+            authenticate(opening.firstMessage, login, done) { [self] challenge in
+                engine.network.compute {
+                    var client = opening
+                    return Result { (try client.finalMessage(for: challenge), client) }
+                } then: { result in
+                    result.mapError(distrust).then(done) { proof, client in
+                        self.authenticate(proof, login, done) { signature in
+                            done(Result { try client.verify(signature) }.mapError(distrust))
+                        }
                     }
                 }
             }
-        }
         #else
-        done(.failure(HoldfastError(.unsupported, "a login by SCRAM needs the package trait TLS")))
+            done(.failure(HoldfastError(.unsupported, "a login by SCRAM needs the package trait TLS")))
         #endif
     }
 

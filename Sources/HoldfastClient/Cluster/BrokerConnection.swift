@@ -100,18 +100,20 @@ package final class BrokerConnection: StreamHandler {
         }
         guard let version = write(request, size, completion) else { return }
         let key = Request.apiKey
-        pending.append(Pending(key: key, correlationId: nextCorrelationId, extraWait: extraWait) { [self] result in
-            completion(result.flatMap { frame in
-                Result {
-                    // Bytes after the last field are ignored, as in Kafka's own clients.
-                    var reader = ByteReader(frame.dropFirst(4))
-                    if SupportedApis[key].responseHeaderIsFlexible(version) { try reader.skipKafkaTags() }
-                    return try Response(from: &reader, version: version)
-                }.mapError {
-                    .malformed("\(key) from \(address): \($0)").with(mayBeStored: true)
-                }
+        pending.append(
+            Pending(key: key, correlationId: nextCorrelationId, extraWait: extraWait) { [self] result in
+                completion(
+                    result.flatMap { frame in
+                        Result {
+                            // Bytes after the last field are ignored, as in Kafka's own clients.
+                            var reader = ByteReader(frame.dropFirst(4))
+                            if SupportedApis[key].responseHeaderIsFlexible(version) { try reader.skipKafkaTags() }
+                            return try Response(from: &reader, version: version)
+                        }.mapError {
+                            .malformed("\(key) from \(address): \($0)").with(mayBeStored: true)
+                        }
+                    })
             })
-        })
         watch()
     }
 

@@ -34,16 +34,19 @@ extension KafkaClient {
                 }
             }
         }
-        return RetryLoop(engine, "looking up an offset of \(subject)", attempt: { loop, done in
-            self.connect(to: .leader(key), failures: loop.failures) { result in
-                result.then(done) { connection in
-                    if timestamp < 0 { return ask(connection, timestamp, done) }
-                    // The end comes first. Otherwise a record that arrives between the requests would be skipped.
-                    ask(connection, OffsetLookup.latest) { result in
-                        result.then(done) { end in ask(connection, timestamp) { done($0.map { $0 < 0 ? end : $0 }) } }
+        return RetryLoop(
+            engine, "looking up an offset of \(subject)",
+            attempt: { loop, done in
+                self.connect(to: .leader(key), failures: loop.failures) { result in
+                    result.then(done) { connection in
+                        if timestamp < 0 { return ask(connection, timestamp, done) }
+                        // The end comes first. Otherwise a record that arrives between the requests would be skipped.
+                        ask(connection, OffsetLookup.latest) { result in
+                            result.then(done) { end in ask(connection, timestamp) { done($0.map { $0 < 0 ? end : $0 }) }
+                            }
+                        }
                     }
                 }
-            }
-        }, completion: completion)
+            }, completion: completion)
     }
 }

@@ -46,16 +46,18 @@ package final class KafkaClient: @unchecked Sendable {
         timeout: Duration? = nil, read: @escaping (Response, RetryLoop) throws -> Value,
         completion: @escaping Completion<Value>
     ) -> RetryLoop {
-        RetryLoop(engine, operation, timeout: timeout, attempt: { loop, done in
-            self.connect(to: target, failures: loop.failures) { result in
-                guard loop.isActive else { return }
-                result.then(done) { connection in
-                    connection.send(request(), Response.self) { result in
-                        if loop.isActive { result.then(done) { done(.success(try read($0, loop))) } }
+        RetryLoop(
+            engine, operation, timeout: timeout,
+            attempt: { loop, done in
+                self.connect(to: target, failures: loop.failures) { result in
+                    guard loop.isActive else { return }
+                    result.then(done) { connection in
+                        connection.send(request(), Response.self) { result in
+                            if loop.isActive { result.then(done) { done(.success(try read($0, loop))) } }
+                        }
                     }
                 }
-            }
-        }, completion: completion)
+            }, completion: completion)
     }
 
     /// Makes one attempt to update `engine.metadata`, with the partitions of `topics`. The error of a topic is the
@@ -148,12 +150,13 @@ package final class KafkaClient: @unchecked Sendable {
             return done(.failure(.temporary("the leader, broker \(node), \(problem)")))
         }
         connect(to: address) { [engine] result in
-            done(result.mapError { error in
-                guard error.code == .unreachable, !engine.bootstrap.contains(address) else { return error }
-                return .unreachable(
-                    "\(error) (the cluster says that broker \(node) is at \(address); if that is wrong, set "
-                        + "kafka-advertise on that node)")
-            })
+            done(
+                result.mapError { error in
+                    guard error.code == .unreachable, !engine.bootstrap.contains(address) else { return error }
+                    return .unreachable(
+                        "\(error) (the cluster says that broker \(node) is at \(address); if that is wrong, set "
+                            + "kafka-advertise on that node)")
+                })
         }
     }
 

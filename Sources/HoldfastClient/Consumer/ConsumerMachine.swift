@@ -302,7 +302,10 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
         transaction.outcomeObservers.append { [self] error in
             isOpen = false
             if claim.transaction === transaction { (claim.staged, claim.transaction) = (-1, nil) }
-            guard let error else { return claim.committed = max(claim.committed, batch.nextOffset) }
+            guard let error else {
+                claim.committed = max(claim.committed, batch.nextOffset)
+                return
+            }
             claim.abortedEnd = max(claim.abortedEnd, batch.nextOffset)
             // Only the coordinator knows whether the batch must be repeated.
             if error.mayBeStored { restart(claim) }

@@ -44,15 +44,17 @@ package struct FetchedBatch: Sendable {
             if header.isControl, try RecordBatch.markerCommits(stored) == false { aborting.remove(header.producerId) }
             guard header.lastOffset >= position else { continue }
             let next = min(header.lastOffset + 1, wanted.upperBound)
-            let isHidden = header.isControl || header.recordCount == 0
+            let isHidden =
+                header.isControl || header.recordCount == 0
                 || header.isTransactional && aborting.contains(header.producerId)
             if isHidden, let last = batches.indices.last {
                 batches[last].offsets = batches[last].offsets.lowerBound..<next
                 batches[last].cost += stored.count
             } else {
-                batches.append(Self(
-                    claim: claim, header: isHidden ? nil : header, body: stored.dropFirst(RecordBatchHeader.size),
-                    offsets: position..<next, cost: stored.count + MemoryLayout<Self>.stride))
+                batches.append(
+                    Self(
+                        claim: claim, header: isHidden ? nil : header, body: stored.dropFirst(RecordBatchHeader.size),
+                        offsets: position..<next, cost: stored.count + MemoryLayout<Self>.stride))
             }
             position = next
         }
@@ -68,7 +70,8 @@ package struct FetchedBatch: Sendable {
                 }
                 do { batch.body = try Compression.decompress(batch.body, codec, limit: limit) } catch {
                     if error == .damaged(codec) { return (opened, batch.error(.malformed, "has bad \(codec) data")) }
-                    let problem = error == .tooLarge(limit: limit)
+                    let problem =
+                        error == .tooLarge(limit: limit)
                         ? "decompresses to more than \(limit) bytes; see maximumBatchBytes"
                         : "needs the package trait of \(codec)"
                     return (opened, batch.error(.unsupported, problem))
@@ -148,7 +151,9 @@ final class FetchBuffer {
         guard !stored.isEmpty, readyBytes + lentBytes < limit / 2 else { return }
         isDecompressing = true
         let (batches, budget) = (Array(stored.prefix(1024)), min(limit / 8, limit / 2 - readyBytes - lentBytes))
-        network.compute { [batchLimit] in FetchedBatch.decompress(batches, budget: budget, limit: batchLimit) } then: {
+        network.compute { [batchLimit] in
+            FetchedBatch.decompress(batches, budget: budget, limit: batchLimit)
+        } then: {
             [self] result in
             guard let onChange else { return }
             result.batches.forEach(promote)

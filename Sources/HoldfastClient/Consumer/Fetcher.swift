@@ -145,11 +145,13 @@ final class Fetcher {
         for claims in topics {
             let (name, id) = (claims[0].key.topic, claims[0].topicID)
             let known = engine.metadata.topics[name]?.partitions ?? []
-            request.append(topic: ByteSlice(utf8: name), id: id == .zero ? nil : id, partitions: claims.map {
-                .init(
-                    index: $0.key.partition, currentLeaderEpoch: known[Int($0.key.partition)].epoch,
-                    fetchOffset: $0.position ?? 0, maxBytes: Int32(clamping: max(settings.partitionBytes, 1)))
-            })
+            request.append(
+                topic: ByteSlice(utf8: name), id: id == .zero ? nil : id,
+                partitions: claims.map {
+                    .init(
+                        index: $0.key.partition, currentLeaderEpoch: known[Int($0.key.partition)].epoch,
+                        fetchOffset: $0.position ?? 0, maxBytes: Int32(clamping: max(settings.partitionBytes, 1)))
+                })
         }
         for claim in claims { claim.isFetching = true }
         let done: Completion<Void> = { [self] result in

@@ -89,7 +89,8 @@ final class GroupMember {
         stop()
         let last = ConsumerGroupHeartbeatRequest(groupId: group, memberId: id, memberEpoch: -1)
         request = kafka.call("leaving \(subject)", .group(group), last) {
-            [subject] (response: ConsumerGroupHeartbeatResponse, _) in try response.errorCode.check(subject)
+            [subject] (response: ConsumerGroupHeartbeatResponse, _) in
+            try response.errorCode.check(subject)
         } completion: { _ in
             completion()
         }

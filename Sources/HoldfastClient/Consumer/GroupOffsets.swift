@@ -40,24 +40,27 @@ final class GroupOffsets {
         }
         let request = OffsetFetchRequest(groups: [.init(groupId: member.group, topics: wanted)], requireStable: true)
         let subject = member.subject
-        readLoop = kafka.call("reading the offsets of \(subject)", .group(member.group), request, read: {
-            (response: OffsetFetchResponse, _) in
-            let group = try response.groups.first.required(subject)
-            try group.errorCode.check(subject)
-            var problem = KafkaErrorCode.none
-            for claim in claims where claim.isOwned && claim.start == nil {
-                let topic = group.topics.first { claim.isOf($0.topicId, $0.name) }
-                let found = try (topic?.partitions.first { $0.partitionIndex == claim.key.partition }).required(subject)
-                if found.errorCode.isError {
-                    problem = found.errorCode
-                } else {
-                    claim.committed = found.committedOffset
-                    claim.start = found.committedOffset < 0 ? claim.fallback : .offset(found.committedOffset)
+        readLoop = kafka.call(
+            "reading the offsets of \(subject)", .group(member.group), request,
+            read: {
+                (response: OffsetFetchResponse, _) in
+                let group = try response.groups.first.required(subject)
+                try group.errorCode.check(subject)
+                var problem = KafkaErrorCode.none
+                for claim in claims where claim.isOwned && claim.start == nil {
+                    let topic = group.topics.first { claim.isOf($0.topicId, $0.name) }
+                    let found = try (topic?.partitions.first { $0.partitionIndex == claim.key.partition }).required(
+                        subject)
+                    if found.errorCode.isError {
+                        problem = found.errorCode
+                    } else {
+                        claim.committed = found.committedOffset
+                        claim.start = found.committedOffset < 0 ? claim.fallback : .offset(found.committedOffset)
+                    }
                 }
-            }
-            onProgress()
-            try problem.check(subject)
-        }, completion: completion)
+                onProgress()
+                try problem.check(subject)
+            }, completion: completion)
     }
 
     // MARK: Commits
@@ -109,9 +112,11 @@ final class GroupOffsets {
         let request = OffsetCommitRequest(
             groupId: member.group, generationIdOrMemberEpoch: member.epoch, memberId: member.id,
             topics: claims.byTopic.map { claims in
-                .init(name: claims[0].key.topic, topicId: claims[0].topicID, partitions: claims.map {
-                    .init(partitionIndex: $0.key.partition, committedOffset: $0.wanted)
-                })
+                .init(
+                    name: claims[0].key.topic, topicId: claims[0].topicID,
+                    partitions: claims.map {
+                        .init(partitionIndex: $0.key.partition, committedOffset: $0.wanted)
+                    })
             })
         connection.send(request, OffsetCommitResponse.self) { [member] result in
             result.then(done) { response in
@@ -171,12 +176,14 @@ final class GroupOffsets {
             if result.error?.endsMembership == true { member.beat() }
             if result.error != nil { return completion(result) }
             // If the coordinator still knows the topic's id, then the offset has not gone to a new topic.
-            let loop = kafka.call("looking up \(claim.name)", .group(member.group), Self.lookup(of: [claim]), read: {
-                (response: MetadataResponse, _) in
-                Self.findDeleted([claim], in: response)
-                if claim.isDeleted { throw claim.deletion }
-                try response.topics.first.required(claim.name).errorCode.check(claim.name)
-            }, completion: completion)
+            let loop = kafka.call(
+                "looking up \(claim.name)", .group(member.group), Self.lookup(of: [claim]),
+                read: {
+                    (response: MetadataResponse, _) in
+                    Self.findDeleted([claim], in: response)
+                    if claim.isDeleted { throw claim.deletion }
+                    try response.topics.first.required(claim.name).errorCode.check(claim.name)
+                }, completion: completion)
             checks = checks.filter(\.loop.isActive) + [(loop, completion)]
         }
     }

@@ -23,10 +23,11 @@ struct RecordList {
         let headers = record.headers.map { RecordHeader(name: $0.name, value: $0.value?.bytes) }
         contents.reserve(record.size)
         contents.recordContent(key: record.key?.bytes, value: record.value?.bytes, headers: headers)
-        entries.append(Entry(
-            token: token, partition: record.partition,
-            keyHash: record.key.map { Partitioner.partition(forKey: $0.bytes, count: .max) },
-            timestamp: record.timestamp, size: contents.count - before))
+        entries.append(
+            Entry(
+                token: token, partition: record.partition,
+                keyHash: record.key.map { Partitioner.partition(forKey: $0.bytes, count: .max) },
+                timestamp: record.timestamp, size: contents.count - before))
         if topics.last?.name != record.topic { topics.append((record.topic, 0)) }
         topics[topics.count - 1].count += 1
     }

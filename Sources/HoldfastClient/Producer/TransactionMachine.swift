@@ -92,13 +92,15 @@ package final class TransactionMachine: @unchecked Sendable {
             try response.errorCode.check(subject)
         } completion: { [self] result in
             if result.error != nil { return done(result) }
-            call(operation, commit(), to: .group(group), read: { (response: TxnOffsetCommitResponse) in
-                for code in response.topics.flatMap(\.partitions).map(\.errorCode) where code.isError {
-                    // A heartbeat has raised the member's epoch, or is about to report that.
-                    let isStale = code == .illegalGeneration || code == .staleMemberEpoch
-                    throw HoldfastError(kafka: code, subject, isRetriable: isStale || code.isRetriable)
-                }
-            }, completion: done)
+            call(
+                operation, commit(), to: .group(group),
+                read: { (response: TxnOffsetCommitResponse) in
+                    for code in response.topics.flatMap(\.partitions).map(\.errorCode) where code.isError {
+                        // A heartbeat has raised the member's epoch, or is about to report that.
+                        let isStale = code == .illegalGeneration || code == .staleMemberEpoch
+                        throw HoldfastError(kafka: code, subject, isRetriable: isStale || code.isRetriable)
+                    }
+                }, completion: done)
         }
     }
 
@@ -188,10 +190,13 @@ package final class TransactionMachine: @unchecked Sendable {
     private func send(_ request: EndTxnRequest, _ completion: @escaping Completion<Void>) {
         let operation = "\(request.committed ? "committing" : "aborting") transaction '\(id)'"
         unconfirmedEnd = request
-        call(operation, request, read: { [self] (response: EndTxnResponse) in
-            if !response.errorCode.isRetriable { unconfirmedEnd = nil }
-            try response.errorCode.check(operation)
-        }) { [self] result in
+        call(
+            operation, request,
+            read: { [self] (response: EndTxnResponse) in
+                if !response.errorCode.isRetriable { unconfirmedEnd = nil }
+                try response.errorCode.check(operation)
+            }
+        ) { [self] result in
             completion(result.mapError { $0.with(mayBeStored: $0.mayBeStored || unconfirmedEnd != nil) })
         }
     }

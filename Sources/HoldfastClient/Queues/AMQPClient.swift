@@ -28,19 +28,21 @@ package final class AMQPClient: @unchecked Sendable {
     package func call(
         _ operation: String, _ method: AMQPMethod, _ completion: @escaping Completion<AMQPReply>
     ) -> RetryLoop {
-        RetryLoop(engine, operation, attempt: { loop, done in
-            self.connect { result in
-                guard loop.isActive else { return }
-                result.then(done) { connection in
-                    let channel = try connection.openChannel()
-                    channel.call(method) { result in
-                        channel.close()
-                        // Each retry would close the connection again, and its consumers would lose their deliveries.
-                        let isCause = connection.unsupportedMethod == method.id
-                        done(result.mapError { isCause ? HoldfastError(.unsupported, $0.description) : $0 })
+        RetryLoop(
+            engine, operation,
+            attempt: { loop, done in
+                self.connect { result in
+                    guard loop.isActive else { return }
+                    result.then(done) { connection in
+                        let channel = try connection.openChannel()
+                        channel.call(method) { result in
+                            channel.close()
+                            // Each retry would close the connection again, and its consumers would lose their deliveries.
+                            let isCause = connection.unsupportedMethod == method.id
+                            done(result.mapError { isCause ? HoldfastError(.unsupported, $0.description) : $0 })
+                        }
                     }
                 }
-            }
-        }, completion: completion)
+            }, completion: completion)
     }
 }

@@ -193,10 +193,13 @@ package final class AMQPConnection: StreamHandler {
             "connection.blocked": .bool(true), "authentication_failure_close": .bool(true),
             "consumer_cancel_notify": .bool(true),
         ]
-        send(.connectionStartOk(
-            properties: ["product": .text(ByteString(engine.settings.clientID)), "capabilities": .table(capabilities)],
-            mechanism: usesCertificate ? "EXTERNAL" : "PLAIN", response: usesCertificate ? "" : secret,
-            locale: "en_US"))
+        send(
+            .connectionStartOk(
+                properties: [
+                    "product": .text(ByteString(engine.settings.clientID)), "capabilities": .table(capabilities),
+                ],
+                mechanism: usesCertificate ? "EXTERNAL" : "PLAIN", response: usesCertificate ? "" : secret,
+                locale: "en_US"))
     }
 
     package func onFailure(_ cause: HoldfastError) {

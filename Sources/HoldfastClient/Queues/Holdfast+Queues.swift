@@ -28,9 +28,11 @@ extension Holdfast {
     public func declareExchange(
         _ name: String, type: ExchangeType, arguments: [String: Argument] = [:]
     ) async throws(HoldfastError) {
-        try await queues.call("declaring exchange '\(name)'", .exchangeDeclare(
-            name: shortString(name, "the exchange's name"), type: shortString(type.name, "the exchange's type"),
-            options: .durable, arguments: FieldTable(arguments: arguments)))
+        try await queues.call(
+            "declaring exchange '\(name)'",
+            .exchangeDeclare(
+                name: shortString(name, "the exchange's name"), type: shortString(type.name, "the exchange's type"),
+                options: .durable, arguments: FieldTable(arguments: arguments)))
     }
 
     /// Deletes an exchange with its bindings.

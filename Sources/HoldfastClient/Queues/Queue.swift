@@ -39,7 +39,8 @@ public struct Queue: Sendable {
         var message = message
         queues.runtime.engine.settings.interceptor?.willSend(headers: &message.headers, to: name)
         let encoded = try message.encoded(exchange: "", routingKey: wireName.description)
-        let headers = message.hasProperties
+        let headers =
+            message.hasProperties
             ? [Header(QueueMessage.envelopeHeader, Payload(sharing: encoded.envelope))] : message.headers
         try await queues.producers.send(ProducerRecord(topic: topic, value: message.body, headers: headers))
     }
@@ -140,17 +141,21 @@ public struct Queue: Sendable {
     public func bind(
         to exchange: String, routingKey: String = "", arguments: [String: Argument] = [:]
     ) async throws(HoldfastError) {
-        try await queues.call("binding queue '\(name)'", .queueBind(
-            queue: wireName, exchange: shortString(exchange, "the exchange's name"),
-            key: shortString(routingKey, "the routing key"), arguments: FieldTable(arguments: arguments)))
+        try await queues.call(
+            "binding queue '\(name)'",
+            .queueBind(
+                queue: wireName, exchange: shortString(exchange, "the exchange's name"),
+                key: shortString(routingKey, "the routing key"), arguments: FieldTable(arguments: arguments)))
     }
 
     public func unbind(
         from exchange: String, routingKey: String = "", arguments: [String: Argument] = [:]
     ) async throws(HoldfastError) {
-        try await queues.call("unbinding queue '\(name)'", .queueUnbind(
-            queue: wireName, exchange: shortString(exchange, "the exchange's name"),
-            key: shortString(routingKey, "the routing key"), arguments: FieldTable(arguments: arguments)))
+        try await queues.call(
+            "unbinding queue '\(name)'",
+            .queueUnbind(
+                queue: wireName, exchange: shortString(exchange, "the exchange's name"),
+                key: shortString(routingKey, "the routing key"), arguments: FieldTable(arguments: arguments)))
     }
 
     /// Deletes the queue with its messages. The loops of its consumers throw `notFound`.

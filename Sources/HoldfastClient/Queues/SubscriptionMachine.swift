@@ -136,7 +136,10 @@ package final class SubscriptionMachine: @unchecked Sendable {
 
     /// Settles a delivery, which must happen at most once. Does nothing if its channel is lost.
     package func settle(_ tag: Tag, _ settlement: Settlement) {
-        guard tag.generation == generation else { return hasSettled.lost = true }
+        guard tag.generation == generation else {
+            hasSettled.lost = true
+            return
+        }
         switch settlement {
         case .ack: channel?.send(.ack(tag: tag.number, multiple: false))
         case .reject(let requeue): channel?.send(.reject(tag: tag.number, requeue: requeue))

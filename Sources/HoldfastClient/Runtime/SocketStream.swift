@@ -38,7 +38,8 @@ final class SocketStream: ClientStream {
 
     func connect(to addresses: [holdfast_posix_address], after error: Int32 = 0) {
         guard let first = addresses.first else {
-            return failure = .unreachable("connecting to \(address) failed: \(errorText(error))")
+            failure = .unreachable("connecting to \(address) failed: \(errorText(error))")
+            return
         }
         candidates = Array(addresses.dropFirst())
         descriptor = holdfast_posix_connect(first)

@@ -65,9 +65,11 @@ struct AclFilter {
     private let pattern: AclPattern
 
     init(_ filter: KafkaAclFilter) throws(ApiError) {
-        let hasType = filter.resourceType == Self.any
+        let hasType =
+            filter.resourceType == Self.any
             || AclResourceType(rawValue: UInt8(clamping: filter.resourceType)) != nil
-        let hasOperation = filter.operation == Self.any
+        let hasOperation =
+            filter.operation == Self.any
             || AclOperation(rawValue: UInt8(clamping: filter.operation)) != nil
         guard let pattern = AclPattern(rawValue: filter.patternType), hasType, hasOperation,
             (Self.any...AclPermission.allow).contains(filter.permissionType)

@@ -30,9 +30,11 @@ extension KafkaSession {
     /// CreateAcls (key 30): adds all valid ACLs of the request in one log entry.
     func createAcls(_ header: KafkaRequestHeader, _ request: CreateAclsRequest, frame: ByteSlice) {
         func reply(_ call: LeaderCall, _ refusals: [ApiError?]) {
-            call.respond(CreateAclsResponse(results: refusals.map {
-                .init(errorCode: $0?.code ?? .none, errorMessage: $0?.message)
-            }))
+            call.respond(
+                CreateAclsResponse(
+                    results: refusals.map {
+                        .init(errorCode: $0?.code ?? .none, errorMessage: $0?.message)
+                    }))
         }
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
@@ -56,13 +58,15 @@ extension KafkaSession {
     /// DeleteAcls (key 31): removes all ACLs that match a filter of the request, in one log entry.
     func deleteAcls(_ header: KafkaRequestHeader, _ request: DeleteAclsRequest, frame: ByteSlice) {
         func reply(_ call: LeaderCall, _ results: [Result<[AclBinding], ApiError>]) {
-            call.respond(DeleteAclsResponse(filterResults: results.map { result in
-                switch result {
-                case .success(let found): .init(matchingAcls: found.map { .init(acl: $0.kafkaAcl) })
-                case .failure(let refusal):
-                    .init(errorCode: refusal.code, errorMessage: refusal.message, matchingAcls: [])
-                }
-            }))
+            call.respond(
+                DeleteAclsResponse(
+                    filterResults: results.map { result in
+                        switch result {
+                        case .success(let found): .init(matchingAcls: found.map { .init(acl: $0.kafkaAcl) })
+                        case .failure(let refusal):
+                            .init(errorCode: refusal.code, errorMessage: refusal.message, matchingAcls: [])
+                        }
+                    }))
         }
         runOnLeader(
             header, frame: frame, timeoutMs: nil,

@@ -30,13 +30,17 @@ extension KafkaSession {
             case .challenge(let message), .accepted(let message):
                 fill(ticket, header, SaslAuthenticateResponse(authBytes: message, sessionLifetimeMs: 0))
             case .refused:
-                fill(ticket, header, SaslAuthenticateResponse(
-                    errorCode: .saslAuthenticationFailed, errorMessage: "user name or password is wrong",
-                    authBytes: .empty, sessionLifetimeMs: 0))
+                fill(
+                    ticket, header,
+                    SaslAuthenticateResponse(
+                        errorCode: .saslAuthenticationFailed, errorMessage: "user name or password is wrong",
+                        authBytes: .empty, sessionLifetimeMs: 0))
             case .illegalState:
                 let message = "no SASL mechanism is chosen, or the login is over"
-                fill(ticket, header, SaslAuthenticateResponse(
-                    errorCode: .illegalSaslState, errorMessage: message, authBytes: .empty, sessionLifetimeMs: 0))
+                fill(
+                    ticket, header,
+                    SaslAuthenticateResponse(
+                        errorCode: .illegalSaslState, errorMessage: message, authBytes: .empty, sessionLifetimeMs: 0))
                 link.close(reason: message)
             }
         }

@@ -11,26 +11,29 @@ extension KafkaSession {
         }
         var credentials: [String: [DescribeUserScramCredentialsResponse.Credential]] = [:]
         for entry in gateway.broker.users.entries {
-            credentials[entry.name, default: []].append(.init(
-                mechanism: Int8(entry.mechanism.rawValue), iterations: Int32(clamping: entry.credential.iterations)))
+            credentials[entry.name, default: []].append(
+                .init(
+                    mechanism: Int8(entry.mechanism.rawValue), iterations: Int32(clamping: entry.credential.iterations))
+            )
         }
         // An empty list asks for all users, as in Kafka.
         let requested = request.users?.map(\.name) ?? []
         let repeated = Self.repeated(requested)
         let names = requested.isEmpty ? credentials.keys.sorted() : Set(requested).sorted()
-        return DescribeUserScramCredentialsResponse(results: names.map { name in
-            if repeated.contains(name) {
-                return .init(
-                    user: name, errorCode: .duplicateResource, errorMessage: "the request names this user twice",
-                    credentialInfos: [])
-            }
-            guard let known = credentials[name] else {
-                return .init(
-                    user: name, errorCode: .resourceNotFound, errorMessage: "there is no such user",
-                    credentialInfos: [])
-            }
-            return .init(user: name, credentialInfos: known)
-        })
+        return DescribeUserScramCredentialsResponse(
+            results: names.map { name in
+                if repeated.contains(name) {
+                    return .init(
+                        user: name, errorCode: .duplicateResource, errorMessage: "the request names this user twice",
+                        credentialInfos: [])
+                }
+                guard let known = credentials[name] else {
+                    return .init(
+                        user: name, errorCode: .resourceNotFound, errorMessage: "there is no such user",
+                        credentialInfos: [])
+                }
+                return .init(user: name, credentialInfos: known)
+            })
     }
 
     /// Without access rules, every client may change users. It must not become an administrator in this way.
@@ -49,9 +52,11 @@ extension KafkaSession {
     /// AlterUserScramCredentials (key 51). If one change to a user is invalid, none of that user's changes is made.
     func alterUsers(_ header: KafkaRequestHeader, _ request: AlterUserScramCredentialsRequest, frame: ByteSlice) {
         func reply(_ call: LeaderCall, _ results: [(user: String, refusal: ApiError?)]) {
-            call.respond(AlterUserScramCredentialsResponse(results: results.map {
-                .init(user: $0.user, errorCode: $0.refusal?.code ?? .none, errorMessage: $0.refusal?.message)
-            }))
+            call.respond(
+                AlterUserScramCredentialsResponse(
+                    results: results.map {
+                        .init(user: $0.user, errorCode: $0.refusal?.code ?? .none, errorMessage: $0.refusal?.message)
+                    }))
         }
         let changes = UserChange.grouped(request)
         if rights.allow(.alter, .cluster, AclResource.clusterName) { link.hasChangedUsers = true }
@@ -71,15 +76,17 @@ extension KafkaSession {
                 }
                 propose(commands, for: call) { outcomes in
                     var outcomes = outcomes[...]
-                    reply(call, zip(changes, plans).map { change, plan in
-                        guard case .success(let commands) = plan else {
-                            if case .failure(let refusal) = plan { return (change.user, refusal) }
-                            return (change.user, nil)
-                        }
-                        let own = outcomes.prefix(commands.count)
-                        outcomes = outcomes.dropFirst(commands.count)
-                        return (change.user, own.lazy.compactMap { ApiError($0) }.first)
-                    })
+                    reply(
+                        call,
+                        zip(changes, plans).map { change, plan in
+                            guard case .success(let commands) = plan else {
+                                if case .failure(let refusal) = plan { return (change.user, refusal) }
+                                return (change.user, nil)
+                            }
+                            let own = outcomes.prefix(commands.count)
+                            outcomes = outcomes.dropFirst(commands.count)
+                            return (change.user, own.lazy.compactMap { ApiError($0) }.first)
+                        })
                 }
             },
             refusal: { call in reply(call, changes.map { ($0.user, call.reason) }) })
@@ -134,11 +141,13 @@ private struct UserChange {
                 let range = "\(Self.iterations.lowerBound) to \(Self.iterations.upperBound)"
                 throw ApiError(.unacceptableCredential, "iterations must be \(range), not \(upsertion.iterations)")
             }
-            commands.append(.access(.setCredential(
-                user: user, mechanism,
-                ScramCredential(
-                    mechanism, salt: upsertion.salt, iterations: UInt32(upsertion.iterations),
-                    saltedPassword: upsertion.saltedPassword))))
+            commands.append(
+                .access(
+                    .setCredential(
+                        user: user, mechanism,
+                        ScramCredential(
+                            mechanism, salt: upsertion.salt, iterations: UInt32(upsertion.iterations),
+                            saltedPassword: upsertion.saltedPassword))))
         }
         return commands
     }

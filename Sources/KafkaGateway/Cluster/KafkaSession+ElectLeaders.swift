@@ -33,7 +33,8 @@ extension KafkaSession {
             return completion(ApiError(.electionNotNeeded, "the preferred leader leads already"))
         }
         guard gateway.canTakeOver(preferred), replica.beginTransfer(to: preferred) else {
-            let message = "node \(preferred) cannot take over now: it is disconnected, behind or low on disk space, "
+            let message =
+                "node \(preferred) cannot take over now: it is disconnected, behind or low on disk space, "
                 + "or another transfer is in progress"
             return completion(ApiError(.preferredLeaderNotAvailable, message))
         }
@@ -70,11 +71,13 @@ private struct LeaderElection {
         var named = 0
         topics = requested.map { requested in
             let count = gateway.broker.topic(named: requested.name)?.partitions.count ?? 0
-            return Topic(name: requested.name, partitions: requested.partitions.map { number in
-                named += 1
-                if named > gateway.settings.maximumItemsPerRequest { return (number, .tooManyItems) }
-                return (number, number >= 0 && Int(number) < count ? nil : .unknownPartition)
-            })
+            return Topic(
+                name: requested.name,
+                partitions: requested.partitions.map { number in
+                    named += 1
+                    if named > gateway.settings.maximumItemsPerRequest { return (number, .tooManyItems) }
+                    return (number, number >= 0 && Int(number) < count ? nil : .unknownPartition)
+                })
         }
     }
 
@@ -84,11 +87,14 @@ private struct LeaderElection {
     /// Builds the response. `outcome` is the error for all existing partitions; nil if the election succeeded.
     func response(_ outcome: ApiError?) -> ElectLeadersResponse {
         if isForAll, outcome?.code == .electionNotNeeded { return ElectLeadersResponse(replicaElectionResults: []) }
-        return ElectLeadersResponse(replicaElectionResults: topics.map { topic in
-            .init(name: topic.name, partitions: topic.partitions.map { number, refusal in
-                .init(number, refusal ?? outcome)
+        return ElectLeadersResponse(
+            replicaElectionResults: topics.map { topic in
+                .init(
+                    name: topic.name,
+                    partitions: topic.partitions.map { number, refusal in
+                        .init(number, refusal ?? outcome)
+                    })
             })
-        })
     }
 
     static func failing(_ request: ElectLeadersRequest, _ refusal: ApiError) -> ElectLeadersResponse {

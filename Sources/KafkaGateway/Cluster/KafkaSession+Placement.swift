@@ -9,30 +9,36 @@ import HoldfastPorts
 extension KafkaSession {
     func alterPartitionReassignments(_ header: KafkaRequestHeader, _ request: AlterPartitionReassignmentsRequest) {
         if let error = rights.error(.alter) {
-            return respond(header, AlterPartitionReassignmentsResponse(
-                allowReplicationFactorChange: request.allowReplicationFactorChange, errorCode: error.code,
-                errorMessage: error.message, responses: []))
+            return respond(
+                header,
+                AlterPartitionReassignmentsResponse(
+                    allowReplicationFactorChange: request.allowReplicationFactorChange, errorCode: error.code,
+                    errorMessage: error.message, responses: []))
         }
         var remaining = gateway.settings.maximumItemsPerRequest
-        respond(header, AlterPartitionReassignmentsResponse(
-            allowReplicationFactorChange: request.allowReplicationFactorChange, errorMessage: nil,
-            responses: request.topics.map { topic in
-                let count = gateway.broker.topic(named: topic.name)?.partitions.count ?? 0
-                return .init(name: topic.name, partitions: topic.partitions.map { partition in
-                    remaining -= 1
-                    let refusal: ApiError? =
-                        if remaining < 0 {
-                            .tooManyItems
-                        } else if !(0..<count).contains(Int(partition.partitionIndex)) {
-                            .unknownPartition
-                        } else {
-                            refusal(ofPlacing: partition.replicas)
-                        }
+        respond(
+            header,
+            AlterPartitionReassignmentsResponse(
+                allowReplicationFactorChange: request.allowReplicationFactorChange, errorMessage: nil,
+                responses: request.topics.map { topic in
+                    let count = gateway.broker.topic(named: topic.name)?.partitions.count ?? 0
                     return .init(
-                        partitionIndex: partition.partitionIndex, errorCode: refusal?.code ?? .none,
-                        errorMessage: refusal?.message)
-                })
-            }))
+                        name: topic.name,
+                        partitions: topic.partitions.map { partition in
+                            remaining -= 1
+                            let refusal: ApiError? =
+                                if remaining < 0 {
+                                    .tooManyItems
+                                } else if !(0..<count).contains(Int(partition.partitionIndex)) {
+                                    .unknownPartition
+                                } else {
+                                    refusal(ofPlacing: partition.replicas)
+                                }
+                            return .init(
+                                partitionIndex: partition.partitionIndex, errorCode: refusal?.code ?? .none,
+                                errorMessage: refusal?.message)
+                        })
+                }))
     }
 
     private func refusal(ofPlacing replicas: [Int32]?) -> ApiError? {
@@ -44,8 +50,10 @@ extension KafkaSession {
 
     func listPartitionReassignments(_ header: KafkaRequestHeader, _ request: ListPartitionReassignmentsRequest) {
         let error = rights.error(.describe)
-        respond(header, ListPartitionReassignmentsResponse(
-            errorCode: error?.code ?? .none, errorMessage: error?.message, topics: []))
+        respond(
+            header,
+            ListPartitionReassignmentsResponse(
+                errorCode: error?.code ?? .none, errorMessage: error?.message, topics: []))
     }
 
     func alterReplicaLogDirs(_ header: KafkaRequestHeader, _ request: AlterReplicaLogDirsRequest) {
@@ -54,20 +62,22 @@ extension KafkaSession {
         let topics = request.dirs.flatMap { directory in
             directory.topics.map { topic -> AlterReplicaLogDirsResponse.Topic in
                 let count = gateway.broker.topic(named: topic.name)?.partitions.count ?? 0
-                return .init(name: topic.name, partitions: topic.partitions.map { index in
-                    remaining -= 1
-                    let code: KafkaErrorCode =
-                        if let refusal {
-                            refusal
-                        } else if remaining < 0 {
-                            .policyViolation
-                        } else if directory.path != gateway.settings.dataDirectory {
-                            .logDirNotFound
-                        } else {
-                            (0..<count).contains(Int(index)) ? .none : .unknownTopicOrPartition
-                        }
-                    return .init(partitionIndex: index, errorCode: code)
-                })
+                return .init(
+                    name: topic.name,
+                    partitions: topic.partitions.map { index in
+                        remaining -= 1
+                        let code: KafkaErrorCode =
+                            if let refusal {
+                                refusal
+                            } else if remaining < 0 {
+                                .policyViolation
+                            } else if directory.path != gateway.settings.dataDirectory {
+                                .logDirNotFound
+                            } else {
+                                (0..<count).contains(Int(index)) ? .none : .unknownTopicOrPartition
+                            }
+                        return .init(partitionIndex: index, errorCode: code)
+                    })
             }
         }
         respond(header, AlterReplicaLogDirsResponse(topics: topics))
@@ -76,31 +86,40 @@ extension KafkaSession {
     /// Describes the Raft group as if it were Kafka's metadata log, with log indexes as offsets.
     func describeQuorum(_ header: KafkaRequestHeader, _ request: DescribeQuorumRequest, frame: ByteSlice) {
         if let error = rights.error(.describe) {
-            return respond(header, DescribeQuorumResponse(
-                errorCode: error.code, errorMessage: error.message, topics: []))
+            return respond(
+                header,
+                DescribeQuorumResponse(
+                    errorCode: error.code, errorMessage: error.message, topics: []))
         }
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [gateway] call in
                 var remaining = gateway.settings.maximumItemsPerRequest
                 let topics = request.topics.map { topic in
-                    DescribeQuorumResponse.Topic(name: topic.name, partitions: topic.partitions.map { partition in
-                        remaining -= 1
-                        if remaining < 0 { return .failed(partition.partitionIndex, .tooManyItems) }
-                        guard topic.name == "__cluster_metadata", partition.partitionIndex == 0 else {
-                            return .failed(partition.partitionIndex, .unknownPartition)
-                        }
-                        return gateway.quorum
-                    })
+                    DescribeQuorumResponse.Topic(
+                        name: topic.name,
+                        partitions: topic.partitions.map { partition in
+                            remaining -= 1
+                            if remaining < 0 { return .failed(partition.partitionIndex, .tooManyItems) }
+                            guard topic.name == "__cluster_metadata", partition.partitionIndex == 0 else {
+                                return .failed(partition.partitionIndex, .unknownPartition)
+                            }
+                            return gateway.quorum
+                        })
                 }
                 let listener = call.link.client.listener
                 let name = KafkaListener.kafkaName(of: listener.name) ?? listener.name
                 let brokers = gateway.brokers(by: listener)
-                call.respond(DescribeQuorumResponse(topics: topics, nodes: brokers.map {
-                    .init(nodeId: $0.id, listeners: [
-                        .init(name: name, host: $0.host, port: UInt16(clamping: $0.port))
-                    ])
-                }))
+                call.respond(
+                    DescribeQuorumResponse(
+                        topics: topics,
+                        nodes: brokers.map {
+                            .init(
+                                nodeId: $0.id,
+                                listeners: [
+                                    .init(name: name, host: $0.host, port: UInt16(clamping: $0.port))
+                                ])
+                        }))
             },
             refusal: { call in
                 let reason = call.reason

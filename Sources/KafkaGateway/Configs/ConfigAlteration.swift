@@ -93,7 +93,8 @@ struct ConfigAlteration {
             ("consumer", next.consumerHeartbeatMilliseconds, next.consumerSessionMilliseconds),
             ("share", next.shareHeartbeatMilliseconds, next.shareSessionMilliseconds),
         ] where heartbeat >= session {
-            let message = "\(type).heartbeat.interval.ms \(heartbeat) must be less than "
+            let message =
+                "\(type).heartbeat.interval.ms \(heartbeat) must be less than "
                 + "\(type).session.timeout.ms \(session)"
             throw ApiError(.invalidConfig, message)
         }

@@ -39,11 +39,15 @@ struct ConfigDescriber {
             return Self.refused(resource, ApiError(error))
         }
         let configs = TopicConfig.all(overrides: topic.overrides, brokers: gateway.broker.configs.brokers)
-        return described(resource, configs.map { config in
-            describe(config.definition, config.value, config.source, synonyms: config.candidates.map {
-                .init(name: $0.name, value: $0.value, source: $0.source.rawValue)
+        return described(
+            resource,
+            configs.map { config in
+                describe(
+                    config.definition, config.value, config.source,
+                    synonyms: config.candidates.map {
+                        .init(name: $0.name, value: $0.value, source: $0.source.rawValue)
+                    })
             })
-        })
     }
 
     private func describeGroup(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
@@ -53,11 +57,13 @@ struct ConfigDescriber {
         }
         let own = gateway.broker.configs[.group(name)]
         let settings = gateway.settings.groups.applying(own)
-        return described(resource, ConfigCatalog.ofGroups.map { definition in
-            let (ofGroup, ofNode) = (own.first { $0.name == definition.name }, settings.value(of: definition.name))
-            let source: ConfigSource = ofGroup != nil ? .group : ofNode != nil ? .staticBroker : .builtIn
-            return describe(definition, ofNode ?? ofGroup?.value ?? definition.defaultValue, source)
-        })
+        return described(
+            resource,
+            ConfigCatalog.ofGroups.map { definition in
+                let (ofGroup, ofNode) = (own.first { $0.name == definition.name }, settings.value(of: definition.name))
+                let source: ConfigSource = ofGroup != nil ? .group : ofNode != nil ? .staticBroker : .builtIn
+                return describe(definition, ofNode ?? ofGroup?.value ?? definition.defaultValue, source)
+            })
     }
 
     /// Response with the settings that the request names; with all of them if it names none.

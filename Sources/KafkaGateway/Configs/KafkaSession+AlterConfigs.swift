@@ -19,11 +19,14 @@ extension KafkaSession {
         frame: ByteSlice
     ) {
         func reply(_ call: LeaderCall, _ results: [(resource: ConfigResource, refusal: ApiError?)]) {
-            call.respond(ConfigAlterationResponse<Kind>(responses: results.map { resource, refusal in
-                .init(
-                    errorCode: refusal?.code ?? .none, errorMessage: refusal?.message, resourceType: resource.type,
-                    resourceName: resource.name)
-            }))
+            call.respond(
+                ConfigAlterationResponse<Kind>(
+                    responses: results.map { resource, refusal in
+                        .init(
+                            errorCode: refusal?.code ?? .none, errorMessage: refusal?.message,
+                            resourceType: resource.type,
+                            resourceName: resource.name)
+                    }))
         }
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
@@ -48,10 +51,11 @@ extension KafkaSession {
             return Result { () throws(ApiError) in try alteration.plan(gateway) }
         }
         proposeOrValidate(plans.commands { $0 }, validateOnly: validateOnly, for: call) { outcomes in
-            completion(zip(alterations, plans.results(from: outcomes)).map { alteration, result in
-                guard case .failure(let refusal) = result else { return (alteration.resource, nil) }
-                return (alteration.resource, refusal)
-            })
+            completion(
+                zip(alterations, plans.results(from: outcomes)).map { alteration, result in
+                    guard case .failure(let refusal) = result else { return (alteration.resource, nil) }
+                    return (alteration.resource, refusal)
+                })
         }
     }
 }

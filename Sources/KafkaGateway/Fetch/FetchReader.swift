@@ -138,15 +138,29 @@ struct FetchReader {
             hasError = hasError || result.error.isError || result.redirect >= 0
             found.append(result)
         }
-        if let refusal { return result.error = refusal }
+        if let refusal {
+            result.error = refusal
+            return
+        }
         switch route {
-        case .toLeader, .notLeader: return result.error = .notLeaderOrFollower
+        case .toLeader, .notLeader:
+            result.error = .notLeaderOrFollower
+            return
         case .own, .follower, .toFollowers: break
         }
-        guard let topic else { return result.error = unknown }
-        guard partition.index >= 0 else { return result.error = .unknownTopicOrPartition }
+        guard let topic else {
+            result.error = unknown
+            return
+        }
+        guard partition.index >= 0 else {
+            result.error = .unknownTopicOrPartition
+            return
+        }
         let key = PartitionKey(topic: topic, partition: UInt32(partition.index))
-        guard let state = broker.partition(key) else { return result.error = .unknownTopicOrPartition }
+        guard let state = broker.partition(key) else {
+            result.error = .unknownTopicOrPartition
+            return
+        }
         result.error = gateway.check(leaderEpoch: partition.currentLeaderEpoch)
         if result.error.isError { return }
         result.fetchOffset = partition.fetchOffset
@@ -215,9 +229,10 @@ struct FetchReader {
         // consumer reads records twice. So batches that end before the fetch offset are not sent.
         let isTooEarly = result.aborted?.isEmpty == false && ranges[first].baseOffset < partition.fetchOffset
         guard isTooEarly || (isTooLarge && !isOneBatch) else { return }
-        cuts.append(Cut(
-            partition: found.count, range: first, offset: partition.fetchOffset,
-            maximumBytes: isTooLarge ? maximumBytes : .max, sendsFirst: isFirstData))
+        cuts.append(
+            Cut(
+                partition: found.count, range: first, offset: partition.fetchOffset,
+                maximumBytes: isTooLarge ? maximumBytes : .max, sendsFirst: isFirstData))
     }
 
     /// Trims the range of the last element of `cuts`, and removes that element. `bytes` is the content of the range;

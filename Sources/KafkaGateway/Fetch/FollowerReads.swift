@@ -126,7 +126,10 @@ struct RedirectHistory {
         let offsets = request.partitions.reduce(0) { $0 &+ $1.fetchOffset }
         defer { self.last = (offsets, now) }
         guard let last, last.offsets == offsets, now - last.time < Self.quickReturn || hasRecords(request, broker)
-        else { return returns = 0 }
+        else {
+            returns = 0
+            return
+        }
         returns += 1
         if returns == Self.maximumReturns { (returns, pausedUntil) = (0, now + Self.pause) }
     }

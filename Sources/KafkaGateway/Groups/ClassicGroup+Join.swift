@@ -88,7 +88,8 @@ extension ClassicGroup {
         member.replace(id: id, client: client)
         if leader == old { leader = id }
         member.update(request, now: now)
-        let isUnchanged = phase == .stable && chosenProtocol() == protocolName
+        let isUnchanged =
+            phase == .stable && chosenProtocol() == protocolName
             && member.metadata(of: protocolName) == before
         guard isUnchanged else {
             member.awaitJoin(reply)
@@ -131,10 +132,13 @@ extension ClassicGroup {
     }
 
     private func currentGeneration(for member: ClassicMember) -> JoinGroupResponse {
-        let subscriptions = member.id != leader ? [] : members.map {
-            JoinGroupResponse.Member(
-                memberId: $0.id, groupInstanceId: $0.instance, metadata: $0.metadata(of: protocolName))
-        }
+        let subscriptions =
+            member.id != leader
+            ? []
+            : members.map {
+                JoinGroupResponse.Member(
+                    memberId: $0.id, groupInstanceId: $0.instance, metadata: $0.metadata(of: protocolName))
+            }
         return JoinGroupResponse(
             generationId: generation, protocolType: protocolType, protocolName: protocolName, leader: leader ?? "",
             memberId: member.id, members: subscriptions)

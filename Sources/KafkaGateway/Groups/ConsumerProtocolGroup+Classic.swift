@@ -17,7 +17,8 @@ extension ConsumerProtocolGroup {
     ) {
         do throws(GroupError) {
             let subscription = try subscription(of: request)
-            let id = request.memberId.isEmpty
+            let id =
+                request.memberId.isEmpty
                 ? "\(request.groupInstanceId ?? client.id)-\(makeSuffix())" : request.memberId
             let before = try find(request)
             if before == nil { try checkSize() }
@@ -25,16 +26,21 @@ extension ConsumerProtocolGroup {
             if request.memberId.isEmpty, request.groupInstanceId == nil, version >= 4 {
                 return reply(.failed(.memberIdRequired, memberId: id))
             }
-            var member = before ?? ConsumerMember(
-                id: id, instance: request.groupInstanceId, rack: nil, clientID: "", clientHost: "",
-                rebalanceTimeoutMilliseconds: 0, topics: [], assignor: nil)
+            var member =
+                before
+                ?? ConsumerMember(
+                    id: id, instance: request.groupInstanceId, rack: nil, clientID: "", clientHost: "",
+                    rebalanceTimeoutMilliseconds: 0, topics: [], assignor: nil)
             if member.id != id { member = member.replaced(by: id) }
             member.update(request, subscription, client)
             let owned = catalog.keys(subscription.ownedPartitions)
             try update(member, before: before, owned: owned, now: now) { after, code in
-                reply(code.isError ? .failed(code, memberId: id) : JoinGroupResponse(
-                    generationId: after.epoch, protocolType: request.protocolType,
-                    protocolName: request.protocols.first?.name, leader: "", memberId: id, members: []))
+                reply(
+                    code.isError
+                        ? .failed(code, memberId: id)
+                        : JoinGroupResponse(
+                            generationId: after.epoch, protocolType: request.protocolType,
+                            protocolName: request.protocols.first?.name, leader: "", memberId: id, members: []))
             }
         } catch {
             reply(.failed(error.code, memberId: request.memberId))
@@ -141,7 +147,8 @@ extension ConsumerMember {
         clientID = client.id
         clientHost = client.host
         if let rack = subscription.rackId { self.rack = rack }
-        rebalanceTimeoutMilliseconds = request.rebalanceTimeoutMs < 0
+        rebalanceTimeoutMilliseconds =
+            request.rebalanceTimeoutMs < 0
             ? request.sessionTimeoutMs : request.rebalanceTimeoutMs
         topics = Set(subscription.topics).sorted()
         pattern = nil

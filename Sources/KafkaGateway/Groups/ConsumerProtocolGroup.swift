@@ -74,7 +74,8 @@ final class ConsumerProtocolGroup {
             return pendingChanges[pendingChanges.count - 1].waiting.append(done)
         }
         let before = (state: state, isStored: isStored)
-        let change = isStored
+        let change =
+            isStored
             ? ConsumerMembershipChange(group: name, from: state, to: next)
             : ConsumerMembershipChange(group: name, to: next)
         state = next

@@ -36,7 +36,8 @@ extension KafkaSession {
         let coordinator = gateway.coordinator
         let group: ConsumerProtocolGroup
         do throws(GroupError) {
-            group = try request.memberEpoch == 0
+            group =
+                try request.memberEpoch == 0
                 ? coordinator.findOrCreateConsumerGroup(request.groupId) : coordinator.consumerGroup(request.groupId)
         } catch {
             return reply(.failed(error.code, error.message))
@@ -55,33 +56,36 @@ extension KafkaSession {
         runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { call in
             call.respond(call.session.describe(names, request, version: header.apiVersion))
         } refusal: { call in
-            call.respond(ConsumerGroupDescribeResponse(groups: names.map {
-                .init(errorCode: .notCoordinator, groupId: $0)
-            }))
+            call.respond(
+                ConsumerGroupDescribeResponse(
+                    groups: names.map {
+                        .init(errorCode: .notCoordinator, groupId: $0)
+                    }))
         }
     }
 
     private func describe(
         _ names: [String], _ request: ConsumerGroupDescribeRequest, version: Int16
     ) -> ConsumerGroupDescribeResponse {
-        ConsumerGroupDescribeResponse(groups: names.map { name in
-            if let error = rights.error(.describe, .group, name) {
-                return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
-            }
-            if name.isEmpty { return .init(errorCode: .invalidGroupId, groupId: name) }
-            guard let group = gateway.coordinator.findConsumerGroup(name) else {
-                return .init(
-                    errorCode: .groupIdNotFound, errorMessage: "no group of the consumer protocol has this name",
-                    groupId: name)
-            }
-            let operations = request.includeAuthorizedOperations ? rights.groupOperations(name) : .min
-            let description = group.description(version: version, operations: operations)
-            let topics = description.members.flatMap { $0.assignment + $0.targetAssignment }.map(\.topicName)
-            if let error = rights.error(describingTopics: topics) {
-                return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
-            }
-            return description
-        })
+        ConsumerGroupDescribeResponse(
+            groups: names.map { name in
+                if let error = rights.error(.describe, .group, name) {
+                    return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
+                }
+                if name.isEmpty { return .init(errorCode: .invalidGroupId, groupId: name) }
+                guard let group = gateway.coordinator.findConsumerGroup(name) else {
+                    return .init(
+                        errorCode: .groupIdNotFound, errorMessage: "no group of the consumer protocol has this name",
+                        groupId: name)
+                }
+                let operations = request.includeAuthorizedOperations ? rights.groupOperations(name) : .min
+                let description = group.description(version: version, operations: operations)
+                let topics = description.members.flatMap { $0.assignment + $0.targetAssignment }.map(\.topicName)
+                if let error = rights.error(describingTopics: topics) {
+                    return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
+                }
+                return description
+            })
     }
 }
 

@@ -27,9 +27,10 @@ extension KafkaSession {
     private func listings(of name: String) -> [ListGroupsResponse.Group] {
         var found: [ListGroupsResponse.Group] = []
         if !gateway.coordinator.shareGroups.hasMembers(name), let group = gateway.coordinator.findAny(name) {
-            found.append(.init(
-                groupId: name, protocolType: group.protocolType, groupState: group.stateName,
-                groupType: group.typeName))
+            found.append(
+                .init(
+                    groupId: name, protocolType: group.protocolType, groupState: group.stateName,
+                    groupType: group.typeName))
         }
         if let state = gateway.state(ofShareGroup: name) {
             found.append(.init(groupId: name, protocolType: "share", groupState: state, groupType: "share"))
@@ -49,22 +50,25 @@ extension KafkaSession {
     private func describe(
         _ names: [String], _ request: DescribeGroupsRequest, version: Int16
     ) -> DescribeGroupsResponse {
-        DescribeGroupsResponse(groups: names.map { name in
-            if let error = rights.error(.describe, .group, name) {
-                var refused = DescribeGroupsResponse.Group.failed(name, error.code, state: "")
-                refused.errorMessage = error.message
-                return refused
-            }
-            if name.isEmpty { return .failed(name, .invalidGroupId, state: "") }
-            // Report a missing or non-classic group in the state "Dead". From version 6 on, also return an error.
-            guard var group = gateway.coordinator.find(name)?.summary else {
-                var dead = DescribeGroupsResponse.Group.failed(name, .none, state: "Dead")
-                if version >= 6 { (dead.errorCode, dead.errorMessage) = (.groupIdNotFound, "Group \(name) not found.") }
-                return dead
-            }
-            if request.includeAuthorizedOperations { group.authorizedOperations = rights.groupOperations(name) }
-            return group
-        })
+        DescribeGroupsResponse(
+            groups: names.map { name in
+                if let error = rights.error(.describe, .group, name) {
+                    var refused = DescribeGroupsResponse.Group.failed(name, error.code, state: "")
+                    refused.errorMessage = error.message
+                    return refused
+                }
+                if name.isEmpty { return .failed(name, .invalidGroupId, state: "") }
+                // Report a missing or non-classic group in the state "Dead". From version 6 on, also return an error.
+                guard var group = gateway.coordinator.find(name)?.summary else {
+                    var dead = DescribeGroupsResponse.Group.failed(name, .none, state: "Dead")
+                    if version >= 6 {
+                        (dead.errorCode, dead.errorMessage) = (.groupIdNotFound, "Group \(name) not found.")
+                    }
+                    return dead
+                }
+                if request.includeAuthorizedOperations { group.authorizedOperations = rights.groupOperations(name) }
+                return group
+            })
     }
 
     /// DeleteGroups (key 42): deletes groups without members, and all their offsets and subscriptions.

@@ -22,9 +22,10 @@ extension KafkaSession {
                     continue
                 }
                 items.append((key, .none))
-                offsets.append(CommittedOffset(
-                    key: key, offset: partition.committedOffset, leaderEpoch: partition.committedLeaderEpoch,
-                    metadata: metadata))
+                offsets.append(
+                    CommittedOffset(
+                        key: key, offset: partition.committedOffset, leaderEpoch: partition.committedLeaderEpoch,
+                        metadata: metadata))
             }
         }
         let code = refusal(of: request, offsets.map(\.key), version: header.apiVersion)
@@ -39,14 +40,18 @@ extension KafkaSession {
         }
         let ticket = reserve(holding: 0)
         gateway.hub.offsets.commit(offsets, group: request.groupId) { [weak self] result in
-            let (committed, unknown): (KafkaErrorCode, Set<PartitionKey>) = switch result {
-            case .success(let unknown): (.none, Set(unknown))
-            case .failure(let error): (error.coordinatorCode, [])
-            }
-            self?.fill(ticket, header, request.response(items.map { item in
-                guard let key = item.key else { return item.refusal }
-                return unknown.contains(key) ? .unknownTopicOrPartition : committed
-            }))
+            let (committed, unknown): (KafkaErrorCode, Set<PartitionKey>) =
+                switch result {
+                case .success(let unknown): (.none, Set(unknown))
+                case .failure(let error): (error.coordinatorCode, [])
+                }
+            self?.fill(
+                ticket, header,
+                request.response(
+                    items.map { item in
+                        guard let key = item.key else { return item.refusal }
+                        return unknown.contains(key) ? .unknownTopicOrPartition : committed
+                    }))
         }
     }
 
@@ -83,9 +88,10 @@ extension KafkaSession {
 
     func offsetFetch(_ header: KafkaRequestHeader, _ request: OffsetFetchRequest) {
         let failing = { (code: KafkaErrorCode) in
-            OffsetFetchResponse(groups: request.groups.map {
-                .init(groupId: $0.groupId, topics: $0.failing(code, version: header.apiVersion), errorCode: code)
-            })
+            OffsetFetchResponse(
+                groups: request.groups.map {
+                    .init(groupId: $0.groupId, topics: $0.failing(code, version: header.apiVersion), errorCode: code)
+                })
         }
         if let refusal = gateway.coordinator.refusal { return respond(header, failing(refusal)) }
         let ticket = reserve(holding: Self.expectedBytes)
@@ -129,17 +135,24 @@ extension KafkaSession {
         rights.auditOffsets("delete offsets", of: request.groupId, in: deletable.map(\.name))
         gateway.hub.offsets.delete(keys, group: request.groupId, deadline: call.deadline) { [gateway] error in
             let code = error?.coordinatorCode ?? .none
-            let topics: [OffsetDeleteResponse.Topic] = code != .none ? [] : request.topics.map { topic in
-                let number = gateway.broker.topicNumber(named: topic.name)
-                return OffsetDeleteResponse.Topic(name: topic.name, partitions: topic.partitions.map { index in
-                    let isKnown = gateway.key(number, index) != nil
-                    return .init(
-                        partitionIndex: index,
-                        errorCode: unauthorized.contains(topic.name) ? .topicAuthorizationFailed
-                            : subscribed.contains(topic.name) ? .groupSubscribedToTopic
-                            : isKnown ? .none : .unknownTopicOrPartition)
-                })
-            }
+            let topics: [OffsetDeleteResponse.Topic] =
+                code != .none
+                ? []
+                : request.topics.map { topic in
+                    let number = gateway.broker.topicNumber(named: topic.name)
+                    return OffsetDeleteResponse.Topic(
+                        name: topic.name,
+                        partitions: topic.partitions.map { index in
+                            let isKnown = gateway.key(number, index) != nil
+                            return .init(
+                                partitionIndex: index,
+                                errorCode: unauthorized.contains(topic.name)
+                                    ? .topicAuthorizationFailed
+                                    : subscribed.contains(topic.name)
+                                        ? .groupSubscribedToTopic
+                                        : isKnown ? .none : .unknownTopicOrPartition)
+                        })
+                }
             call.respond(OffsetDeleteResponse(errorCode: code, topics: topics))
         }
     }
@@ -160,9 +173,10 @@ extension KafkaSession {
         to request: OffsetFetchRequest, _ groups: [OffsetFetchRequest.Group], _ committed: [[CommittedOffset]]
     ) -> OffsetFetchResponse {
         let unstable = request.requireStable ? gateway.broker.unstableOffsets : [:]
-        return OffsetFetchResponse(groups: zip(groups, committed).map {
-            offsets($0, $1, unstable: unstable[$0.groupId] ?? [])
-        })
+        return OffsetFetchResponse(
+            groups: zip(groups, committed).map {
+                offsets($0, $1, unstable: unstable[$0.groupId] ?? [])
+            })
     }
 
     /// Builds one group's part of an OffsetFetch response. Partitions in `unstable` get an error, because an open
@@ -182,15 +196,19 @@ extension KafkaSession {
         guard let topics = request.topics else {
             return .init(groupId: request.groupId, topics: allTopics(committed, unstable))
         }
-        return .init(groupId: request.groupId, topics: topics.map { topic in
-            let (number, refusal) = find(topic, for: .describe)
-            return .init(name: topic.name, topicId: topic.topicId, partitions: topic.partitions.map { index in
-                if let refusal { return .failed(index, refusal) }
-                guard let number, index >= 0 else { return .init(index, nil) }
-                let key = PartitionKey(topic: number, partition: UInt32(index))
-                return unstable.contains(key) ? .unstable(index) : .init(index, committed.offset(of: key))
+        return .init(
+            groupId: request.groupId,
+            topics: topics.map { topic in
+                let (number, refusal) = find(topic, for: .describe)
+                return .init(
+                    name: topic.name, topicId: topic.topicId,
+                    partitions: topic.partitions.map { index in
+                        if let refusal { return .failed(index, refusal) }
+                        guard let number, index >= 0 else { return .init(index, nil) }
+                        let key = PartitionKey(topic: number, partition: UInt32(index))
+                        return unstable.contains(key) ? .unstable(index) : .init(index, committed.offset(of: key))
+                    })
             })
-        })
     }
 
     private func allTopics(
@@ -245,10 +263,13 @@ extension OffsetCommitRequest {
     /// Builds the response. `codes` has one error code for each partition, in the order of the request.
     fileprivate func response(_ codes: [KafkaErrorCode]) -> OffsetCommitResponse {
         var codes = codes.makeIterator()
-        return OffsetCommitResponse(topics: topics.map { topic in
-            .init(name: topic.name, topicId: topic.topicId, partitions: topic.partitions.map {
-                .init(partitionIndex: $0.partitionIndex, errorCode: codes.next() ?? .unknownServerError)
+        return OffsetCommitResponse(
+            topics: topics.map { topic in
+                .init(
+                    name: topic.name, topicId: topic.topicId,
+                    partitions: topic.partitions.map {
+                        .init(partitionIndex: $0.partitionIndex, errorCode: codes.next() ?? .unknownServerError)
+                    })
             })
-        })
     }
 }

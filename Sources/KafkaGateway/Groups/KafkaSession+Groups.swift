@@ -15,20 +15,25 @@ extension KafkaSession {
     /// FindCoordinator (key 10): names the leader, for groups and transactions. Without a leader, clients ask again.
     func findCoordinator(_ header: KafkaRequestHeader, _ request: FindCoordinatorRequest) {
         let leader = gateway.brokers(by: link.client.listener).first { $0.id == gateway.controllerID }
-        respond(header, FindCoordinatorResponse(coordinators: request.coordinatorKeys.map { key in
-            switch request.keyType {
-            case 0, 1:
-                guard !key.isEmpty else {
-                    let code: KafkaErrorCode = request.keyType == 0 ? .invalidGroupId : .invalidRequest
-                    return .none(key, code, "the id must not be empty")
-                }
-                let type: AclResourceType = request.keyType == 0 ? .group : .transactionalID
-                if let error = rights.error(.describe, type, key) { return .none(key, error.code, error.message) }
-                guard let leader else { return .none(key, .coordinatorNotAvailable, nil) }
-                return .init(key: key, nodeId: leader.id, host: leader.host, port: leader.port)
-            default: return .none(key, .invalidRequest, "key type \(request.keyType) is not served")
-            }
-        }))
+        respond(
+            header,
+            FindCoordinatorResponse(
+                coordinators: request.coordinatorKeys.map { key in
+                    switch request.keyType {
+                    case 0, 1:
+                        guard !key.isEmpty else {
+                            let code: KafkaErrorCode = request.keyType == 0 ? .invalidGroupId : .invalidRequest
+                            return .none(key, code, "the id must not be empty")
+                        }
+                        let type: AclResourceType = request.keyType == 0 ? .group : .transactionalID
+                        if let error = rights.error(.describe, type, key) {
+                            return .none(key, error.code, error.message)
+                        }
+                        guard let leader else { return .none(key, .coordinatorNotAvailable, nil) }
+                        return .init(key: key, nodeId: leader.id, host: leader.host, port: leader.port)
+                    default: return .none(key, .invalidRequest, "key type \(request.keyType) is not served")
+                    }
+                }))
     }
 
     func joinGroup(_ header: KafkaRequestHeader, _ request: JoinGroupRequest) {
@@ -42,7 +47,8 @@ extension KafkaSession {
         }
         if let refusal { return respond(header, JoinGroupResponse.failed(refusal, memberId: request.memberId)) }
         let coordinator = gateway.coordinator
-        let found = request.memberId.isEmpty
+        let found =
+            request.memberId.isEmpty
             ? coordinator.findOrCreate(request.groupId) : coordinator.findAny(request.groupId)
         guard let group = found else {
             return respond(header, JoinGroupResponse.failed(.unknownMemberId, memberId: request.memberId))
@@ -65,7 +71,8 @@ extension KafkaSession {
     }
 
     func heartbeat(_ header: KafkaRequestHeader, _ request: HeartbeatRequest) {
-        let code = refusal(of: request.groupId)
+        let code =
+            refusal(of: request.groupId)
             ?? gateway.coordinator.findAny(request.groupId)?.heartbeat(request, now: now) ?? .unknownMemberId
         respond(header, HeartbeatResponse(errorCode: code))
     }

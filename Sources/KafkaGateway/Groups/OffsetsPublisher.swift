@@ -46,9 +46,10 @@ final class OffsetsPublisher {
     }
 
     private var creation: Command {
-        .topics(.create(
-            name: Self.topic, id: gateway.hub.topics.makeID(), partitionCount: 1,
-            configs: [ConfigEntry(name: "cleanup.policy", value: "compact")]))
+        .topics(
+            .create(
+                name: Self.topic, id: gateway.hub.topics.makeID(), partitionCount: 1,
+                configs: [ConfigEntry(name: "cleanup.policy", value: "compact")]))
     }
 
     private func publish(to partition: PartitionKey) {

@@ -97,7 +97,8 @@ extension KafkaSession {
 
     /// Builds a response that fails every partition with `code`. `SequenceGaps` may substitute another code.
     private func failing(_ request: ProduceRequest, _ code: KafkaErrorCode) -> ProduceResponse {
-        let message = code == .transactionalIdAuthorizationFailed
+        let message =
+            code == .transactionalIdAuthorizationFailed
             ? rights.lack(of: "write", on: "the transactional id") : nil
         var response = ProduceResponse()
         for topic in request.topics {

@@ -95,11 +95,13 @@ struct ProduceResult {
         let origins = full?.origins ?? [origin]
         var new = ProduceResponse(throttleTimeMs: throttleTimeMs)
         for topic in old.topics {
-            new.append(topic: topic.name, id: topic.id, partitions: topic.partitions.map { position in
-                let partition = old.partitions[position]
-                return partition.errorCode.isError
-                    ? partition : failure(topic, partition, origins[position]) ?? partition
-            })
+            new.append(
+                topic: topic.name, id: topic.id,
+                partitions: topic.partitions.map { position in
+                    let partition = old.partitions[position]
+                    return partition.errorCode.isError
+                        ? partition : failure(topic, partition, origins[position]) ?? partition
+                })
         }
         full = Full(new, origins)
     }

@@ -6,17 +6,22 @@ import HoldfastKafkaWire
 extension KafkaSession {
     func alterClientQuotas(_ header: KafkaRequestHeader, _ request: AlterClientQuotasRequest, frame: ByteSlice) {
         if let error = rights.error(.alterConfigs) {
-            return respond(header, AlterClientQuotasResponse(entries: request.entries.map {
-                .init(errorCode: error.code, errorMessage: error.message, entity: $0.entity)
-            }))
+            return respond(
+                header,
+                AlterClientQuotasResponse(
+                    entries: request.entries.map {
+                        .init(errorCode: error.code, errorMessage: error.message, entity: $0.entity)
+                    }))
         }
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in alter(request, for: call) },
             refusal: { call in
-                call.respond(AlterClientQuotasResponse(entries: request.entries.map {
-                    .init(errorCode: call.reason.code, errorMessage: call.reason.message, entity: $0.entity)
-                }))
+                call.respond(
+                    AlterClientQuotasResponse(
+                        entries: request.entries.map {
+                            .init(errorCode: call.reason.code, errorMessage: call.reason.message, entity: $0.entity)
+                        }))
             })
     }
 
@@ -35,10 +40,12 @@ extension KafkaSession {
         }
         proposeOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
             let results = plans.results(from: outcomes)
-            call.respond(AlterClientQuotasResponse(entries: zip(request.entries, results).map { entry, result in
-                guard case .failure(let refusal) = result else { return .init(entity: entry.entity) }
-                return .init(errorCode: refusal.code, errorMessage: refusal.message, entity: entry.entity)
-            }))
+            call.respond(
+                AlterClientQuotasResponse(
+                    entries: zip(request.entries, results).map { entry, result in
+                        guard case .failure(let refusal) = result else { return .init(entity: entry.entity) }
+                        return .init(errorCode: refusal.code, errorMessage: refusal.message, entity: entry.entity)
+                    }))
         }
     }
 

@@ -41,7 +41,8 @@ private struct RecordDeletion {
     init(_ request: DeleteRecordsRequest, _ gateway: KafkaGateway, _ rights: Rights) {
         var named = 0
         for topic in request.topics {
-            let refusal = rights.refusal(.delete, .topic, topic.name)
+            let refusal =
+                rights.refusal(.delete, .topic, topic.name)
                 ?? (InternalTopics.contains(topic.name) ? .invalidTopicException : nil)
             let found = gateway.broker.topic(named: topic.name)
             var steps: [Step] = []
@@ -77,14 +78,17 @@ private struct RecordDeletion {
     }
 
     func response(_ outcomes: [CommandBatch.Outcome]) -> DeleteRecordsResponse {
-        DeleteRecordsResponse(topics: topics.map { name, steps in
-            .init(name: name, partitions: steps.map { step in
-                switch step {
-                case .ready(let result): result
-                case .proposed(let index, let command): Self.result(index, outcomes[command])
-                }
+        DeleteRecordsResponse(
+            topics: topics.map { name, steps in
+                .init(
+                    name: name,
+                    partitions: steps.map { step in
+                        switch step {
+                        case .ready(let result): result
+                        case .proposed(let index, let command): Self.result(index, outcomes[command])
+                        }
+                    })
             })
-        })
     }
 
     private static func result(_ index: Int32, _ outcome: CommandBatch.Outcome) -> DeleteRecordsResponse.Partition {
@@ -100,9 +104,10 @@ private struct RecordDeletion {
 
 extension DeleteRecordsResponse {
     fileprivate init(failing request: DeleteRecordsRequest, _ code: KafkaErrorCode) {
-        self.init(topics: request.topics.map { topic in
-            .init(name: topic.name, partitions: topic.partitions.map { .init(failing: $0.partitionIndex, code) })
-        })
+        self.init(
+            topics: request.topics.map { topic in
+                .init(name: topic.name, partitions: topic.partitions.map { .init(failing: $0.partitionIndex, code) })
+            })
     }
 }
 

@@ -41,16 +41,19 @@ extension KafkaSession {
     private func endOffsets(
         _ request: OffsetForLeaderEpochRequest, refusal: KafkaErrorCode?
     ) -> OffsetForLeaderEpochResponse {
-        OffsetForLeaderEpochResponse(topics: request.topics.map { topic in
-            if let refusal = rights.refusal(.describe, .topic, topic.name) ?? refusal {
-                return OffsetForLeaderEpochResponse.Topic(name: topic.name, partitions: topic.partitions.map {
-                    .init(errorCode: refusal, partition: $0.partition)
-                })
-            }
-            let number = gateway.broker.topicNumber(named: topic.name)
-            return OffsetForLeaderEpochResponse.Topic(
-                name: topic.name, partitions: topic.partitions.map { endOffset(of: $0, in: number) })
-        })
+        OffsetForLeaderEpochResponse(
+            topics: request.topics.map { topic in
+                if let refusal = rights.refusal(.describe, .topic, topic.name) ?? refusal {
+                    return OffsetForLeaderEpochResponse.Topic(
+                        name: topic.name,
+                        partitions: topic.partitions.map {
+                            .init(errorCode: refusal, partition: $0.partition)
+                        })
+                }
+                let number = gateway.broker.topicNumber(named: topic.name)
+                return OffsetForLeaderEpochResponse.Topic(
+                    name: topic.name, partitions: topic.partitions.map { endOffset(of: $0, in: number) })
+            })
     }
 
     private func endOffset(

@@ -36,11 +36,14 @@ final class OffsetLookup {
     private var gateway: KafkaGateway { session.gateway }
 
     static func failing(_ request: ListOffsetsRequest, _ code: KafkaErrorCode) -> ListOffsetsResponse {
-        ListOffsetsResponse(topics: request.topics.map { topic in
-            .init(name: topic.name, partitions: topic.partitions.map {
-                .init(partitionIndex: $0.partitionIndex, errorCode: code)
+        ListOffsetsResponse(
+            topics: request.topics.map { topic in
+                .init(
+                    name: topic.name,
+                    partitions: topic.partitions.map {
+                        .init(partitionIndex: $0.partitionIndex, errorCode: code)
+                    })
             })
-        })
     }
 
     func run() { StepLoop.run(lookUpNextPartition) }

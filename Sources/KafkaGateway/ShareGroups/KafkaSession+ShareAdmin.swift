@@ -14,15 +14,21 @@ extension KafkaSession {
     func shareGroupDescribe(_ header: KafkaRequestHeader, _ request: ShareGroupDescribeRequest, frame: ByteSlice) {
         runOnShareCoordinator(header, frame: frame) { [self] ticket in
             var room = 16 << 20
-            fill(ticket, header, ShareGroupDescribeResponse(groups: request.groupIds.uniqued { $0 }.map { name in
-                do throws(ApiError) {
-                    var group = try describe(shareGroup: name, room: &room)
-                    if request.includeAuthorizedOperations { group.authorizedOperations = rights.groupOperations(name) }
-                    return group
-                } catch {
-                    return DescribedShareGroup(errorCode: error.code, errorMessage: error.message, groupId: name)
-                }
-            }))
+            fill(
+                ticket, header,
+                ShareGroupDescribeResponse(
+                    groups: request.groupIds.uniqued { $0 }.map { name in
+                        do throws(ApiError) {
+                            var group = try describe(shareGroup: name, room: &room)
+                            if request.includeAuthorizedOperations {
+                                group.authorizedOperations = rights.groupOperations(name)
+                            }
+                            return group
+                        } catch {
+                            return DescribedShareGroup(
+                                errorCode: error.code, errorMessage: error.message, groupId: name)
+                        }
+                    }))
         }
     }
 
@@ -37,10 +43,12 @@ extension KafkaSession {
             room -= assignment.reduce(member.size) { $0 + 4 * $1.partitionCount }
             if room < 0 { throw Self.tooLarge }
             if let error = rights.error(describingTopics: member.topics) { throw error }
-            group.members.append(DescribedShareMember(
-                memberId: member.id, rackId: member.rack, memberEpoch: member.epoch, clientId: member.client.id,
-                clientHost: "/" + member.client.host, subscribedTopicNames: member.topics,
-                assignment: assignment.map { .init(topicId: $0.id, topicName: $0.name, partitions: $0.partitions) }))
+            group.members.append(
+                DescribedShareMember(
+                    memberId: member.id, rackId: member.rack, memberEpoch: member.epoch, clientId: member.client.id,
+                    clientHost: "/" + member.client.host, subscribedTopicNames: member.topics,
+                    assignment: assignment.map { .init(topicId: $0.id, topicName: $0.name, partitions: $0.partitions) })
+            )
             group.groupEpoch = max(group.groupEpoch, member.epoch)
         }
         group.assignmentEpoch = group.groupEpoch
@@ -54,17 +62,20 @@ extension KafkaSession {
         runOnShareCoordinator(header, frame: frame) { [self] ticket in
             replica.readBarrier { [self] isCurrent in
                 var room = 100_000
-                fill(ticket, header, DescribeShareGroupOffsetsResponse(groups: request.groups.map { query in
-                    var group = ShareGroupOffsets(groupId: query.groupId)
-                    do throws(ApiError) {
-                        try check(.describe, shareGroup: query.groupId)
-                        guard isCurrent else { throw ApiError(ofCoordinator: .notLeader) }
-                        group.topics = try offsets(query, room: &room)
-                    } catch {
-                        (group.errorCode, group.errorMessage) = (error.code, error.message)
-                    }
-                    return group
-                }))
+                fill(
+                    ticket, header,
+                    DescribeShareGroupOffsetsResponse(
+                        groups: request.groups.map { query in
+                            var group = ShareGroupOffsets(groupId: query.groupId)
+                            do throws(ApiError) {
+                                try check(.describe, shareGroup: query.groupId)
+                                guard isCurrent else { throw ApiError(ofCoordinator: .notLeader) }
+                                group.topics = try offsets(query, room: &room)
+                            } catch {
+                                (group.errorCode, group.errorMessage) = (error.code, error.message)
+                            }
+                            return group
+                        }))
             }
         }
     }
@@ -75,26 +86,32 @@ extension KafkaSession {
     ) throws(ApiError) -> [NamedShareTopic<SharePartitionOffset>] {
         if room < 0 { throw Self.tooLarge }
         let broker = gateway.broker
-        let topics = query.topics ?? broker.subscriptions.all(ofGroup: query.groupId).map {
-            let count = Int32(broker.partitionCount(ofTopic: $0.topic) ?? 0)
-            return KafkaTopicIndexes(name: broker.name(ofTopic: $0.topic) ?? "", partitions: Array(0..<count))
-        }
+        let topics =
+            query.topics
+            ?? broker.subscriptions.all(ofGroup: query.groupId).map {
+                let count = Int32(broker.partitionCount(ofTopic: $0.topic) ?? 0)
+                return KafkaTopicIndexes(name: broker.name(ofTopic: $0.topic) ?? "", partitions: Array(0..<count))
+            }
         room -= topics.reduce(0) { $0 + 1 + $1.partitions.count }
         if room < 0 { throw Self.tooLarge }
         return topics.filter { query.topics != nil || rights.allow(.describe, .topic, $0.name) }.map { topic in
             let refusal = rights.error(.describe, unnamedTopic: topic.name)
             let number = refusal == nil ? broker.topicNumber(named: topic.name) : nil
             let subscription = number.flatMap { broker.subscriptions.find(group: query.groupId, topic: $0) }
-            return NamedShareTopic(name: topic.name, topicId: id(number), partitions: topic.partitions.map { index in
-                guard let subscription, index >= 0,
-                    let state = broker.partition(PartitionKey(topic: subscription.topic, partition: UInt32(index)))
-                else { return .init(index: index, errorCode: refusal?.code ?? .none, errorMessage: refusal?.message) }
-                let position = subscription[UInt32(index)]
-                let waiting = max(state.endOffset - max(position.next, state.logStartOffset), 0)
-                return SharePartitionOffset(
-                    index: index, startOffset: max(position.firstUnsettled, state.logStartOffset),
-                    leaderEpoch: gateway.leaderEpoch, lag: waiting + Int64(position.attempts.messageCount))
-            })
+            return NamedShareTopic(
+                name: topic.name, topicId: id(number),
+                partitions: topic.partitions.map { index in
+                    guard let subscription, index >= 0,
+                        let state = broker.partition(PartitionKey(topic: subscription.topic, partition: UInt32(index)))
+                    else {
+                        return .init(index: index, errorCode: refusal?.code ?? .none, errorMessage: refusal?.message)
+                    }
+                    let position = subscription[UInt32(index)]
+                    let waiting = max(state.endOffset - max(position.next, state.logStartOffset), 0)
+                    return SharePartitionOffset(
+                        index: index, startOffset: max(position.firstUnsettled, state.logStartOffset),
+                        leaderEpoch: gateway.leaderEpoch, lag: waiting + Int64(position.attempts.messageCount))
+                })
         }
     }
 

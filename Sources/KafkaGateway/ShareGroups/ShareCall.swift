@@ -34,9 +34,10 @@ final class ShareCall {
 
     /// ShareAcknowledge (key 79), which is a ShareFetch that neither changes the session's partitions nor takes.
     func run(_ request: ShareAcknowledgeRequest) {
-        run(ShareFetchRequest(
-            groupId: request.groupId, memberId: request.memberId, shareSessionEpoch: request.shareSessionEpoch,
-            isRenewAck: request.isRenewAck, topics: request.topics))
+        run(
+            ShareFetchRequest(
+                groupId: request.groupId, memberId: request.memberId, shareSessionEpoch: request.shareSessionEpoch,
+                isRenewAck: request.isRenewAck, topics: request.topics))
     }
 
     /// ShareFetch (key 78).
@@ -264,15 +265,19 @@ final class ShareCall {
             return connection.fill(ticket, header, response)
         }
         let topics = response.topics.map { topic in
-            ShareTopic(topicId: topic.topicId, partitions: topic.partitions.map {
-                ShareAcknowledgePartition(
-                    index: $0.index, errorCode: $0.acknowledgeErrorCode, errorMessage: $0.acknowledgeErrorMessage,
-                    currentLeader: $0.currentLeader)
-            })
+            ShareTopic(
+                topicId: topic.topicId,
+                partitions: topic.partitions.map {
+                    ShareAcknowledgePartition(
+                        index: $0.index, errorCode: $0.acknowledgeErrorCode, errorMessage: $0.acknowledgeErrorMessage,
+                        currentLeader: $0.currentLeader)
+                })
         }
-        connection.fill(ticket, header, ShareAcknowledgeResponse(
-            errorCode: response.errorCode, errorMessage: response.errorMessage,
-            acquisitionLockTimeoutMs: response.acquisitionLockTimeoutMs, topics: topics,
-            nodeEndpoints: response.nodeEndpoints))
+        connection.fill(
+            ticket, header,
+            ShareAcknowledgeResponse(
+                errorCode: response.errorCode, errorMessage: response.errorMessage,
+                acquisitionLockTimeoutMs: response.acquisitionLockTimeoutMs, topics: topics,
+                nodeEndpoints: response.nodeEndpoints))
     }
 }

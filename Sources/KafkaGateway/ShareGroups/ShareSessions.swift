@@ -103,7 +103,8 @@ final class ShareSessions {
         let before = session.partitionCount
         session.update(request)
         partitionCount += session.partitionCount - before
-        let limit = partitionCount > Self.maximumPartitions
+        let limit =
+            partitionCount > Self.maximumPartitions
             ? max(before, Self.guaranteedPartitions) : Self.maximumPartitionsOfSession
         if session.partitionCount <= limit, session.topics.count <= ShareMember.maximumTopics { return }
         close(session)

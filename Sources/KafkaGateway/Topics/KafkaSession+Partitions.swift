@@ -47,19 +47,23 @@ extension KafkaSession {
             topics = broker.topics.map { .init($0, Array($0.partitions.indices)) }
         }
         let space = replica.diskSpace.lastReading?.space
-        respond(header, DescribeLogDirsResponse(results: [
-            .init(
-                logDir: gateway.settings.dataDirectory, topics: topics,
-                totalBytes: space.map { Int64(clamping: $0.total) } ?? -1,
-                usableBytes: space.map { Int64(clamping: $0.free) } ?? -1)
-        ]))
+        respond(
+            header,
+            DescribeLogDirsResponse(results: [
+                .init(
+                    logDir: gateway.settings.dataDirectory, topics: topics,
+                    totalBytes: space.map { Int64(clamping: $0.total) } ?? -1,
+                    usableBytes: space.map { Int64(clamping: $0.free) } ?? -1)
+            ]))
     }
 }
 
 extension DescribeLogDirsResponse.Topic {
     fileprivate init(_ topic: Topic, _ numbers: [Int]) {
-        self.init(name: topic.name, partitions: numbers.map {
-            .init(partitionIndex: Int32(clamping: $0), partitionSize: topic.partitions[$0].byteCount)
-        })
+        self.init(
+            name: topic.name,
+            partitions: numbers.map {
+                .init(partitionIndex: Int32(clamping: $0), partitionSize: topic.partitions[$0].byteCount)
+            })
     }
 }

@@ -90,7 +90,8 @@ extension KafkaSession {
         else {
             return found
         }
-        let error = requested.name == name
+        let error =
+            requested.name == name
             ? rights.error(.delete, .topic, name) : rights.error(.delete, unnamedTopic: name)
         return error.map { .failure($0) } ?? found
     }
@@ -175,8 +176,9 @@ extension KafkaSession {
         if let assignments = requested.assignments, let topic = gateway.broker.topic(named: requested.name) {
             let added = Int(requested.count) - topic.partitions.count
             if assignments.count != added {
-                return .failure(ApiError(
-                    .invalidReplicaAssignment, "\(assignments.count) assignments for \(added) new partitions"))
+                return .failure(
+                    ApiError(
+                        .invalidReplicaAssignment, "\(assignments.count) assignments for \(added) new partitions"))
             }
             if let refusal = gateway.refusal(ofReplicas: assignments.map(\.brokerIds)) {
                 return .failure(refusal)

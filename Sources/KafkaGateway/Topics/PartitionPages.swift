@@ -72,10 +72,11 @@ struct PartitionPages {
             response.nextCursor = KafkaPartitionCursor(
                 topicName: name, partitionIndex: Int32(clamping: range.upperBound))
         }
-        response.topics.append(.init(
-            name: name, topicId: KafkaUUID(topic.id), isInternal: InternalTopics.contains(name),
-            partitions: range.map(partition),
-            topicAuthorizedOperations: rights.topicOperations(name)))
+        response.topics.append(
+            .init(
+                name: name, topicId: KafkaUUID(topic.id), isInternal: InternalTopics.contains(name),
+                partitions: range.map(partition),
+                topicAuthorizedOperations: rights.topicOperations(name)))
         remaining -= max(range.count, 1)
     }
 

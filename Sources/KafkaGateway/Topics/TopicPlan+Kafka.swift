@@ -5,7 +5,8 @@ import HoldfastKafkaWire
 extension TopicPlan {
     /// Validates one topic of a CreateTopics request.
     static func make(_ topic: CreateTopicsRequest.Topic, _ gateway: KafkaGateway) -> Result<TopicPlan, ApiError> {
-        let count = topic.assignments.isEmpty
+        let count =
+            topic.assignments.isEmpty
             ? (topic.numPartitions == -1 ? gateway.settings.defaultPartitions : Int(topic.numPartitions))
             : topic.assignments.count
         let configs = topic.configs.map { ConfigChange(name: $0.name, value: $0.value) }

@@ -8,7 +8,8 @@ extension KafkaSession {
     /// leader, the error is COORDINATOR_LOAD_IN_PROGRESS, after which all clients retry.
     func initProducerId(_ header: KafkaRequestHeader, _ request: InitProducerIdRequest, frame: ByteSlice) {
         if let refusal = Self.refusal(of: request) { return respond(header, Self.failed(refusal)) }
-        let bumping = request.producerId < 0
+        let bumping =
+            request.producerId < 0
             ? nil : ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
         if let refusal = refusalOfRights(request) { return respond(header, Self.failed(refusal)) }
         if let name = request.transactionalId {

@@ -16,23 +16,28 @@ extension KafkaSession {
         let known = Set(request.stateFilters.filter { Transaction.kafkaStates.contains($0) })
         let producers = Set(request.producerIdFilters)
         let now = gateway.node.clock.wallMilliseconds
-        var found = known.isEmpty && !unknown.isEmpty ? [] : gateway.broker.allTransactions.filter { transaction in
-            rights.allow(.describe, .transactionalID, transaction.name)
-                && (known.isEmpty || known.contains(transaction.kafkaState))
-                && (producers.isEmpty || producers.contains(transaction.producer.id))
-                && (request.durationFilter < 0
-                    || (transaction.isOngoing && now - transaction.startedAt > request.durationFilter))
-        }
+        var found =
+            known.isEmpty && !unknown.isEmpty
+            ? []
+            : gateway.broker.allTransactions.filter { transaction in
+                rights.allow(.describe, .transactionalID, transaction.name)
+                    && (known.isEmpty || known.contains(transaction.kafkaState))
+                    && (producers.isEmpty || producers.contains(transaction.producer.id))
+                    && (request.durationFilter < 0
+                        || (transaction.isOngoing && now - transaction.startedAt > request.durationFilter))
+            }
         if let pattern = request.transactionalIdPattern, !pattern.isEmpty {
             do throws(NamePatternError) { found = try Self.transactions(of: found, named: pattern) } catch {
                 return respond(header, ListTransactionsResponse(errorCode: .invalidRegularExpression))
             }
         }
-        respond(header, ListTransactionsResponse(
-            unknownStateFilters: unknown,
-            transactionStates: found.sorted { $0.name < $1.name }.map {
-                .init(transactionalId: $0.name, producerId: $0.producer.id, transactionState: $0.kafkaState)
-            }))
+        respond(
+            header,
+            ListTransactionsResponse(
+                unknownStateFilters: unknown,
+                transactionStates: found.sorted { $0.name < $1.name }.map {
+                    .init(transactionalId: $0.name, producerId: $0.producer.id, transactionState: $0.kafkaState)
+                }))
     }
 
     private static func transactions(
@@ -73,19 +78,24 @@ extension KafkaSession {
         let topics = request.topics.uniqued(by: \.name).map { topic -> DescribeProducersResponse.Topic in
             let number = gateway.broker.topicNumber(named: topic.name)
             let unauthorized = rights.error(.read, unnamedTopic: topic.name)
-            return .init(name: topic.name, partitions: topic.partitions.uniqued { $0 }.map { index in
-                left -= 1
-                if left < 0 { return .init(partitionIndex: index, errorCode: .policyViolation, activeProducers: []) }
-                if let error = unauthorized {
-                    return .init(
-                        partitionIndex: index, errorCode: error.code, errorMessage: error.message, activeProducers: [])
-                }
-                switch gateway.find(index, of: number, leaderEpoch: -1, ownCopy: true) {
-                case .failed(let code): return .init(partitionIndex: index, errorCode: code, activeProducers: [])
-                case .found(let state):
-                    return .init(partitionIndex: index, activeProducers: gateway.describeProducers(of: state))
-                }
-            })
+            return .init(
+                name: topic.name,
+                partitions: topic.partitions.uniqued { $0 }.map { index in
+                    left -= 1
+                    if left < 0 {
+                        return .init(partitionIndex: index, errorCode: .policyViolation, activeProducers: [])
+                    }
+                    if let error = unauthorized {
+                        return .init(
+                            partitionIndex: index, errorCode: error.code, errorMessage: error.message,
+                            activeProducers: [])
+                    }
+                    switch gateway.find(index, of: number, leaderEpoch: -1, ownCopy: true) {
+                    case .failed(let code): return .init(partitionIndex: index, errorCode: code, activeProducers: [])
+                    case .found(let state):
+                        return .init(partitionIndex: index, activeProducers: gateway.describeProducers(of: state))
+                    }
+                })
         }
         respond(header, DescribeProducersResponse(topics: topics))
     }

@@ -24,20 +24,23 @@ extension KafkaSession {
             if joins, gateway.transactions.isAbortable(name, producer, after: code) { code = .transactionAbortable }
             var unknown: Set<PartitionKey> = []
             if case .applied(.offsetsCommitted(let keys)) = outcomes.last { unknown = Set(keys) }
-            fill(ticket, header, request.response { topic, partition in
-                if let refusal = refused[TopicPartition(topic: topic, partition: partition)] { return refusal }
-                let key = self.gateway.key(self.gateway.broker.topicNumber(named: topic), partition)
-                if key.map(unknown.contains) ?? true { return .unknownTopicOrPartition }
-                // As in Kafka, no version of this response has PRODUCER_FENCED.
-                return code == .producerFenced ? .invalidProducerEpoch : code
-            })
+            fill(
+                ticket, header,
+                request.response { topic, partition in
+                    if let refusal = refused[TopicPartition(topic: topic, partition: partition)] { return refusal }
+                    let key = self.gateway.key(self.gateway.broker.topicNumber(named: topic), partition)
+                    if key.map(unknown.contains) ?? true { return .unknownTopicOrPartition }
+                    // As in Kafka, no version of this response has PRODUCER_FENCED.
+                    return code == .producerFenced ? .invalidProducerEpoch : code
+                })
         }
     }
 
     /// Error for a TxnOffsetCommit request; nil if it is accepted. As in Kafka, group membership is checked only if the
     /// request names a member, which is possible from version 3 on (KIP-447).
     private func refusal(of request: TxnOffsetCommitRequest, _ keys: [PartitionKey]) -> KafkaErrorCode? {
-        let refusal = rights.refusal(.write, .transactionalID, request.transactionalId)
+        let refusal =
+            rights.refusal(.write, .transactionalID, request.transactionalId)
             ?? rights.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal
         if let refusal { return refusal }
         if request.groupId.isEmpty { return .invalidGroupId }
@@ -92,10 +95,13 @@ extension KafkaSession {
 
 extension TxnOffsetCommitRequest {
     fileprivate func response(_ code: (String, Int32) -> KafkaErrorCode) -> TxnOffsetCommitResponse {
-        TxnOffsetCommitResponse(topics: topics.map { topic in
-            .init(name: topic.name, partitions: topic.partitions.map {
-                .init(partitionIndex: $0.partitionIndex, errorCode: code(topic.name, $0.partitionIndex))
+        TxnOffsetCommitResponse(
+            topics: topics.map { topic in
+                .init(
+                    name: topic.name,
+                    partitions: topic.partitions.map {
+                        .init(partitionIndex: $0.partitionIndex, errorCode: code(topic.name, $0.partitionIndex))
+                    })
             })
-        })
     }
 }

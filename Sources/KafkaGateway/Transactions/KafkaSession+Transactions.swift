@@ -43,22 +43,26 @@ extension KafkaSession {
                 if let key = gateway.key(number, partition) { keys.append(key) } else { isComplete = false }
             }
         }
-        let unauthorized = Set(request.topics.map(\.name).filter {
-            InternalTopics.contains($0) || rights.mustRefuse(.write, .topic, $0)
-        })
+        let unauthorized = Set(
+            request.topics.map(\.name).filter {
+                InternalTopics.contains($0) || rights.mustRefuse(.write, .topic, $0)
+            })
         if let refusal = transactionRefusal(request.transactionalId, producer) {
             return respond(header, request.response { _, _ in refusal })
         }
         guard isComplete, unauthorized.isEmpty else {
-            return respond(header, request.response { [gateway] topic, partition in
-                if unauthorized.contains(topic) { return .topicAuthorizationFailed }
-                let number = gateway.broker.topicNumber(named: topic)
-                return gateway.key(number, partition) == nil ? .unknownTopicOrPartition : .operationNotAttempted
-            })
+            return respond(
+                header,
+                request.response { [gateway] topic, partition in
+                    if unauthorized.contains(topic) { return .topicAuthorizationFailed }
+                    let number = gateway.broker.topicNumber(named: topic)
+                    return gateway.key(number, partition) == nil ? .unknownTopicOrPartition : .operationNotAttempted
+                })
         }
         let ticket = reserve(holding: 0)
-        let command = Command.transactions(.add(
-            name: request.transactionalId, producer: producer, partitions: keys, group: nil))
+        let command = Command.transactions(
+            .add(
+                name: request.transactionalId, producer: producer, partitions: keys, group: nil))
         gateway.hub.propose([command]) { [weak self] outcomes in
             let code = outcomes[0].transactionCode(fencedFrom: 2, header)
             self?.fill(ticket, header, request.response { _, _ in code })
@@ -67,12 +71,14 @@ extension KafkaSession {
 
     func addOffsetsToTxn(_ header: KafkaRequestHeader, _ request: AddOffsetsToTxnRequest) {
         let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
-        let refusal = transactionRefusal(request.transactionalId, producer)
+        let refusal =
+            transactionRefusal(request.transactionalId, producer)
             ?? rights.refusal(.read, .group, request.groupId) ?? (request.groupId.isEmpty ? .invalidGroupId : nil)
         if let refusal { return respond(header, AddOffsetsToTxnResponse(errorCode: refusal)) }
         let ticket = reserve(holding: 0)
-        let command = Command.transactions(.add(
-            name: request.transactionalId, producer: producer, partitions: [], group: request.groupId))
+        let command = Command.transactions(
+            .add(
+                name: request.transactionalId, producer: producer, partitions: [], group: request.groupId))
         gateway.hub.propose([command]) { [weak self] outcomes in
             let code = outcomes[0].transactionCode(fencedFrom: 2, header)
             self?.fill(ticket, header, AddOffsetsToTxnResponse(errorCode: code))
@@ -121,10 +127,13 @@ extension CommandBatch.Outcome {
 
 extension AddPartitionsToTxnRequest {
     fileprivate func response(_ code: (String, Int32) -> KafkaErrorCode) -> AddPartitionsToTxnResponse {
-        AddPartitionsToTxnResponse(topics: topics.map { topic in
-            .init(name: topic.name, partitions: topic.partitions.map {
-                .init(partitionIndex: $0, errorCode: code(topic.name, $0))
+        AddPartitionsToTxnResponse(
+            topics: topics.map { topic in
+                .init(
+                    name: topic.name,
+                    partitions: topic.partitions.map {
+                        .init(partitionIndex: $0, errorCode: code(topic.name, $0))
+                    })
             })
-        })
     }
 }

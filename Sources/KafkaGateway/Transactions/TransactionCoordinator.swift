@@ -28,8 +28,9 @@ final class TransactionCoordinator {
             return completion(.applied(.refused(.producerFenced)))
         }
         guard let open, isOpen(open), open.validateEpochBump(expected) == nil else {
-            let command = Command.transactions(.initialize(
-                name: name, timeoutMilliseconds: timeoutMilliseconds, expected: expected))
+            let command = Command.transactions(
+                .initialize(
+                    name: name, timeoutMilliseconds: timeoutMilliseconds, expected: expected))
             return gateway.hub.propose([command]) { completion($0[0]) }
         }
         let next = TransactionEnd.Next.initialize(timeoutMilliseconds: timeoutMilliseconds, expected: expected)

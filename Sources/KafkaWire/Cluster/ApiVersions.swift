@@ -62,9 +62,10 @@ package struct ApiVersionsResponse: KafkaResponseBody {
 
     /// Response to an ApiVersions request in a version that the broker serves.
     package static var served: ApiVersionsResponse {
-        ApiVersionsResponse(apiKeys: SupportedApis.all.map {
-            Api(apiKey: $0.key.rawValue, minVersion: $0.minimumAdvertised, maxVersion: $0.maximum)
-        })
+        ApiVersionsResponse(
+            apiKeys: SupportedApis.all.map {
+                Api(apiKey: $0.key.rawValue, minVersion: $0.minimumAdvertised, maxVersion: $0.maximum)
+            })
     }
 
     /// Response to an ApiVersions request in a version that the broker does not serve.

@@ -57,7 +57,10 @@ package struct KafkaDecoder: KafkaCoder {
     }
 
     package mutating func array<Element: KafkaElement>(_ elements: inout [Element]?, nullable: Bool) {
-        guard let count = count(of: Element.self, nullable: nullable) else { return elements = nil }
+        guard let count = count(of: Element.self, nullable: nullable) else {
+            elements = nil
+            return
+        }
         var decoded: [Element] = []
         read(count, into: &decoded)
         elements = decoded
@@ -149,7 +152,10 @@ package struct KafkaDecoder: KafkaCoder {
 
     @inline(never) package mutating func endStructure() {
         guard isFlexible else { return }
-        if isUntagged { return reader.position += 1 }
+        if isUntagged {
+            reader.position += 1
+            return
+        }
         do { try reader.skipKafkaTags() } catch { fail(error) }
     }
 }

@@ -18,7 +18,10 @@ extension KafkaStructure {
     package static func code(_ value: inout Self?, with coder: inout some KafkaCoder) {
         var isPresent = value != nil
         coder.presence(&isPresent)
-        guard isPresent else { return value = nil }
+        guard isPresent else {
+            value = nil
+            return
+        }
         var structure = value ?? Self()
         structure.code(with: &coder)
         value = structure

@@ -75,8 +75,9 @@ struct EntryHeader: Equatable {
 
     /// Whether this entry directly follows the entry whose chain checksum is `previousChainChecksum`.
     func continues(_ previousChainChecksum: UInt64) -> Bool {
-        chain == Chain.next(
-            after: previousChainChecksum, index: index, term: term, kind: kind, timestamp: timestamp,
-            length: payloadLength, checksum: payloadChecksum)
+        chain
+            == Chain.next(
+                after: previousChainChecksum, index: index, term: term, kind: kind, timestamp: timestamp,
+                length: payloadLength, checksum: payloadChecksum)
     }
 }

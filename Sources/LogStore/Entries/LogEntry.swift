@@ -50,8 +50,9 @@ package struct LogEntry: Sendable {
 
     /// Whether this entry directly follows the entry whose chain checksum is `previousChainChecksum`.
     package func continues(_ previousChainChecksum: UInt64) -> Bool {
-        chain == Chain.next(
-            after: previousChainChecksum, index: index, term: term, kind: kind, timestamp: timestamp,
-            length: payloadLength, checksum: payloadChecksum)
+        chain
+            == Chain.next(
+                after: previousChainChecksum, index: index, term: term, kind: kind, timestamp: timestamp,
+                length: payloadLength, checksum: payloadChecksum)
     }
 }

@@ -108,7 +108,8 @@ extension LogExamination {
             let isLast = number == segments.count - 1
             let next = isLast ? nil : segments[number + 1].header
             let first = segments[number].header.first
-            let isReleased = next.map { $0.first <= firstResident } == true && first > state.begin.index
+            let isReleased =
+                next.map { $0.first <= firstResident } == true && first > state.begin.index
                 && (number == 0 || segments[number - 1].scan.damage.isEmpty)
             if let next, let scan = try readSegmentIndex(segments[number], next: next, isReleased: isReleased) {
                 segments[number].scan = scan

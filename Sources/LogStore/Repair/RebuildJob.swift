@@ -52,7 +52,8 @@ extension Disk {
         var next = bytes.lowerBound
         while next < bytes.upperBound {
             let count = Int(min(bytes.upperBound - next, 1 << 20))
-            let found = salvages
+            let found =
+                salvages
                 ? try salvage(source, offset: next, count: count).bytes : try read(source, offset: next, count: count)
             if found.isEmpty { return }
             try write(target, offset: offset + next - bytes.lowerBound, [found])
@@ -80,7 +81,9 @@ extension LogStore {
         guard let segment, state.epoch == job.epoch, damage.contains(job.range) else {
             return ([.remove(temporary), .syncDirectory(directory)], false)
         }
-        let replacement: [DiskOperation] = [.rename(from: temporary, to: path(segment.name)), .syncDirectory(directory)]
+        let replacement: [DiskOperation] = [
+            .rename(from: temporary, to: path(segment.name)), .syncDirectory(directory),
+        ]
         return (indexFiles.removals(of: segment) + replacement, true)
     }
 }

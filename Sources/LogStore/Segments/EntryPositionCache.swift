@@ -38,7 +38,8 @@ struct EntryPositionCache {
             let pages = number / SegmentIndex.entriesPerPage..<end / SegmentIndex.entriesPerPage + 1
             if let before = wanted.last, before.segment === segment, before.pages == pages { continue }
             wanted.append((segment, pages))
-            isComplete = isComplete
+            isComplete =
+                isComplete
                 && pages.allSatisfy { cached[EntryPositionPage(file: segment.file, number: $0)] != nil }
         }
         if isComplete { return nil }

@@ -159,10 +159,11 @@ struct Members {
 
     /// Whether this node's data directory is or was a member's. False for a node that waits to be added.
     private var wasMember: Bool {
-        peerIdentities.own.isFounder || configurations.entries.contains { entry in
-            let record = entry.configuration.record(of: node)
-            return record.incarnation != 0 && record.incarnation == peerIdentities.own.incarnation
-        }
+        peerIdentities.own.isFounder
+            || configurations.entries.contains { entry in
+                let record = entry.configuration.record(of: node)
+                return record.incarnation != 0 && record.incarnation == peerIdentities.own.incarnation
+            }
     }
 
     /// Whether this node waits to be added to the cluster: it never was a member, and a peer has sent `notMember`. If

@@ -50,11 +50,12 @@ struct PeerIdentities {
     /// Updates `unknownPeers`. A voter without a recorded data directory must be a founder of the cluster: the
     /// directory of a node that joins later is recorded before it can vote.
     mutating func verify(against configuration: GroupConfiguration) {
-        unknownPeers = Set(hellos.filter { peer, hello in
-            let known = configuration.record(of: peer).incarnation
-            if known != 0 { return known != hello.incarnation }
-            return configuration.membership.voters.contains(peer) && !hello.isFounder
-        }.keys)
+        unknownPeers = Set(
+            hellos.filter { peer, hello in
+                let known = configuration.record(of: peer).incarnation
+                if known != 0 { return known != hello.incarnation }
+                return configuration.membership.voters.contains(peer) && !hello.isFounder
+            }.keys)
         needsRecordUpdate = true
     }
 

@@ -65,9 +65,11 @@ struct VoterMonitor {
         var next = VoterStatus()
         for voter in voters {
             // A new leader begins with the view of its predecessor.
-            var watch = earlier[voter.node] ?? Watch(
-                repliedAt: status.offline.contains(voter.node) ? nil : now,
-                caughtUpAt: status.outOfSync.contains(voter.node) ? nil : now, goal: (commit, now))
+            var watch =
+                earlier[voter.node]
+                ?? Watch(
+                    repliedAt: status.offline.contains(voter.node) ? nil : now,
+                    caughtUpAt: status.outOfSync.contains(voter.node) ? nil : now, goal: (commit, now))
             if voter.isResponsive {
                 watch.repliedAt = now
                 if voter.matched >= watch.goal.index {

@@ -38,10 +38,11 @@ extension PartitionReader {
             let (ranges, covered) = Self.collect(offsets, fromEnd: fromEnd, count: count, cursor)
             guard !ranges.isEmpty else { return respond(nil) }
             cursor.read(ranges, needsOnlyRecords: true) { pieces in
-                respond(pieces.map {
-                    let stretch = RangeReader.Stretch(ranges: ranges, bytes: $0, nextOffset: covered.upperBound)
-                    return BrowsedBatches(offsets: covered, stretch: stretch)
-                })
+                respond(
+                    pieces.map {
+                        let stretch = RangeReader.Stretch(ranges: ranges, bytes: $0, nextOffset: covered.upperBound)
+                        return BrowsedBatches(offsets: covered, stretch: stretch)
+                    })
             }
         }
     }

@@ -43,7 +43,8 @@ struct IndexCheck {
 
     init(_ disk: any Disk, of segment: StoredSegment) {
         // A file that is gone or unreadable is rebuilt, like a damaged one.
-        isSegmentIndexIntact = !segment.hasSegmentIndex
+        isSegmentIndexIntact =
+            !segment.hasSegmentIndex
             || Result { try LogStore.isSegmentIndexIntact(disk, of: segment) }.value == true
         isOffsetIndexIntact =
             !segment.hasOffsetIndex || Result { try OffsetIndexJobs.isIntact(disk, of: segment) }.value == true

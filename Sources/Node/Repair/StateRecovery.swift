@@ -172,7 +172,10 @@ final class StateRecovery {
         let range = storage.log.damagedRanges.first
         let coversDamage = range != nil && snapshot.index >= end && isObsolete(through: end, in: state)
         if !coversDamage { nextFetch = context.tick(in: Self.fetchBackoffMilliseconds) }
-        guard let range else { return awaited = nil }
+        guard let range else {
+            awaited = nil
+            return
+        }
         let facts = FetchedSnapshotState(
             coversDamage: coversDamage, isFromLeader: peer == consensus.leaderID, isAllDeleted: base.index >= end,
             hasWaited: awaited == range,

@@ -69,7 +69,10 @@ final class FollowerEntryLoader {
             return consensus.raft.onEntriesLoaded(peer: peer, first: first, last: last, bytes: bytes)
         }
         guard let run = storage.coldRun(from: first, through: request.last, maximumBytes: request.maximumBytes) else {
-            if storage.log.damagedRange(at: first) != nil { return postponed[peer] = request }
+            if storage.log.damagedRange(at: first) != nil {
+                postponed[peer] = request
+                return
+            }
             return consensus.raft.onEntriesUnavailable(peer: peer, first: first)
         }
         context.metrics.coldReads += 1

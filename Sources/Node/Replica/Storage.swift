@@ -87,10 +87,11 @@ final class Storage {
 
     func run<Value>(_ job: SnapshotJob<Value>, then completed: @escaping (Result<Value, DiskError>) -> Void) {
         run(job.work) { result in
-            completed(result.map { _ in
-                guard let value = job.result else { fatalError("a snapshot job succeeded without a result") }
-                return value
-            })
+            completed(
+                result.map { _ in
+                    guard let value = job.result else { fatalError("a snapshot job succeeded without a result") }
+                    return value
+                })
         }
     }
 

@@ -55,12 +55,14 @@ final class Snapshotter {
         guard machine.appliedIndex > consensus.raft.flushedIndex, !consensus.raft.lacksState, !schedule.isWriting,
             storage.pendingRestart == nil
         else {
-            return schedule.ahead = nil
+            schedule.ahead = nil
+            return
         }
         guard let ahead = schedule.ahead,
             ahead.index > consensus.raft.flushedIndex || storage.log.chain(at: ahead.index) != nil
         else {
-            return schedule.ahead = (machine.appliedIndex, machine.broker)
+            schedule.ahead = (machine.appliedIndex, machine.broker)
+            return
         }
         if ahead.index <= consensus.raft.flushedIndex { write(ahead.state, asOf: ahead.index) }
     }

@@ -170,7 +170,10 @@ final class MessageReader {
         case .idle, .reading: break
         case .decoded(let window): cache(window, for: queue)
         case .read(let source) where source.needsOtherThread:
-            guard acquirePermit(for: queue) else { return queue.cache.state = .idle }
+            guard acquirePermit(for: queue) else {
+                queue.cache.state = .idle
+                return
+            }
             queue.cache.state = .reading
             context.replica.compute({ MessageWindow(source) }) { [self] window in
                 guard context.isOpen, !queue.isDeleted else { return }

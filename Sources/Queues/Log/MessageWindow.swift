@@ -104,7 +104,8 @@ struct MessageWindow: Sendable {
                 continue
             }
             if messages.count == Self.maximumMessages || steps >= maximumSteps && !messages.isEmpty {
-                return offsets = offsets.clamped(to: 0..<record.offset)
+                offsets = offsets.clamped(to: 0..<record.offset)
+                return
             }
             if records.headerBytes <= Self.maximumHeaderBytes, add(record, of: queue, header.isFromClient) { continue }
             let codec = header.codec ?? .none

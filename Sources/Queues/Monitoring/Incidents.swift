@@ -31,7 +31,10 @@ struct IncidentTracker {
     private var unroutable: [QueueName: (count: Int, lastAt: Instant)] = [:]
 
     mutating func onServed(_ queue: LeaderQueue, _ context: QueueContext) {
-        guard queue.unacked.count > 0 else { return queue.alarm.hold.progress = nil }
+        guard queue.unacked.count > 0 else {
+            queue.alarm.hold.progress = nil
+            return
+        }
         let start = queue.messages.start
         let isOldestHeld = queue.backlogs.isEmpty && queue.messages.ready.first != start
         let progress = isOldestHeld ? (start, 0) : (-1, queue.traffic.counters.delivered &- UInt64(queue.unacked.count))

@@ -101,7 +101,9 @@ final class AttemptLedger {
         context.charge(Steps.message)
         let (offsets, change) = (attempt.offsets, sign * attempt.offsets.count)
         switch attempt.phase {
-        case .stored: return partition.owner.storedCount += change
+        case .stored:
+            partition.owner.storedCount += change
+            return
         case .invisible where attempt.mark == .postponed, .ready: partition.counts.retrying += change
         case .invisible, .locked: partition.counts.inFlight += change
         case .dead, .moving: partition.counts.deadPending += change
@@ -201,7 +203,10 @@ final class AttemptLedger {
     /// This scans all attempts once the earliest time has passed. An index by time would slow down each
     /// acknowledgement. The pause between two scans grows with the table, up to half a second.
     func expireDue(in partition: SubscribedPartition) {
-        if partition.attempts.isEmpty { return (partition.earliest, partition.scanOffset) = (.max, nil) }
+        if partition.attempts.isEmpty {
+            (partition.earliest, partition.scanOffset) = (.max, nil)
+            return
+        }
         let (now, clock) = (context.now, clock)
         var wait: Int64 { partition.earliest - clock }
         if partition.scanOffset == nil, wait <= 0, now >= partition.nextScan {

@@ -47,7 +47,10 @@ final class SubscriptionDeadLetters {
     }
 
     func serve(_ partition: SubscribedPartition) {
-        if partition.dead.isEmpty { return (partition.deadRetry, partition.counts.deadLetterProblem) = (nil, nil) }
+        if partition.dead.isEmpty {
+            (partition.deadRetry, partition.counts.deadLetterProblem) = (nil, nil)
+            return
+        }
         if let retry = partition.deadRetry {
             // A pass ends before the next one begins, so that refused messages cannot hide the later ones.
             guard partition.dead.first(from: retry.offset) == nil else { return moveAll(of: partition) }
@@ -147,9 +150,11 @@ final class SubscriptionDeadLetters {
         let (key, offset) = (partition.key, attempt.offsets.lowerBound)
         let compressed = batch.size(of: position..<position + 1) > 31 << 20 ? batch.compressed : nil
         let decoded = compressed == nil ? batch.record(at: position) : nil
-        var record = decoded.flatMap { $0.headers.count <= Self.maximumHeaders ? $0 : nil } ?? Record(
-            offset: offset, timestamp: batch.header.maxTimestamp, key: nil,
-            value: compressed ?? batch.excerpt([position..<position + 1]), headers: [.unreadableBatch])
+        var record =
+            decoded.flatMap { $0.headers.count <= Self.maximumHeaders ? $0 : nil }
+            ?? Record(
+                offset: offset, timestamp: batch.header.maxTimestamp, key: nil,
+                value: compressed ?? batch.excerpt([position..<position + 1]), headers: [.unreadableBatch])
         let cause = offset < partition.expiring.upperBound ? "retention after a redrive" : "delivery limit"
         let added = [
             (DeadLetterHeader.topic, context.broker.name(ofTopic: key.topic) ?? ""),

@@ -91,7 +91,8 @@ package final class PolicyPreview {
         }
         if isTighter(\.retentionMilliseconds) || isTighter(\.retentionBytes) {
             let start = context.broker.retentionStart(ofStream: queue.key, new, at: context.wallMilliseconds)
-            return dropped += ready.count(in: 0..<max(start, 0))
+            dropped += ready.count(in: 0..<max(start, 0))
+            return
         }
         let limits: [KeyPath<QueueSettings, Int64?>] = [\.messageLifetime, \.maximumLength, \.maximumBytes]
         guard limits.contains(where: isTighter) || new.overflow != old.overflow else { return }
@@ -104,8 +105,14 @@ package final class PolicyPreview {
         if new.maximumBytes != nil, new.overflow == .dropHead, !ready.isEmpty { isExact = false }
         // Messages that consumers hold now meet the limits when they are requeued.
         if queue.unacked.count > 0 { isExact = false }
-        guard count > 0, let exchange = new.deadLetterExchange.map(queue.name.sibling) else { return dropped += count }
-        if keepsDeadLetters(exchange, key: new.deadLetterKey) { return deadLettered += count }
+        guard count > 0, let exchange = new.deadLetterExchange.map(queue.name.sibling) else {
+            dropped += count
+            return
+        }
+        if keepsDeadLetters(exchange, key: new.deadLetterKey) {
+            deadLettered += count
+            return
+        }
         (dropped, isExact) = (dropped + count, false)
     }
 

@@ -85,7 +85,10 @@ final class VirtualHostRemover {
             done(result)
             ending.remove(host)
             // The pass has skipped a queue that was just being created. Another pass takes it.
-            if isDeleting(host) { return deletedAt = 0 }
+            if isDeleting(host) {
+                deletedAt = 0
+                return
+            }
             let ready = waiters.filter { $0.host == host }
             waiters.removeAll { $0.host == host }
             for waiter in ready { waiter.reply(result) }

@@ -76,11 +76,15 @@ final class HalfMessageChecker {
         else { return }
         mover.beginWork()
         while unsentBytes < Self.maximumUnsentBytes {
-            guard mover.mayContinue else { return isDue = true }
+            guard mover.mayContinue else {
+                isDue = true
+                return
+            }
             guard let timer = current.take() ?? nextTimer(of: queue, time: time) else { return }
             context.charge(Steps.message)
             guard queue.ready.contains(timer.offset), !advance(timer, of: queue, time: time) else { continue }
-            return current = timer
+            current = timer
+            return
         }
     }
 

@@ -54,7 +54,10 @@ package final class HalfMessageStore {
         if requests.isEmpty { return reader.evict() }
         mover.beginWork()
         while let request = requests.first {
-            guard mover.mayContinue else { return isDue = true }
+            guard mover.mayContinue else {
+                isDue = true
+                return
+            }
             guard let isFinished = request.advance() else { continue }
             guard isFinished else { return }
             requests.removeFirst()

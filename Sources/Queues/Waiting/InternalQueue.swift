@@ -104,7 +104,8 @@ final class InternalReader {
         reader.next(maximumBytes: maximumBytes, maximumRanges: Self.maximumRanges) { [self] stretch in
             guard context.isOpen else { return }
             isReading = false
-            window = stretch.flatMap { decode($0, key, from: offsets.lowerBound) }
+            window =
+                stretch.flatMap { decode($0, key, from: offsets.lowerBound) }
                 ?? Window(key: key, offsets: offsets.lowerBound..<offsets.lowerBound + 1)
             if !isInCall { onRead() }
         }

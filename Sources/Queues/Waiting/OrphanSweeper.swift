@@ -37,7 +37,10 @@ final class OrphanSweeper {
         if remaining.isEmpty { return reader.evict() }
         mover.beginWork()
         while let queue = remaining.last {
-            guard mover.mayContinue else { return isDue = true }
+            guard mover.mayContinue else {
+                isDue = true
+                return
+            }
             if next == 0 { queue.refresh(context.broker) }
             guard let offset = queue.ready.first(from: next) else {
                 remaining.removeLast()

@@ -160,7 +160,10 @@ struct FilterParser {
             _ = take { $0 <= " " }
             tokenStart = rest.startIndex
         } while try skipComment()
-        guard let first = rest.first else { return token = .end }
+        guard let first = rest.first else {
+            token = .end
+            return
+        }
         switch Unicode.Scalar(first) {
         case "'": token = .operand(.text(try quotedText()))
         case "0"..."9", ".", "+", "-":

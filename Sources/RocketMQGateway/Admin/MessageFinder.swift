@@ -139,7 +139,9 @@ private final class KeySearch {
                     add()
                 }
             }
-        } then: { [self] in proceed() }
+        } then: { [self] in
+            proceed()
+        }
     }
 
     private func proceed() {

@@ -61,7 +61,9 @@ final class OffsetResets {
                     add(key, min(found, end, committed.offset(of: key)?.offset ?? .max))
                     next()
                 }
-            } then: { [unowned self] in send(reset, job) }
+            } then: { [unowned self] in
+                send(reset, job)
+            }
         }
     }
 

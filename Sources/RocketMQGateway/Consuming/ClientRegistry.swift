@@ -162,7 +162,8 @@ final class ClientRegistry {
         let old = session.registration
         // A parsed SQL filter takes about five times the memory of a list of tags with the same length.
         let sql = reported.flatMap(\.subscriptions).filter { $0.expressionType == "SQL92" }
-        let size = old.flatMap { $0.client == client ? $0.bytes : nil }
+        let size =
+            old.flatMap { $0.client == client ? $0.bytes : nil }
             ?? sql.reduce(client.heartbeat.body.count) { $0 + 4 * $1.expression.utf8.count }
         let growth = size - (old?.bytes ?? 0)
         guard size <= JSONValue.maximumBodyBytes,

@@ -26,7 +26,8 @@ final class Pops {
         (self.gateway, hub) = (gateway, gateway.hub)
         hub.proxy.serve(SubscribeAtOldestCall.self) { [unowned hub] call, _, respond in
             let (group, topic) = (call.group, call.topic)
-            let isNew = SubscriptionSettings(group: group, .rocketMQ, topics: [], hub.broker).start == .committed
+            let isNew =
+                SubscriptionSettings(group: group, .rocketMQ, topics: [], hub.broker).start == .committed
                 && !hub.broker.offsets(ofGroup: group).contains(topic: topic)
             do throws(OperationError) {
                 let manager = try hub.subscriptions.manager()

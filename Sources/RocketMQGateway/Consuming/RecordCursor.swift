@@ -96,11 +96,15 @@ struct RecordCursor: Sendable {
     private mutating func openBatch(_ step: inout Step, isOnEventLoop: Bool) {
         // The read has checked that the batches are complete, so only the end of `rest` has no header.
         guard case .success(let header) = Result(catching: { try RecordBatch.framedHeader(rest) }) else {
-            return offset = end
+            offset = end
+            return
         }
         let isCompressed = header.codec != CompressionCodec.none
         let isSlow = isCompressed || header.baseOffset < offset && header.totalLength > Self.maximumSearchedBytes
-        if isSlow, isOnEventLoop { return step.needsOtherThread = true }
+        if isSlow, isOnEventLoop {
+            step.needsOtherThread = true
+            return
+        }
         let bytes = rest.slice(0, header.totalLength)
         rest = rest.dropFirst(header.totalLength)
         step.work += Self.overhead

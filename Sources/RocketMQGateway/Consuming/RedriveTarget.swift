@@ -31,7 +31,8 @@ enum RedriveTarget: Equatable {
         // An original in the last tenth of its retention might be deleted before a consumer gets it.
         let (age, bytes) = (settings.retentionMilliseconds, settings.retentionBytes)
         let isOld = age >= 0 && timestamp <= now - age / 10 * 9
-        let isCrowdedOut = bytes >= 0 && state.byteCount >= bytes / 10 * 9
+        let isCrowdedOut =
+            bytes >= 0 && state.byteCount >= bytes / 10 * 9
             && offset - state.logStartOffset <= (state.endOffset - state.logStartOffset) / 10
         if settings.deletesOldRecords, isOld || isCrowdedOut { return nil }
         self = .original(key, offset: offset)

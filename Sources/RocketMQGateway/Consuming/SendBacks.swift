@@ -143,7 +143,8 @@ final class SendBacks {
 
     private func store(_ original: Record, of topic: RocketMQTopic, _ sendBack: SendBack) {
         let (header, retries) = (sendBack.header, MessageEnvelope(of: original, in: topic).retryCount)
-        let isDead = sendBack.mustDeadLetter || header.delayLevel < 0
+        let isDead =
+            sendBack.mustDeadLetter || header.delayLevel < 0
             || retries >= Self.retries(header.maxReconsumeTimes)
         let target = isDead ? RocketMQTopic(deadLettersOf: header.group) : RocketMQTopic(retriesOf: header.group)
         guard let key = gateway.topics.find(target)?.key(0) else {

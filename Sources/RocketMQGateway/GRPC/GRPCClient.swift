@@ -25,7 +25,8 @@ struct GRPCClient {
             call.respond { $0.bytes(2, queue) }
         }
         if topics.find(topic) != nil { return finish(nil) }
-        let creates = gateway.settings.autoCreateTopics && topic.group == nil && topic != .template && topic != .parked
+        let creates =
+            gateway.settings.autoCreateTopics && topic.group == nil && topic != .template && topic != .parked
             && request.rights.allowCreating(topic: topic.storedName)
         let lookUp = {
             guard creates else { return topics.catchUp(deadline: call.leaderDeadline, completion: finish) }
@@ -101,12 +102,14 @@ struct GRPCClient {
     private func configureConsumer(_ own: ProtobufMessage, _ settings: inout ProtobufWriter) throws {
         let (group, entries) = (try own.group(1), try own.messages(2))
         let topics = try entries.map { try $0.topic(1) }
-        try join(group, try zip(topics, entries).map { topic, entry in
-            let filter = try entry.message(2)
-            var subscription = HoldfastRocketMQWire.Subscription(topic: topic.name, expression: try filter.text(2))
-            if filter.integer(1) == 2 { subscription.expressionType = "SQL92" }
-            return subscription
-        })
+        try join(
+            group,
+            try zip(topics, entries).map { topic, entry in
+                let filter = try entry.message(2)
+                var subscription = HoldfastRocketMQWire.Subscription(topic: topic.name, expression: try filter.text(2))
+                if filter.integer(1) == 2 { subscription.expressionType = "SQL92" }
+                return subscription
+            })
         let numbers = topics.compactMap { gateway.topics.find($0)?.number }
         let rules = SubscriptionSettings(group: group, .rocketMQ, topics: numbers, gateway.hub.broker)
         settings.message(3) { policy in

@@ -137,10 +137,11 @@ final class GRPCConsumers {
                 let message = encoder.message(record)
                 let receipt = TakeReceipt(part, offset: record.offset, token: token)
                 let delivery = (receipt.handle, Int(part.deliveries[record.offset]?.count ?? 1), time)
-                responses.append(ProtobufWriter.encode { response in
-                    let digest = Digest.sha1.hash(message.body)
-                    response.message(2) { message.encode(into: &$0, digest: digest, delivery: delivery) }
-                })
+                responses.append(
+                    ProtobufWriter.encode { response in
+                        let digest = Digest.sha1.hash(message.body)
+                        response.message(2) { message.encode(into: &$0, digest: digest, delivery: delivery) }
+                    })
             }
         }
         let (bytes, link) = (responses.reduce(0) { $0 + $1.count }, call.session.link)

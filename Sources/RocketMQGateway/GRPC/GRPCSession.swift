@@ -66,8 +66,9 @@ final class GRPCSession: ClientSession {
         calls.updateValue(call, forKey: input.stream)?.onCancel.take()?()
         // A spool keeps the level of its first start, and has no subscriptions.
         guard link.replica.level >= (gateway.spool == nil ? .subscriptions : .delayedMessages) else {
-            return request.fail(.unavailable(
-                "gRPC clients need cluster level \(ClusterLevel.subscriptions); run `holdfast cluster upgrade`"))
+            return request.fail(
+                .unavailable(
+                    "gRPC clients need cluster level \(ClusterLevel.subscriptions); run `holdfast cluster upgrade`"))
         }
         guard base.needsNoSignature || gateway.authenticator.admit(request, headers: headers) else { return }
         if link.summary.name == nil { link.summary.setName(Array(headers[.clientID].utf8)) }

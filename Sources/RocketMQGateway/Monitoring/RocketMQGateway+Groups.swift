@@ -16,8 +16,9 @@ extension RocketMQGateway {
         let offsets = broker.offsets(ofGroup: name)
         let retries = broker.topic(named: RocketMQTopic(retriesOf: name).storedName)
         let deadLetters = broker.topic(named: RocketMQTopic(deadLettersOf: name).storedName)
-        guard memberCount > 0 || retries != nil || deadLetters != nil
-            || offsets.first?.metadata == CommittedOffset.permanentMetadata
+        guard
+            memberCount > 0 || retries != nil || deadLetters != nil
+                || offsets.first?.metadata == CommittedOffset.permanentMetadata
         else { return nil }
         let due = retries.map { topic -> Int64 in
             topic.partitions.enumerated().reduce(0) { sum, partition in

@@ -180,7 +180,8 @@ final class Sends {
         let now = turnMilliseconds ?? hub.proxy.leaderMilliseconds
         turnMilliseconds = now
         let settings = hub.broker.settings(ofTopic: key.topic)
-        let isKept = !settings.usesLogAppendTime && born > 0
+        let isKept =
+            !settings.usesLogAppendTime && born > 0
             && settings.timestampLimits.refusal(of: born, at: now...now) == nil
         return isKept ? born : now
     }

@@ -55,7 +55,10 @@ struct MessageEncoder {
         var budget = 8 * PropertyList.maximumBytes
         func add(_ name: String, _ value: ByteSlice) {
             let size = name.utf8.count + value.count
-            guard size <= min(budget, PropertyList.maximumBytes) else { return isComplete = false }
+            guard size <= min(budget, PropertyList.maximumBytes) else {
+                isComplete = false
+                return
+            }
             budget -= size
             let isAdded = isText(value) ? writer.add(name, value) : writer.add(name + ".base64", Base64.encode(value))
             if !isAdded { isComplete = false }

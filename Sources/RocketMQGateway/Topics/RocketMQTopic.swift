@@ -64,10 +64,11 @@ package struct RocketMQTopic: Hashable, Sendable {
     }
 
     fileprivate static func isValid(_ name: String, limit: Int) -> Bool {
-        (1...limit).contains(name.utf8.count) && name.utf8.allSatisfy { byte in
-            (byte | 0x20) &- UInt8(ascii: "a") < 26 || byte &- UInt8(ascii: "0") < 10
-                || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "%")
-        }
+        (1...limit).contains(name.utf8.count)
+            && name.utf8.allSatisfy { byte in
+                (byte | 0x20) &- UInt8(ascii: "a") < 26 || byte &- UInt8(ascii: "0") < 10
+                    || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "%")
+            }
     }
 
     private static func replacing(_ old: Unicode.Scalar, with new: Unicode.Scalar, in name: String) -> String {

@@ -81,7 +81,12 @@ package struct CallHeaders {
 
 /// gRPC's own result of a call. RocketMQ's errors travel inside the messages of calls that end with `ok`.
 package enum CallStatus: UInt8, Sendable {
-    case ok = 0, invalidArgument = 3, resourceExhausted = 8, unimplemented = 12, internalError = 13, unavailable = 14
+    case ok = 0
+    case invalidArgument = 3
+    case resourceExhausted = 8
+    case unimplemented = 12
+    case internalError = 13
+    case unavailable = 14
     case unauthenticated = 16
 }
 

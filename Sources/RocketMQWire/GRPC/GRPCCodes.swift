@@ -21,15 +21,32 @@ package enum GRPCMethod: String, CaseIterable, Sendable {
 
 /// RocketMQ's result of a gRPC call.
 package enum GRPCCode: Int64, Sendable {
-    case ok = 20000, multipleResults = 30000
-    case badRequest = 40000, illegalAccessPoint = 40001, illegalTopic = 40002, illegalConsumerGroup = 40003
+    case ok = 20000
+    case multipleResults = 30000
+    case badRequest = 40000
+    case illegalAccessPoint = 40001
+    case illegalTopic = 40002
+    case illegalConsumerGroup = 40003
     case illegalTag = 40004
-    case illegalProperty = 40007, invalidTransactionID = 40008, illegalMessageID = 40009, illegalFilter = 40010
-    case illegalInvisibleTime = 40011, illegalDeliveryTime = 40012, invalidReceipt = 40013, conflictWithType = 40014
+    case illegalProperty = 40007
+    case invalidTransactionID = 40008
+    case illegalMessageID = 40009
+    case illegalFilter = 40010
+    case illegalInvisibleTime = 40011
+    case illegalDeliveryTime = 40012
+    case invalidReceipt = 40013
+    case conflictWithType = 40014
     case unrecognizedClientType = 40015
-    case unauthorized = 40100, forbidden = 40300, messageNotFound = 40401, topicNotFound = 40402
-    case payloadTooLarge = 41300, bodyTooLarge = 41301, tooManyRequests = 42900
-    case internalError = 50001, unavailable = 50002, unsupported = 50500
+    case unauthorized = 40100
+    case forbidden = 40300
+    case messageNotFound = 40401
+    case topicNotFound = 40402
+    case payloadTooLarge = 41300
+    case bodyTooLarge = 41301
+    case tooManyRequests = 42900
+    case internalError = 50001
+    case unavailable = 50002
+    case unsupported = 50500
 }
 
 /// The message `Status`, which every response has in field 1.
@@ -90,9 +107,10 @@ extension CallHeaders {
 extension ByteSlice {
     /// The bytes as hexadecimal digits in upper case.
     package var upperHex: ByteSlice {
-        ByteSlice((0..<2 * count).map { position -> UInt8 in
-            let digit = position % 2 == 0 ? self[position / 2] >> 4 : self[position / 2] & 15
-            return digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "A") - 10)
-        })
+        ByteSlice(
+            (0..<2 * count).map { position -> UInt8 in
+                let digit = position % 2 == 0 ? self[position / 2] >> 4 : self[position / 2] & 15
+                return digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "A") - 10)
+            })
     }
 }

@@ -4,7 +4,10 @@ import HoldfastBytes
 /// protocols store the same records.
 package struct GRPCMessage {
     /// Values of `SystemProperties.message_type`.
-    package enum Kind: Int64, CaseIterable { case normal = 1, fifo, delay, transaction }
+    package enum Kind: Int64, CaseIterable {
+        case normal = 1
+        case fifo, delay, transaction
+    }
 
     /// Field numbers of `SystemProperties`.
     fileprivate enum Field {
@@ -19,10 +22,11 @@ package struct GRPCMessage {
         ("__SHARDINGKEY", Field.group), ("TRACE_CONTEXT", Field.traceContext),
     ]
     /// Properties that gRPC clients neither send nor see as user properties.
-    fileprivate static let reserved = Set(texts.map(\.name) + [
-        "KEYS", "WAIT", "DELAY", "TRAN_MSG", "PGROUP", "CHECK_IMMUNITY_TIME_IN_SECONDS", "TIMER_DELAY_SEC",
-        "TIMER_DELAY_MS", "TIMER_DELIVER_MS", "__STARTDELIVERTIME",
-    ])
+    fileprivate static let reserved = Set(
+        texts.map(\.name) + [
+            "KEYS", "WAIT", "DELAY", "TRAN_MSG", "PGROUP", "CHECK_IMMUNITY_TIME_IN_SECONDS", "TIMER_DELAY_SEC",
+            "TIMER_DELAY_MS", "TIMER_DELIVER_MS", "__STARTDELIVERTIME",
+        ])
 
     package let topic: String
     package let id: String

@@ -22,7 +22,8 @@ struct AdminGuard {
 
     init(keys: KeyRing?, _ configuration: Configuration) {
         let own = [configuration.adminListen, configuration.peers[configuration.node]].compactMap { $0?.host }
-        let advertised = configuration.access.protocols.compactMap { $0.advertisedHost }
+        let advertised =
+            configuration.access.protocols.compactMap { $0.advertisedHost }
             + configuration.access.listeners.compactMap { $0.advertised?.host }
         self.init(
             keys: keys, names: own + advertised + configuration.trust.adminHosts,
@@ -84,12 +85,14 @@ struct AdminGuard {
         if isRead, isOpen || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
         guard keys != nil else {
             return AdminError(
-                403, "no-key", "this node has no cluster key, so it accepts no token; "
+                403, "no-key",
+                "this node has no cluster key, so it accepts no token; "
                     + "copy \(ClusterKey.fileName) into its data directory and restart it")
         }
         guard request.credentials("bearer") != nil else {
             return AdminError(
-                401, "no-token", "this request needs a token ('holdfast help token'): give a command --key-file or "
+                401, "no-token",
+                "this request needs a token ('holdfast help token'): give a command --key-file or "
                     + "--token-file, or send the header 'Authorization: Bearer TOKEN'. A user can log in instead")
         }
         guard let scope = scope(of: request) else {

@@ -5,7 +5,8 @@ import HoldfastSystemIO
 /// Files of the browser page. They reveal nothing about the cluster, so they need no token.
 enum PageFiles {
     /// Content Security Policy. The page may load files only from this node, and no other site may show it in a frame.
-    private static let policy = "default-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; "
+    private static let policy =
+        "default-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; "
         + "frame-ancestors 'none'"
 
     private static let types = [

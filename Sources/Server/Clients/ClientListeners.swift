@@ -50,9 +50,11 @@ final class ClientListeners {
                 } catch {
                     guard port.isOptional else { throw error }
                     let advice = "set \(port.setting) to a free address, or to off"
-                    logger.warning("this node has no \(gateway.descriptor.displayName) port; \(advice)", [
-                        "reason": error.description
-                    ])
+                    logger.warning(
+                        "this node has no \(gateway.descriptor.displayName) port; \(advice)",
+                        [
+                            "reason": error.description
+                        ])
                 }
             }
         }
@@ -82,7 +84,8 @@ final class ClientListeners {
         settings.hosts = hosts
         let tls = try port.listener.usesTLS || connection.reportsFirstByte ? startTLS(port, gateway, certificate) : nil
         do throws(SystemError) {
-            let listener = try port.listener.usesTLS
+            let listener =
+                try port.listener.usesTLS
                 ? Listener(adoptingOn: loop, settings: settings, files: files)
                 : Listener(loop: loop, settings: settings, files: files) { [unowned self] in
                     serve($0, port.listener, gateway, subject: nil, optionalTLS: tls)

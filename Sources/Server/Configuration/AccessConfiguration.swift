@@ -31,7 +31,8 @@ struct AccessConfiguration: Sendable {
         let tlsFiles = try usesTLS ? Self.tlsFiles(values) : nil
         self.protocols = protocols
         self.tlsFiles = tlsFiles
-        self.checksClients = checksClients || tlsFiles?.clientAuthorities != nil
+        self.checksClients =
+            checksClients || tlsFiles?.clientAuthorities != nil
             || named.contains { $0.tlsFiles?.clientAuthorities != nil }
     }
 

@@ -48,12 +48,14 @@ extension Configuration {
         } catch {
             throw .configuration(ConfigurationError(error.description))
         }
-        let listeners = [("peer-listen", peerListen), ("admin-listen", adminListen)]
+        let listeners =
+            [("peer-listen", peerListen), ("admin-listen", adminListen)]
             + access.listeners.map { ($0.setting, $0.address) }
         guard let (setting, address) = listeners.first(where: { !isLoopbackAddress($0.1.host) }) else { return nil }
-        throw .configuration(ConfigurationError(
-            "\(setting) is \(address), but \(data)/\(ClusterKey.fileName) does not exist. Without this key anybody "
-                + "can act as a node, so the node listens only on loopback. Copy the file from another node"))
+        throw .configuration(
+            ConfigurationError(
+                "\(setting) is \(address), but \(data)/\(ClusterKey.fileName) does not exist. Without this key anybody "
+                    + "can act as a node, so the node listens only on loopback. Copy the file from another node"))
     }
 
     /// Starts TLS for the links between nodes; nil if it is not configured.

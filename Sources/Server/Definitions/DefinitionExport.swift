@@ -54,10 +54,11 @@ extension Broker {
         writer.begin("policies")
         for host in hosts {
             for policy in host.policies {
-                try writer.add(place(host.name) + [
-                    "name": policy.name, "pattern": policy.pattern, "apply-to": policy.target.name,
-                    "definition": policy.definition.json, "priority": policy.priority,
-                ])
+                try writer.add(
+                    place(host.name) + [
+                        "name": policy.name, "pattern": policy.pattern, "apply-to": policy.target.name,
+                        "definition": policy.definition.json, "priority": policy.priority,
+                    ])
             }
         }
         writer.begin("queues")
@@ -67,19 +68,21 @@ extension Broker {
             // Without a type, the queue would get the default of its virtual host.
             var arguments = queue.arguments
             arguments[QueueType.argument] = .text(ByteString(QueueType(arguments).name))
-            try writer.add(place(queue.name.host) + [
-                "name": queue.name.name, "durable": queue.isDurable, "auto_delete": queue.isAutoDelete,
-                "arguments": arguments.json,
-            ])
+            try writer.add(
+                place(queue.name.host) + [
+                    "name": queue.name.name, "durable": queue.isDurable, "auto_delete": queue.isAutoDelete,
+                    "arguments": arguments.json,
+                ])
         }
         writer.begin("exchanges")
         let exchanges = hosts.flatMap { routing.exchanges(in: $0.name) }
         for exchange in exchanges where !exchange.name.name.isReserved {
-            try writer.add(place(exchange.name.host) + [
-                "name": exchange.name.name, "type": exchange.type.name, "durable": exchange.isDurable,
-                "auto_delete": exchange.isAutoDelete, "internal": exchange.isInternal,
-                "arguments": exchange.arguments.json,
-            ])
+            try writer.add(
+                place(exchange.name.host) + [
+                    "name": exchange.name.name, "type": exchange.type.name, "durable": exchange.isDurable,
+                    "auto_delete": exchange.isAutoDelete, "internal": exchange.isInternal,
+                    "arguments": exchange.arguments.json,
+                ])
         }
         writer.begin("bindings")
         for exchange in exchanges {
@@ -90,10 +93,12 @@ extension Broker {
                     case .queue(let id): ("queue", UInt32(exactly: id).flatMap(exportedQueue)?.name.name)
                     }
                 guard let name else { continue }
-                try writer.add(place(source.host) + [
-                    "source": source.name, "destination": name, "destination_type": type, "routing_key": binding.key,
-                    "arguments": binding.arguments.json,
-                ])
+                try writer.add(
+                    place(source.host) + [
+                        "source": source.name, "destination": name, "destination_type": type,
+                        "routing_key": binding.key,
+                        "arguments": binding.arguments.json,
+                    ])
             }
         }
         return writer.response

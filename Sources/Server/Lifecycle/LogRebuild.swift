@@ -46,7 +46,8 @@ struct LogRebuild {
             let damage = survivor.image.damage
             for line in damage.lines { logger.log(damage.isHarmless ? .warning : .error, "damage", ["finding": line]) }
             guard damage.isHarmless || configuration.givesUpDamage else {
-                let advice = configuration.spoolBytes != nil
+                let advice =
+                    configuration.spoolBytes != nil
                     ? "start the spool once with --give-up-damaged" : "run 'holdfast recover' with --give-up-damaged"
                 throw BackupError("needed data is damaged, and nothing was changed. To go on without it, \(advice)")
             }

@@ -83,7 +83,8 @@ final class Startup {
         let users = hub.broker.users
         hub.replica.compute({ user.missingCredentials(in: users) }) { [self] credentials in
             guard owesFirstUser, hub.broker.users.entries.map(\.credential) == users.entries.map(\.credential) else {
-                return isCreatingUser = false
+                isCreatingUser = false
+                return
             }
             hub.propose(credentials.map { $0 + user.rights(in: hub) } ?? [.access(.add([]))]) { [self] outcomes in
                 context.loop.schedule(after: .seconds(1)) { self.isCreatingUser = false }

@@ -24,7 +24,8 @@ extension AdminHandler {
 
     var backupAlarms: [Document] {
         guard maximumBackupAge > 0, backupAge ?? .max > maximumBackupAge else { return [] }
-        let text = backupAge == nil
+        let text =
+            backupAge == nil
             ? "This cluster has no backup yet."
             : "The last backup is older than \(context.configuration.backupHours) h."
         return [["code": "backup-overdue", "text": text, "advice": "Check the job that runs 'holdfast backup'."]]

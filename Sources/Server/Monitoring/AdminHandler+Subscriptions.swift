@@ -14,7 +14,8 @@ extension AdminHandler {
         guard let alarms = subscriptionManager?.alarms else { return [] }
         func alarm(_ ids: Set<UInt64>, _ code: String, _ problem: String, _ advice: String) -> [Document] {
             guard let id = ids.min(), let first = broker.subscriptions[id] else { return [] }
-            let text = "Group '\(first.group)' in topic '\(broker.name(ofTopic: first.topic) ?? "")' \(problem)."
+            let text =
+                "Group '\(first.group)' in topic '\(broker.name(ofTopic: first.topic) ?? "")' \(problem)."
                 + (ids.count > 1 ? " Other subscriptions with this alarm: \(ids.count - 1)." : "")
             return [["code": code, "text": text, "advice": advice]]
         }

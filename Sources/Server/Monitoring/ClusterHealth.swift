@@ -32,7 +32,8 @@ struct ClusterHealth {
         summary = "Everything is all right: \(nodes) up."
         if leader == nil {
             let count = members.count { $0.isReachable }
-            let advice = 2 * count > members.count
+            let advice =
+                2 * count > members.count
                 ? "An election takes a few seconds. If it takes longer, check the network between the nodes."
                 : "Start the missing nodes: a majority must be up, and this node reaches \(count) of \(members.count). "
                     + "If they run, check the network. If they are lost permanently, read 'holdfast help recover'; "
@@ -100,9 +101,11 @@ struct ClusterHealth {
         }
         guard let report = member.report, let status = report["status"] else {
             // Suggest removal only if there is a leader, because only a leader can remove a node.
-            let removal = hasLeader
+            let removal =
+                hasLeader
                 ? " Only if its data is lost permanently, run 'holdfast cluster remove --node \(id)'." : ""
-            let advice = member.isConnected
+            let advice =
+                member.isConnected
                 ? "It is connected, so it hangs or runs an older build. Read its log."
                 : "Start it, or check the network." + removal
             return raise("yellow", "node-down", id, "Node \(id) does not answer.", advice)

@@ -69,12 +69,14 @@ final class Credentials {
                 "advice": "Replace the file. The node loads it without a restart.",
             ]
         }
-        return expiries + reloader.problems.map {
-            [
-                "level": "yellow", "code": "reload-failed", "text": "Node \(node) cannot use a changed file: \($0).",
-                "advice": "Correct the file before the node restarts. Until then, the node uses the old one.",
-            ]
-        }
+        return expiries
+            + reloader.problems.map {
+                [
+                    "level": "yellow", "code": "reload-failed",
+                    "text": "Node \(node) cannot use a changed file: \($0).",
+                    "advice": "Correct the file before the node restarts. Until then, the node uses the old one.",
+                ]
+            }
     }
 
     /// Members of `/status`.

@@ -17,10 +17,12 @@ struct EventLogger {
 
     /// Logs the state in which the node was found at its start.
     func logRecovery() {
-        logger.info("recovered", [
-            "first": replica.log.firstIndex, "last": replica.log.lastIndex, "term": replica.term,
-            "applied": replica.appliedIndex, "topics": replica.broker.topicCount,
-        ])
+        logger.info(
+            "recovered",
+            [
+                "first": replica.log.firstIndex, "last": replica.log.lastIndex, "term": replica.term,
+                "applied": replica.appliedIndex, "topics": replica.broker.topicCount,
+            ])
         if replica.isOldCopy {
             logger.warning("the data directory is a copy and may be out of date; \(Self.oldCopyAdvice)")
         } else if replica.raft.isRejoining {
@@ -31,9 +33,11 @@ struct EventLogger {
     }
 
     func log(_ change: RoleChange) {
-        logger.info("role changed", [
-            "role": "\(change.role)", "term": change.term, "leader": change.leader.map { "\($0)" } ?? "none",
-        ])
+        logger.info(
+            "role changed",
+            [
+                "role": "\(change.role)", "term": change.term, "leader": change.leader.map { "\($0)" } ?? "none",
+            ])
     }
 
     func log(_ notice: QueueNotice) {
@@ -74,7 +78,8 @@ struct EventLogger {
             logger.info("damaged entries repaired", ["first": first, "last": last, "from": peer])
         case .readableAgain(let index): logger.info("damaged entry can be read again", ["index": index])
         case .repairRefused(let first, let last, let peer):
-            logger.error("copies of damaged entries do not match the log", ["first": first, "last": last, "from": peer])
+            logger.error(
+                "copies of damaged entries do not match the log", ["first": first, "last": last, "from": peer])
         case .fileDamaged(let name): logger.error("file was damaged; it is rewritten", ["file": name])
         case .chainDiffers(let peer, let index):
             logger.error(
@@ -84,9 +89,11 @@ struct EventLogger {
         case .diskLow(let space) where configuration.spoolBytes != nil:
             logger.error("the spool is full; raise --max-bytes, or free disk space", ["free": space.free])
         case .diskLow(let space):
-            logger.error("disk is low on space; free some, or lower min-free-bytes", [
-                "free": space.free, "total": space.total, "minimum": configuration.minimumFreeBytes,
-            ])
+            logger.error(
+                "disk is low on space; free some, or lower min-free-bytes",
+                [
+                    "free": space.free, "total": space.total, "minimum": configuration.minimumFreeBytes,
+                ])
         case .diskHasCapacity(let space):
             logger.info("disk has enough free space again", ["free": space.free, "total": space.total])
         case .writesBlocked(let low):
@@ -123,8 +130,9 @@ struct EventLogger {
             logger.info("not a member yet: this node asks the leader to add it")
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
         case .nodeIDInUse:
-            logger.error("the cluster knows this node's id with another data directory; remove that member first: "
-                + "'holdfast cluster remove --node \(configuration.node)'")
+            logger.error(
+                "the cluster knows this node's id with another data directory; remove that member first: "
+                    + "'holdfast cluster remove --node \(configuration.node)'")
         }
     }
 

@@ -91,14 +91,15 @@ extension AdminHandler {
         ofGroups names: [String], _ visit: @escaping (Int, GroupPosition) -> Void, then done: @escaping () -> Void
     ) {
         var (index, rest) = (-1, ArraySlice<GroupPosition>())
-        scans.run(while: { [self] in
-            if let position = rest.popFirst() {
-                visit(index, position)
-            } else {
-                index += 1
-                if index < names.count { rest = positions(ofGroup: names[index])[...] }
-            }
-            return index < names.count
-        }, then: done)
+        scans.run(
+            while: { [self] in
+                if let position = rest.popFirst() {
+                    visit(index, position)
+                } else {
+                    index += 1
+                    if index < names.count { rest = positions(ofGroup: names[index])[...] }
+                }
+                return index < names.count
+            }, then: done)
     }
 }

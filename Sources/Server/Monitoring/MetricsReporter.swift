@@ -30,11 +30,12 @@ final class MetricsReporter: AdminHandler {
     private func compute(_ respond: @escaping Responder) {
         lags.measureGroups { [self] groups in
             queues.read { [self] totals in
-                replica.compute({ [page = makePage(totals)] in
-                    var page = page
-                    groups.add(to: &page)
-                    return page.response
-                }, respond)
+                replica.compute(
+                    { [page = makePage(totals)] in
+                        var page = page
+                        groups.add(to: &page)
+                        return page.response
+                    }, respond)
             }
         }
     }

@@ -138,14 +138,15 @@ final class StatusReporter: AdminHandler {
                 sums[group].partitions += 1
                 if let lag = lags.lag(of: position, withAge: false) { sums[group].lag = sums[group].lag + lag }
             } then: {
-                completion(groups.enumerated().map { index, group in
-                    let generation = group.stored.map { $0.membership?.epoch ?? $0.generation.number } ?? 0
-                    let row: Document = [
-                        "name": group.name.abbreviated, "generation": generation, "members": group.memberCount,
-                        "partitions": sums[index].partitions, "lag": sums[index].lag.records,
-                    ]
-                    return row + group.failures(retrying: sums[index].lag.shared?.retrying ?? 0)
-                })
+                completion(
+                    groups.enumerated().map { index, group in
+                        let generation = group.stored.map { $0.membership?.epoch ?? $0.generation.number } ?? 0
+                        let row: Document = [
+                            "name": group.name.abbreviated, "generation": generation, "members": group.memberCount,
+                            "partitions": sums[index].partitions, "lag": sums[index].lag.records,
+                        ]
+                        return row + group.failures(retrying: sums[index].lag.shared?.retrying ?? 0)
+                    })
             }
         }
     }

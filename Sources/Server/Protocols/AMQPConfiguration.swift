@@ -7,17 +7,18 @@ import HoldfastSystemIO
 /// Settings for RabbitMQ clients.
 struct AMQPConfiguration: ProtocolConfiguration {
     static let name = "amqp"
-    static let listenerSettings = [
-        Setting("amqp-listen", "HOST:PORT|off", "address for RabbitMQ clients", "127.0.0.1:5672"),
-        Setting("amqp-tls-listen", "HOST:PORT|off", "address for RabbitMQ clients with TLS", "off"),
-        Setting(
-            "amqp-login", "true|false",
-            "check the passwords of RabbitMQ clients (default: true if Kafka clients are checked)"),
-        Setting("amqp-remote-guests", "true|false", "without amqp-login, serve other machines, too", "false"),
-        Setting("amqp-vhosts", "NAME;...|*", "virtual hosts to create once; * allows any name", "/"),
-        Setting("amqp-hung-consumer-ms", "MS", "time without an ack after which the web page warns", "120000"),
-        Setting("amqp-max-message-bytes", "BYTES", "largest body of a RabbitMQ client's message", "16777216"),
-    ] + ManagementConfiguration.settings
+    static let listenerSettings =
+        [
+            Setting("amqp-listen", "HOST:PORT|off", "address for RabbitMQ clients", "127.0.0.1:5672"),
+            Setting("amqp-tls-listen", "HOST:PORT|off", "address for RabbitMQ clients with TLS", "off"),
+            Setting(
+                "amqp-login", "true|false",
+                "check the passwords of RabbitMQ clients (default: true if Kafka clients are checked)"),
+            Setting("amqp-remote-guests", "true|false", "without amqp-login, serve other machines, too", "false"),
+            Setting("amqp-vhosts", "NAME;...|*", "virtual hosts to create once; * allows any name", "/"),
+            Setting("amqp-hung-consumer-ms", "MS", "time without an ack after which the web page warns", "120000"),
+            Setting("amqp-max-message-bytes", "BYTES", "largest body of a RabbitMQ client's message", "16777216"),
+        ] + ManagementConfiguration.settings
 
     private(set) var listeners: [ListenerConfiguration] = []
     private var settings = AMQPSettings()
@@ -44,9 +45,11 @@ struct AMQPConfiguration: ProtocolConfiguration {
         for (setting, kind) in [("amqp-listen", AMQPListener.plain), ("amqp-tls-listen", .tls)]
         where try values.text(setting) != "off" {
             // Failing to open the default port is not fatal: another node or RabbitMQ on this machine may be using it.
-            listeners.append(ListenerConfiguration(
-                setting: setting, listener: kind.listener(needsLogin: needsLogin), address: try values.address(setting),
-                sharesConnectionLimit: kind == .plain, isOptional: !values.isGiven(setting)))
+            listeners.append(
+                ListenerConfiguration(
+                    setting: setting, listener: kind.listener(needsLogin: needsLogin),
+                    address: try values.address(setting),
+                    sharesConnectionLimit: kind == .plain, isOptional: !values.isGiven(setting)))
         }
         for one in named {
             let kind: AMQPListener = one.usesTLS ? .tls : .plain

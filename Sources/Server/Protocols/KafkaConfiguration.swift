@@ -50,9 +50,10 @@ struct KafkaConfiguration: ProtocolConfiguration {
         let (listen, advertised) = (try values.address("kafka-listen"), try values.optionalAddress("kafka-advertise"))
         advertisedHost = (advertised ?? listen).host
         if try values.boolean("plain-listener") {
-            listeners.append(ListenerConfiguration(
-                setting: "kafka-listen", listener: KafkaListener.plain.listener, address: listen,
-                sharesConnectionLimit: true, advertised: try Self.reachable(advertised ?? listen)))
+            listeners.append(
+                ListenerConfiguration(
+                    setting: "kafka-listen", listener: KafkaListener.plain.listener, address: listen,
+                    sharesConnectionLimit: true, advertised: try Self.reachable(advertised ?? listen)))
         }
         listeners += try Self.secureListeners(values, listen: listen, advertised: advertised)
         // A further port must not bypass the checks of the others, unless the operator says so.
@@ -110,10 +111,11 @@ struct KafkaConfiguration: ProtocolConfiguration {
             if let other = names.updateValue(setting, forKey: offset) {
                 throw ConfigurationError("\(setting) and \(other) are both \(offset)")
             }
-            listeners.append(ListenerConfiguration(
-                setting: secureHost == nil ? "kafka-listen" : "secure-host", listener: kind.listener,
-                address: Address(host: host, port: listen.port + offset), sharesConnectionLimit: false,
-                advertised: try reachable(Address(host: advertised.host, port: advertised.port + offset))))
+            listeners.append(
+                ListenerConfiguration(
+                    setting: secureHost == nil ? "kafka-listen" : "secure-host", listener: kind.listener,
+                    address: Address(host: host, port: listen.port + offset), sharesConnectionLimit: false,
+                    advertised: try reachable(Address(host: advertised.host, port: advertised.port + offset))))
         }
         return listeners
     }

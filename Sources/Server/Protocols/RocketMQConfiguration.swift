@@ -66,10 +66,12 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             // The default port may be taken by another node or by RocketMQ itself. That is not fatal, so other nodes
             // must not send their clients there.
             let isDefault = !values.isGiven(setting)
-            listeners.append(ListenerConfiguration(
-                setting: setting, listener: kind.listener(needsLogin: needsLogin), address: address,
-                sharesConnectionLimit: kind == .plain, advertised: isDefault ? nil : advertised, isOptional: isDefault,
-                optionalTLSFiles: files))
+            listeners.append(
+                ListenerConfiguration(
+                    setting: setting, listener: kind.listener(needsLogin: needsLogin), address: address,
+                    sharesConnectionLimit: kind == .plain, advertised: isDefault ? nil : advertised,
+                    isOptional: isDefault,
+                    optionalTLSFiles: files))
         }
         for one in named {
             let kind: RocketMQListener = one.usesTLS ? .tls : .plain

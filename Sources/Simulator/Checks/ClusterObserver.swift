@@ -58,8 +58,14 @@ final class ClusterObserver {
         }
 
         mutating func recordStrictEntries(_ replica: some ObservedReplica, _ view: ReplicaView) {
-            guard view.isLeader else { return strict = [] }
-            if leaderTerm != view.term || isRestarted { return strict = [view.lastIndex] }
+            guard view.isLeader else {
+                strict = []
+                return
+            }
+            if leaderTerm != view.term || isRestarted {
+                strict = [view.lastIndex]
+                return
+            }
             guard view.lastIndex > lastIndex else { return }
             for index in lastIndex + 1...view.lastIndex where !replica.isRelaxed(index) { strict.append(index) }
             strict.removeFirst(strict.lastIndex { $0 <= view.commitIndex } ?? 0)

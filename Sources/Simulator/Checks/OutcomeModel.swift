@@ -4,7 +4,9 @@ struct OutcomeModel {
 
     /// An answer of the node. Publishes are named by their number in the channel.
     enum Answer: Comparable {
-        case returned(UInt64), ack(UInt64), nack(UInt64)
+        case returned(UInt64)
+        case ack(UInt64)
+        case nack(UInt64)
         case committed
         case closed(code: UInt16)
         /// The number of messages in the reply to a declaration, a purge or a deletion.

@@ -59,7 +59,9 @@ final class SessionHistory {
     func settle(_ copy: QueueHistory.Copy, on channel: Int, isAck: Bool) {
         guard let position = holders[.message(copy)]?.lastIndex(where: { $0.channel == channel }) else { return }
         let now = nextTimestamp()
-        if isAck { holders[.message(copy)]?[position].ackedAt = now } else {
+        if isAck {
+            holders[.message(copy)]?[position].ackedAt = now
+        } else {
             holders[.message(copy)]?.remove(at: position)
         }
     }

@@ -35,12 +35,14 @@ final class TransactionClient: KafkaClient {
 
     func begin() {
         guard random.chance(perMille: 500) else { return initialize(expected: nil) }
-        callLeader(ApiVersionsRequest(), as: ApiVersionsResponse.self, code: { $0.errorCode }, then: {
-            [unowned self] response, _ in
-            let feature = response.finalizedFeatures.first { $0.name == "transaction.version" }
-            self.usesVersion2 = feature?.maxVersionLevel == 2
-            self.initialize(expected: nil)
-        })
+        callLeader(
+            ApiVersionsRequest(), as: ApiVersionsResponse.self, code: { $0.errorCode },
+            then: {
+                [unowned self] response, _ in
+                let feature = response.finalizedFeatures.first { $0.name == "transaction.version" }
+                self.usesVersion2 = feature?.maxVersionLevel == 2
+                self.initialize(expected: nil)
+            })
     }
 
     /// Returns `second` as the request version if the producer uses transaction version 2; otherwise nil (the default).
@@ -79,17 +81,19 @@ final class TransactionClient: KafkaClient {
         let request = InitProducerIdRequest(
             transactionalId: transactionalId, transactionTimeoutMs: Int32(random.between(1000...4000)),
             producerId: expected?.id ?? -1, producerEpoch: expected?.epoch ?? -1)
-        callLeader(request, as: InitProducerIdResponse.self, code: { $0.errorCode }, then: {
-            [unowned self] response, code in
-            if self.isFenced(code, "InitProducerId") { return }
-            let identity = TransactionHistory.Identity(id: response.producerId, epoch: response.producerEpoch)
-            if let wrong = self.log.initialized(self.producer, as: identity, at: self.simulation.now) {
-                return self.simulation.fail("\(self.name): \(wrong)")
-            }
-            self.identity = identity
-            self.sequences = Array(repeating: 0, count: Self.partitionCount)
-            self.next()
-        })
+        callLeader(
+            request, as: InitProducerIdResponse.self, code: { $0.errorCode },
+            then: {
+                [unowned self] response, code in
+                if self.isFenced(code, "InitProducerId") { return }
+                let identity = TransactionHistory.Identity(id: response.producerId, epoch: response.producerEpoch)
+                if let wrong = self.log.initialized(self.producer, as: identity, at: self.simulation.now) {
+                    return self.simulation.fail("\(self.name): \(wrong)")
+                }
+                self.identity = identity
+                self.sequences = Array(repeating: 0, count: Self.partitionCount)
+                self.next()
+            })
     }
 
     // MARK: One transaction
@@ -163,10 +167,12 @@ final class TransactionClient: KafkaClient {
         let request = AddOffsetsToTxnRequest(
             transactionalId: transactionalId, producerId: identity.id, producerEpoch: identity.epoch,
             groupId: Self.group(producer))
-        callLeader(request, as: AddOffsetsToTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
-            if self.isFenced(code, "AddOffsetsToTxn") { return }
-            self.commitOffsets()
-        })
+        callLeader(
+            request, as: AddOffsetsToTxnResponse.self, code: { $0.errorCode },
+            then: { [unowned self] _, code in
+                if self.isFenced(code, "AddOffsetsToTxn") { return }
+                self.commitOffsets()
+            })
     }
 
     private func commitOffsets() {
@@ -195,16 +201,18 @@ final class TransactionClient: KafkaClient {
             transactionalId: transactionalId, producerId: identity.id, producerEpoch: identity.epoch,
             committed: commits)
         let version = version(EndTxnRequest.firstBumping)
-        callLeader(request, version: version, as: EndTxnResponse.self, code: { $0.errorCode }, then: {
-            [unowned self] response, code in
-            if self.isFenced(code, "EndTxn") { return }
-            if self.usesVersion2 {
-                self.identity = .init(id: response.producerId, epoch: response.producerEpoch)
-                self.sequences = Array(repeating: 0, count: Self.partitionCount)
-            }
-            if let wrong = self.log.ended(number, commits: commits) { return self.simulation.fail(wrong) }
-            then()
-        })
+        callLeader(
+            request, version: version, as: EndTxnResponse.self, code: { $0.errorCode },
+            then: {
+                [unowned self] response, code in
+                if self.isFenced(code, "EndTxn") { return }
+                if self.usesVersion2 {
+                    self.identity = .init(id: response.producerId, epoch: response.producerEpoch)
+                    self.sequences = Array(repeating: 0, count: Self.partitionCount)
+                }
+                if let wrong = self.log.ended(number, commits: commits) { return self.simulation.fail(wrong) }
+                then()
+            })
     }
 
     /// Sends a batch and aborts the transaction concurrently, so the batch may arrive before or after the abort. If the

@@ -30,7 +30,8 @@ final class Nemesis {
     init(random: SimulationRandom, plan: SimulationPlan) {
         var random = random
         let order = (0..<plan.machines).shuffled(using: &random)
-        let isHurt = plan.faults.contains(where: FaultClass.dataLossFaults.contains)
+        let isHurt =
+            plan.faults.contains(where: FaultClass.dataLossFaults.contains)
             || plan.hasRelaxed && plan.faults.contains(where: FaultClass.powerFaults.contains)
         victims = isHurt ? Array(order.prefix((plan.machines - 1) / 2)) : []
         self.random = random

@@ -29,8 +29,14 @@ extension Simulation: FrameCarrier {
         if isHello, !plan.hasReliableLinks {
             return queue.add(.frame(from: from, to: to, generation: connection, bytes), at: now + 1)
         }
-        guard passes(bytes, link, direction) else { return coverage[.loss] += 1 }
-        if !isNeverLost(bytes), networkRandom.chance(perMille: link.lossPerMille) { return coverage[.loss] += 1 }
+        guard passes(bytes, link, direction) else {
+            coverage[.loss] += 1
+            return
+        }
+        if !isNeverLost(bytes), networkRandom.chance(perMille: link.lossPerMille) {
+            coverage[.loss] += 1
+            return
+        }
         carry(bytes, from: from, to: to, link, connection)
         if !plan.hasReliableLinks, networkRandom.chance(perMille: link.duplicationPerMille) {
             coverage[.duplication] += 1

@@ -240,9 +240,10 @@ extension FaultClass {
 
     static let added: [FaultClass] = [.bitRot, .leaderRelay]
 
-    private static let consequences: [FaultClass] = [
-        .lostWrite, .tornWrite, .reorderedWrites, .lostName, .memberReturned, .stateFetched,
-    ] + groupEvents + rewriteEvents + asyncFlushEvents + leaderAckEvents + queueEvents + rocketMQEvents
+    private static let consequences: [FaultClass] =
+        [
+            .lostWrite, .tornWrite, .reorderedWrites, .lostName, .memberReturned, .stateFetched,
+        ] + groupEvents + rewriteEvents + asyncFlushEvents + leaderAckEvents + queueEvents + rocketMQEvents
         + subscriptionEvents
 
     /// Events that the simulated consumer groups cause themselves.

@@ -58,12 +58,13 @@ struct SubscriptionPlan: Sendable {
         self.seed = random.next()
         for kind in random.pick([[Subscription.Kind.kafka], [.rocketMQ], [.rocketMQ], [.kafka, .rocketMQ]]) {
             let isKafka = kind == .kafka
-            groups.append(Group(
-                kind: kind, limit: random.pick([1, 2, 3, 3, 5, 6]),
-                isOrdered: random.chance(perMille: isKafka ? 150 : 400),
-                isReadCommitted: !isKafka || random.chance(perMille: 500),
-                filter: isKafka ? .none : random.pick([.none, .none, .tags, .sql]),
-                holdTime: random.pick([150_000, 500_000, 1_500_000])))
+            groups.append(
+                Group(
+                    kind: kind, limit: random.pick([1, 2, 3, 3, 5, 6]),
+                    isOrdered: random.chance(perMille: isKafka ? 150 : 400),
+                    isReadCommitted: !isKafka || random.chance(perMille: 500),
+                    filter: isKafka ? .none : random.pick([.none, .none, .tags, .sql]),
+                    holdTime: random.pick([150_000, 500_000, 1_500_000])))
         }
         partitions = 1 + random.below(3)
         sendInterval = random.between(200_000...600_000)

@@ -44,7 +44,9 @@ extension TopicSender {
     /// success, or the reason if the cluster refuses the topic permanently.
     func findOrCreate(_ name: String, partitions: Int, _ settings: [ConfigEntry]) throws -> String? {
         guard let found = try describe([name]).first else { throw SpoolError("no answer for topic '\(name)'") }
-        if [.topicAuthorizationFailed, .invalidTopicException].contains(found.errorCode) { return "\(found.errorCode)" }
+        if [.topicAuthorizationFailed, .invalidTopicException].contains(found.errorCode) {
+            return "\(found.errorCode)"
+        }
         guard found.errorCode == .unknownTopicOrPartition else {
             try found.errorCode.require("looking up topic '\(name)'")
             partitionCounts[name] = max(found.partitions.count, 1)
@@ -84,9 +86,11 @@ extension TopicSender {
             }
             let count = partitionCounts[source.topic] ?? 1
             if count < source.partitionCount, topicsWithFewerPartitions.insert(source.topic).inserted {
-                logger.warning("a topic has fewer partitions in the cluster, so some of the spool's share one", [
-                    "topic": source.topic, "here": source.partitionCount, "cluster": count,
-                ])
+                logger.warning(
+                    "a topic has fewer partitions in the cluster, so some of the spool's share one",
+                    [
+                        "topic": source.topic, "here": source.partitionCount, "cluster": count,
+                    ])
             }
             let destination = Destination(topic: source.topic, partition: Int32(Int(source.key.partition) % count))
             if !destinations.contains(where: { $0.destination == destination }) {

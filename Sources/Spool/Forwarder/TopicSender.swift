@@ -88,9 +88,11 @@ final class TopicSender: Sender {
     /// Returns the last committed progress record; empty if there is none. Searches backwards from the end of the topic
     /// in growing steps, because aborted transactions may follow that record.
     private func lastProgress() throws -> ByteSlice {
-        let lookup = ListOffsetsRequest(replicaId: -1, topics: [
-            .init(name: name, partitions: [.init(partitionIndex: 0, timestamp: -1)])
-        ])
+        let lookup = ListOffsetsRequest(
+            replicaId: -1,
+            topics: [
+                .init(name: name, partitions: [.init(partitionIndex: 0, timestamp: -1)])
+            ])
         guard let latest = try cluster.exchange(lookup, ListOffsetsResponse.self).topics.first?.partitions.first else {
             throw SpoolError("the cluster has not answered for topic '\(name)'")
         }

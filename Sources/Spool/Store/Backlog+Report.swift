@@ -49,7 +49,10 @@ extension Backlog: SpoolReporter {
     func measure() {
         if metrics.samples.count == SpoolMetrics.sampleCount { metrics.samples.removeFirst() }
         metrics.samples.append((hub.now, metrics.deliveredRecords, size(of: routes.values.flatMap(\.waiting)).records))
-        guard let index = oldestEntries.map(\.index).min() else { return metrics.oldest = (0, nil) }
+        guard let index = oldestEntries.map(\.index).min() else {
+            metrics.oldest = (0, nil)
+            return
+        }
         guard index != metrics.oldest.index else { return }
         metrics.oldest.index = index
         replica.reader.readTime(ofEntry: index) { [unowned self] in

@@ -182,7 +182,8 @@ package final class ClientRun: BlockingClient {
     }
 
     private func result<Value>(_ start: (@escaping Completion<Value>) -> Void) throws -> Value {
-        var result = Result<Value, HoldfastError>.failure(.cancelled), isDone = false
+        var result = Result<Value, HoldfastError>.failure(.cancelled)
+        var isDone = false
         start { (result, isDone) = ($0, true) }
         try wait("the cluster does not answer") { isDone }
         return try result.get()
@@ -193,10 +194,12 @@ package final class ClientRun: BlockingClient {
         _ target: KafkaClient.Target, _ request: any KafkaRequestBody, codes: @escaping (Response) -> [KafkaErrorCode],
         completion: @escaping Completion<Response>
     ) {
-        auditor?.kafka.call("checking", target, request, read: { (response: Response, _) in
-            if let code = codes(response).first(where: \.isError) { throw HoldfastError.temporary(code.name) }
-            return response
-        }, completion: completion)
+        auditor?.kafka.call(
+            "checking", target, request,
+            read: { (response: Response, _) in
+                if let code = codes(response).first(where: \.isError) { throw HoldfastError.temporary(code.name) }
+                return response
+            }, completion: completion)
     }
 
     @discardableResult
@@ -209,7 +212,8 @@ package final class ClientRun: BlockingClient {
     private func watchOffsets(of group: String) {
         let topic = OffsetFetchRequest.Topic(name: "input", partitions: Array(0..<Int32(Self.partitions)))
         send(.controller, OffsetFetchRequest(groups: [.init(groupId: group, topics: [topic])])) {
-            (response: OffsetFetchResponse) in response.groups.map(\.errorCode)
+            (response: OffsetFetchResponse) in
+            response.groups.map(\.errorCode)
         } completion: { [self] result in
             auditor?.engine.after(.milliseconds(300)) { self.watchOffsets(of: group) }
             guard case .success(let response) = result else { return }

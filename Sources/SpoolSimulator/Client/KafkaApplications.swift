@@ -81,7 +81,8 @@ class Loop: ClientProcess {
         cursor.finishCurrent()
         do {
             let batch = !consumer.needsAttention && (self is Mover || chance(300)) ? try cursor.nextBatch() : nil
-            let records = try batch.map(Array.init)
+            let records =
+                try batch.map(Array.init)
                 ?? (consumer.needsAttention ? nil : cursor.nextRecord().map { [$0] })
             if let records, case let key = TopicPartition(topic: records[0].topic, partition: records[0].partition) {
                 log("gets", "\(key.topic)-\(key.partition) at \(records.map(\.offset))")
@@ -89,9 +90,11 @@ class Loop: ClientProcess {
                 return work(on: records, batch)
             }
         } catch { return fail("\(error)") }
-        consumer.next(hasRecords: !cursor.isEmpty, once("waiting for records") { step in
-            self.within(2) { self.take(step) }
-        })
+        consumer.next(
+            hasRecords: !cursor.isEmpty,
+            once("waiting for records") { step in
+                self.within(2) { self.take(step) }
+            })
     }
 
     private func take(_ step: Result<ConsumerStep, HoldfastError>) {
@@ -145,9 +148,11 @@ final class Worker: Loop {
             guard isWorking else { return }
             run.done[partition] = max(run.done[partition], end)
             guard isManual else { return proceed() }
-            consumer?.commit(first.claim, before: end, once("committing", allowing: [.fenced, .shutDown]) { _ in
-                self.within(1, self.proceed)
-            })
+            consumer?.commit(
+                first.claim, before: end,
+                once("committing", allowing: [.fenced, .shutDown]) { _ in
+                    self.within(1, self.proceed)
+                })
         }
     }
 }
@@ -168,10 +173,11 @@ final class Mover: Loop {
 
     override func work(on records: [ConsumedRecord], _ batch: ConsumedBatch?) {
         guard let transaction, let batch else { return }
-        transaction.begin(once("beginning", allowing: [.fenced]) { [self] result in
-            guard case .failure(let error) = result else { return copy(batch, in: transaction) }
-            within(1, error.isRetriable ? proceed : close)
-        })
+        transaction.begin(
+            once("beginning", allowing: [.fenced]) { [self] result in
+                guard case .failure(let error) = result else { return copy(batch, in: transaction) }
+                within(1, error.isRetriable ? proceed : close)
+            })
     }
 
     private func copy(_ batch: ConsumedBatch, in transaction: TransactionMachine) {
@@ -183,17 +189,21 @@ final class Mover: Loop {
         let codes: [HoldfastError.Code] = [.fenced, .refused, .invalidArgument]
         let end = { [self] (commits: Bool) in
             log(commits ? "commits" : "aborts", "messages \(numbers)")
-            transaction.end(commits: commits, once("ending", allowing: codes) { [self] result in
-                for number in numbers { note(commits ? result.map { -1 } : .failure(.cancelled), of: number) }
-                // An application may try the same batch again, whatever the outcome was.
-                within(1) { self.run.happens(.repeatedBatch) ? self.work(on: [], batch) : self.proceed() }
-            })
+            transaction.end(
+                commits: commits,
+                once("ending", allowing: codes) { [self] result in
+                    for number in numbers { note(commits ? result.map { -1 } : .failure(.cancelled), of: number) }
+                    // An application may try the same batch again, whatever the outcome was.
+                    within(1) { self.run.happens(.repeatedBatch) ? self.work(on: [], batch) : self.proceed() }
+                })
         }
         within(workTime) { [self] in
             if run.happens(.abort) { return end(false) }
-            consumer?.commit(batch, in: transaction, once("adding offsets", allowing: codes) { [self] _ in
-                within(workTime) { end(!self.run.happens(.abort)) }
-            })
+            consumer?.commit(
+                batch, in: transaction,
+                once("adding offsets", allowing: codes) { [self] _ in
+                    within(workTime) { end(!self.run.happens(.abort)) }
+                })
         }
     }
 }

@@ -21,9 +21,11 @@ final class Publisher: ClientProcess {
                 properties: ByteSlice([0, 0]), body: ByteSlice(utf8: "\(number)"))
             let codes: [HoldfastError.Code] =
                 !message.exchange.isEmpty ? [.notFound] : message.routingKey == "jobs" ? [] : [.unroutable]
-            machine.publish(message, isMandatory: true, once("publishing message \(number)", allowing: codes) {
-                self.note($0.map { -1 }, of: number)
-            })
+            machine.publish(
+                message, isMandatory: true,
+                once("publishing message \(number)", allowing: codes) {
+                    self.note($0.map { -1 }, of: number)
+                })
         }
         within(400) { self.publish(machine) }
     }

@@ -65,7 +65,8 @@ extension HTTPRequest {
             throw HTTPRequestError(status: 405, reason: "only \(served) and POST are served")
         }
         let framing = headers.filter { $0.name == "transfer-encoding" || $0.name == "content-length" }
-        isChunked = isExtended && mayHaveBody
+        isChunked =
+            isExtended && mayHaveBody
             && framing.map { [$0.name, $0.value.lowercased()] } == [["transfer-encoding", "chunked"]]
         bodyLength = isChunked ? 0 : try Self.bodyLength(headers)
         if bodyLength > 0, !mayHaveBody { throw HTTPRequestError(status: 413, reason: "\(method) with a body") }

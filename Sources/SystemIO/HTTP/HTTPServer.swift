@@ -99,7 +99,8 @@ package final class HTTPServer {
         self.connections = connections
         let unread = UnreadResponses(limit: settings.unreadLimit)
         makeSession = { HTTPSession($0, loop, settings, connections, unread, route) }
-        listener = settings.adoptsConnections
+        listener =
+            settings.adoptsConnections
             ? Listener(adoptingOn: loop, settings: listenerSettings, files: nil)
             : try Listener(loop: loop, settings: listenerSettings, onAccept: makeSession)
     }

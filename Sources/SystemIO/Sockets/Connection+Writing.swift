@@ -65,7 +65,8 @@ extension Connection: TurnFlushable {
     private func writeGathered() -> Int {
         let (used, bytes, fileFollows) = output.gather(
             loop.pieces, capacity: EventLoop.vectorCapacity, maximumBytes: tls == nil ? .max : TLSStream.batchBytes)
-        let sent = tls?.send(UnsafeBufferPointer(start: loop.pieces, count: used), count: bytes)
+        let sent =
+            tls?.send(UnsafeBufferPointer(start: loop.pieces, count: used), count: bytes)
             ?? holdfast_send(descriptor, loop.pieces, Int32(used), fileFollows ? 1 : 0)
         if sent == -Int(EAGAIN) {
             block()

@@ -52,7 +52,8 @@ struct FileSend: Sendable {
                 if sent >= Self.limit { return Result(id: id, sent: sent, outcome: .progressed) }
                 let wanted = min(chunk.length - skip, Self.limit - sent)
                 let (file, offset) = (chunk.file.descriptor, chunk.offset + UInt64(skip))
-                let count = tls?.send(file: file, offset: offset, count: wanted)
+                let count =
+                    tls?.send(file: file, offset: offset, count: wanted)
                     ?? holdfast_sendfile(socket, file, offset, wanted)
                 if count <= 0 { return Result(id: id, sent: sent, outcome: Self.outcome(count, chunk)) }
                 sent += count

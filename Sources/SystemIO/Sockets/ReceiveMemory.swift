@@ -96,8 +96,9 @@ package final class ReceiveMemory {
             oldest.since + frameTimeout <= now
         {
             let seconds = (now - oldest.since).wholeSeconds
-            oldest.connection.close(.closedLocally(
-                "\(oldest.bytes) bytes had not arrived after \(seconds) s, while others waited for memory"))
+            oldest.connection.close(
+                .closedLocally(
+                    "\(oldest.bytes) bytes had not arrived after \(seconds) s, while others waited for memory"))
         }
     }
 }

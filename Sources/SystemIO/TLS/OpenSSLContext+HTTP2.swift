@@ -25,17 +25,19 @@ extension OpenSSLContext {
 
     /// Chooses `h2` if the client offers it by ALPN (RFC 7301). Other clients get no choice, and may go on.
     func offerHTTP2() {
-        SSL_CTX_set_alpn_select_cb(context, { _, chosen, size, list, count, _ in
-            var names = UnsafeBufferPointer(start: list, count: Int(count))[...]
-            while let length = names.popFirst() {
-                if names.prefix(Int(length)).elementsEqual("h2".utf8) {
-                    chosen?.pointee = list?.advanced(by: names.startIndex)
-                    size?.pointee = 2
-                    return SSL_TLSEXT_ERR_OK
+        SSL_CTX_set_alpn_select_cb(
+            context,
+            { _, chosen, size, list, count, _ in
+                var names = UnsafeBufferPointer(start: list, count: Int(count))[...]
+                while let length = names.popFirst() {
+                    if names.prefix(Int(length)).elementsEqual("h2".utf8) {
+                        chosen?.pointee = list?.advanced(by: names.startIndex)
+                        size?.pointee = 2
+                        return SSL_TLSEXT_ERR_OK
+                    }
+                    names = names.dropFirst(Int(length))
                 }
-                names = names.dropFirst(Int(length))
-            }
-            return SSL_TLSEXT_ERR_NOACK
-        }, nil)
+                return SSL_TLSEXT_ERR_NOACK
+            }, nil)
     }
 }

@@ -82,7 +82,8 @@ final class OpenSSLContext: @unchecked Sendable {
         SSL_CTX_ctrl(context, SSL_CTRL_GET_CHAIN_CERTS, 0, &chain)
         let (check, own) = (X509_STORE_CTX_new(), SSL_CTX_get0_certificate(context))
         defer { X509_STORE_CTX_free(check) }
-        trustsItself = check != nil && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), own, chain) == 1
+        trustsItself =
+            check != nil && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), own, chain) == 1
             && X509_verify_cert(check) == 1
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
     }

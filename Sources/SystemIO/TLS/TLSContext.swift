@@ -33,7 +33,8 @@ package struct TLSSetupError: Error, CustomStringConvertible {
             if let text = ERR_reason_error_string(code), reason == nil { reason = String(cString: text) }
             code = ERR_get_error()
         }
-        let problem = Self.accessError(to: file)
+        let problem =
+            Self.accessError(to: file)
             ?? "holds no usable \(content) in PEM format (OpenSSL: \(reason ?? "unknown reason"))"
         description = "\(setting): \(file) \(problem)"
     }

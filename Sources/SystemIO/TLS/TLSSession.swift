@@ -103,7 +103,8 @@ final class TLSSession {
             let code = ERR_get_error()
             let reason = ERR_GET_REASON(code)
             isCutOff = code == 0 || reason == SSL_R_UNEXPECTED_EOF_WHILE_READING
-            isWithoutTLS = ERR_GET_LIB(code) == ERR_LIB_SSL
+            isWithoutTLS =
+                ERR_GET_LIB(code) == ERR_LIB_SSL
                 && [SSL_R_HTTP_REQUEST, SSL_R_HTTPS_PROXY_REQUEST, SSL_R_WRONG_VERSION_NUMBER].contains(reason)
             isPlainHTTP = isWithoutTLS && reason == SSL_R_HTTP_REQUEST
             guard code != 0, let text = ERR_reason_error_string(code) else { return .failed("connection lost") }

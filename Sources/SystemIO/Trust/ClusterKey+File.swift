@@ -36,7 +36,8 @@ extension ClusterKey {
         guard count == Self.size else {
             let found = count > Self.size ? "more" : "\(count)"
             throw KeyFileError(
-                path, "a cluster key has \(Self.size) bytes, and this file has \(found); \(advice). "
+                path,
+                "a cluster key has \(Self.size) bytes, and this file has \(found); \(advice). "
                     + "A key as text is one word of 32 to 1024 ASCII characters")
         }
         // Reject a key of all zeros: a damaged file often reads as zeros, and anybody could guess that key.

@@ -13,11 +13,13 @@ import Testing
 /// Authorization: what a client may do with and without ACLs.
 struct AccessTests {
     private static func cluster(nodes: Int = 1, allowsWithoutACL: Bool = false) throws -> TestCluster {
-        try TestCluster.ready(nodes: nodes, clients: { settings in
-            settings.access.isEnforced = true
-            settings.access.allowsWithoutACL = allowsWithoutACL
-            settings.access.superUsers = ["User:root"]
-        })
+        try TestCluster.ready(
+            nodes: nodes,
+            clients: { settings in
+                settings.access.isEnforced = true
+                settings.access.allowsWithoutACL = allowsWithoutACL
+                settings.access.superUsers = ["User:root"]
+            })
     }
 
     private static func acl(
@@ -38,9 +40,11 @@ struct AccessTests {
     private static let requests: [any KafkaRequestBody] = [
         ProduceRequest.one(.batch(["a"]), to: "t"), FetchRequest.one("t", from: 0), ListOffsetsRequest.one(-1, in: "t"),
         MetadataRequest(topics: [.init(name: "t")]), MetadataRequest(topics: [.init(name: "new")]),
-        OffsetCommitRequest(groupId: "g", topics: [
-            .init(name: "t", partitions: [.init(partitionIndex: 0, committedOffset: 0, committedMetadata: nil)])
-        ]),
+        OffsetCommitRequest(
+            groupId: "g",
+            topics: [
+                .init(name: "t", partitions: [.init(partitionIndex: 0, committedOffset: 0, committedMetadata: nil)])
+            ]),
         OffsetFetchRequest(groups: [.init(groupId: "g", topics: nil)]), FindCoordinatorRequest(coordinatorKeys: ["g"]),
         FindCoordinatorRequest(keyType: 1, coordinatorKeys: ["x"]),
         JoinGroupRequest(groupId: "g", sessionTimeoutMs: 10_000, memberId: "", protocolType: "consumer", protocols: []),
@@ -61,9 +65,11 @@ struct AccessTests {
         AddPartitionsToTxnRequest(
             transactionalId: "x", producerId: 1, producerEpoch: 0, topics: [.init(name: "t", partitions: [0])]),
         AddOffsetsToTxnRequest(transactionalId: "x", producerId: 1, producerEpoch: 0, groupId: "g"),
-        TxnOffsetCommitRequest(transactionalId: "x", groupId: "g", producerId: 1, producerEpoch: 0, topics: [
-            .init(name: "t", partitions: [.init(partitionIndex: 0, committedOffset: 0, committedMetadata: nil)])
-        ]),
+        TxnOffsetCommitRequest(
+            transactionalId: "x", groupId: "g", producerId: 1, producerEpoch: 0,
+            topics: [
+                .init(name: "t", partitions: [.init(partitionIndex: 0, committedOffset: 0, committedMetadata: nil)])
+            ]),
         EndTxnRequest(transactionalId: "x", producerId: 1, producerEpoch: 0, committed: true),
         DescribeConfigsRequest(resources: [.init(resourceType: 2, resourceName: "t", configurationKeys: nil)]),
         DescribeConfigsRequest(resources: [.init(resourceType: 4, resourceName: "1", configurationKeys: nil)]),
@@ -119,17 +125,20 @@ struct AccessTests {
 
     /// `User:ANONYMOUS` as a super user gives no rights to TLS clients without a certificate.
     @Test func anonymousClientsAreSuperUsersOnlyOnThePlainListener() throws {
-        let cluster = try TestCluster.ready(nodes: 3, clients: { settings in
-            settings.access.isEnforced = true
-            settings.access.superUsers = ["User:ANONYMOUS"]
-        })
+        let cluster = try TestCluster.ready(
+            nodes: 3,
+            clients: { settings in
+                settings.access.isEnforced = true
+                settings.access.superUsers = ["User:ANONYMOUS"]
+            })
         let leader = try cluster.elect()
         let door = KafkaListener.ssl
         for position in [leader, (leader + 1) % 3] {
             let stranger = try cluster.connect(to: position, by: door)
-            let refused: CreateTopicsResponse = try stranger.call(CreateTopicsRequest(topics: [
-                .init(name: "t", numPartitions: 1, replicationFactor: -1, assignments: [], configs: [])
-            ]))
+            let refused: CreateTopicsResponse = try stranger.call(
+                CreateTopicsRequest(topics: [
+                    .init(name: "t", numPartitions: 1, replicationFactor: -1, assignments: [], configs: [])
+                ]))
             #expect(refused.topics.map(\.errorCode) == [.topicAuthorizationFailed])
         }
         try cluster.connect(to: (leader + 1) % 3).create("t")

@@ -16,9 +16,10 @@ struct LoginTests {
         let salted = Digest.sha256.pbkdf2(ByteSlice(utf8: "pencil"), salt: salt, iterations: 4096)
         let credential = ScramCredential(.sha256, salt: salt, iterations: 4096, saltedPassword: salted)
         let first = ByteSlice(utf8: "n,,n=user,r=rOprNGfwEbeRWgbNEkqO")
-        let exchange = try #require(ScramExchange(
-            .sha256, firstMessage: first, ownNonce: "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0",
-            credential: { $0 == "user" ? credential : .decoy }))
+        let exchange = try #require(
+            ScramExchange(
+                .sha256, firstMessage: first, ownNonce: "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0",
+                credential: { $0 == "user" ? credential : .decoy }))
         let nonce = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
         #expect(exchange.serverFirst.text == "r=\(nonce),s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096")
         let proof = "dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
@@ -51,11 +52,13 @@ struct LoginTests {
     private func setPassword(_ client: TestClient, _ user: String, _ password: String) throws -> KafkaErrorCode {
         let salt = ByteSlice(utf8: "salt")
         let response: AlterUserScramCredentialsResponse = try client.call(
-            AlterUserScramCredentialsRequest(deletions: [], upsertions: [
-                .init(
-                    name: user, mechanism: 2, iterations: 4096, salt: salt,
-                    saltedPassword: Digest.sha512.pbkdf2(ByteSlice(utf8: password), salt: salt, iterations: 4096))
-            ]))
+            AlterUserScramCredentialsRequest(
+                deletions: [],
+                upsertions: [
+                    .init(
+                        name: user, mechanism: 2, iterations: 4096, salt: salt,
+                        saltedPassword: Digest.sha512.pbkdf2(ByteSlice(utf8: password), salt: salt, iterations: 4096))
+                ]))
         return response.results[0].errorCode
     }
 
@@ -176,11 +179,13 @@ struct LoginTests {
             -> KafkaErrorCode
         {
             let response: AlterUserScramCredentialsResponse = try client.call(
-                AlterUserScramCredentialsRequest(deletions: [], upsertions: [
-                    .init(
-                        name: "alice", mechanism: mechanism, iterations: iterations, salt: ByteSlice(utf8: salt),
-                        saltedPassword: ByteSlice(utf8: password))
-                ]))
+                AlterUserScramCredentialsRequest(
+                    deletions: [],
+                    upsertions: [
+                        .init(
+                            name: "alice", mechanism: mechanism, iterations: iterations, salt: ByteSlice(utf8: salt),
+                            saltedPassword: ByteSlice(utf8: password))
+                    ]))
             return response.results[0].errorCode
         }
         for length in [0, 1, 64, 1000] { #expect(try set("salt", String(repeating: "x", count: length)) == .none) }

@@ -51,7 +51,8 @@ struct AdminTests {
             (topic("t", configs: [.init(name: "nonsense", value: nil)]), .invalidConfig),
             (topic("t", configs: [.init(name: "retention.ms", value: "soon")]), .invalidConfig),
             (
-                topic("t", configs: [.init(name: "retention.ms", value: "1"), .init(name: "retention.ms", value: "2")]),
+                topic(
+                    "t", configs: [.init(name: "retention.ms", value: "1"), .init(name: "retention.ms", value: "2")]),
                 .invalidConfig
             ),
             (topic("t", partitions: 1, assignments: [[1]]), .invalidRequest),
@@ -110,9 +111,11 @@ struct AdminTests {
 
     @Test func validTopicsAreCreatedNextToInvalidOnes() throws {
         let (cluster, client) = try begin()
-        let response: CreateTopicsResponse = try client.call(CreateTopicsRequest(topics: [
-            topic("a", partitions: -1), topic("bad name"), topic("c", partitions: -1, assignments: [[1], [1], [1]]),
-        ]))
+        let response: CreateTopicsResponse = try client.call(
+            CreateTopicsRequest(topics: [
+                topic("a", partitions: -1), topic("bad name"),
+                topic("c", partitions: -1, assignments: [[1], [1], [1]]),
+            ]))
         #expect(response.topics.map(\.errorCode) == [.none, .invalidTopicException, .none])
         #expect(response.topics.map(\.numPartitions) == [2, -1, 3])
         #expect(cluster.gateways[0].node.replica.broker.topics.map(\.name) == ["a", "c"])
@@ -123,8 +126,10 @@ struct AdminTests {
         let created: CreateTopicsResponse = try client.call(
             CreateTopicsRequest(topics: ["a", "b", "c", "d"].map { topic($0) }))
         #expect(created.topics.map(\.errorCode) == [.none, .none, .none, .policyViolation])
-        let described: DescribeConfigsResponse = try client.call(DescribeConfigsRequest(
-            resources: Array(repeating: .init(resourceType: 2, resourceName: "a", configurationKeys: nil), count: 4)))
+        let described: DescribeConfigsResponse = try client.call(
+            DescribeConfigsRequest(
+                resources: Array(repeating: .init(resourceType: 2, resourceName: "a", configurationKeys: nil), count: 4)
+            ))
         #expect(described.results.map(\.errorCode) == [.none, .none, .none, .policyViolation])
         let metadata: MetadataResponse = try client.call(
             MetadataRequest(topics: ["e", "f", "g", "h"].map { .init(name: $0) }))
@@ -144,14 +149,16 @@ struct AdminTests {
         let (cluster, client) = try begin()
         try client.create("b")
         let last = cluster.gateways[0].node.replica.raft.lastPosition.index
-        let response: CreateTopicsResponse = try client.call(CreateTopicsRequest(
-            topics: [topic("a", partitions: 4), topic("b"), topic("c", partitions: 10_001)], validateOnly: true))
+        let response: CreateTopicsResponse = try client.call(
+            CreateTopicsRequest(
+                topics: [topic("a", partitions: 4), topic("b"), topic("c", partitions: 10_001)], validateOnly: true))
         #expect(response.topics.map(\.errorCode) == [.none, .topicAlreadyExists, .invalidPartitions])
         #expect(response.topics[0].numPartitions == 4)
         #expect(response.topics[0].topicId == .zero)
-        let partitions: CreatePartitionsResponse = try client.call(CreatePartitionsRequest(
-            topics: [.init(name: "b", count: 5, assignments: nil), .init(name: "a", count: 5, assignments: nil)],
-            timeoutMs: 1000, validateOnly: true))
+        let partitions: CreatePartitionsResponse = try client.call(
+            CreatePartitionsRequest(
+                topics: [.init(name: "b", count: 5, assignments: nil), .init(name: "a", count: 5, assignments: nil)],
+                timeoutMs: 1000, validateOnly: true))
         #expect(partitions.results.map(\.errorCode) == [.none, .unknownTopicOrPartition])
         #expect(cluster.gateways[0].node.replica.raft.lastPosition.index == last)
     }
@@ -203,10 +210,13 @@ struct AdminTests {
             (5, [[1]], .invalidReplicaAssignment), (4, [[2]], .invalidReplicaAssignment), (4, [[1]], .none),
         ]
         for (count, assignments, code) in cases {
-            let response: CreatePartitionsResponse = try client.call(CreatePartitionsRequest(
-                topics: [.init(
-                    name: "a", count: count, assignments: assignments.map { $0.map { .init(brokerIds: $0) } })],
-                timeoutMs: 1000, validateOnly: false))
+            let response: CreatePartitionsResponse = try client.call(
+                CreatePartitionsRequest(
+                    topics: [
+                        .init(
+                            name: "a", count: count, assignments: assignments.map { $0.map { .init(brokerIds: $0) } })
+                    ],
+                    timeoutMs: 1000, validateOnly: false))
             #expect(response.results.map(\.errorCode) == [code], "\(count)")
         }
         #expect(cluster.gateways[0].node.replica.broker.topic(named: "a")?.partitions.count == 4)
@@ -217,8 +227,9 @@ struct AdminTests {
     @Test func topicsGroupsAndThisBrokerHaveSettings() throws {
         let (_, client) = try begin()
         func describe(_ type: Int8, _ name: String) throws -> DescribeConfigsResponse.Resource {
-            let response: DescribeConfigsResponse = try client.call(DescribeConfigsRequest(
-                resources: [.init(resourceType: type, resourceName: name, configurationKeys: nil)]))
+            let response: DescribeConfigsResponse = try client.call(
+                DescribeConfigsRequest(
+                    resources: [.init(resourceType: type, resourceName: name, configurationKeys: nil)]))
             return response.results[0]
         }
         #expect(try describe(2, "missing").errorCode == .unknownTopicOrPartition)
@@ -228,15 +239,17 @@ struct AdminTests {
         #expect(try describe(8, "1").errorCode == .invalidRequest)
         #expect(try describe(4, "").errorCode == .none)
         #expect(try describe(32, "").errorCode == .invalidRequest)
-        #expect(try describe(32, "any").configs.map(\.value) == [
-            "5000", "45000", "17", "false", "10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h", "latest", "5",
-            "5000", "read_uncommitted", "30000", "45000",
-        ])
+        #expect(
+            try describe(32, "any").configs.map(\.value) == [
+                "5000", "45000", "17", "false", "10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h", "latest", "5",
+                "5000", "read_uncommitted", "30000", "45000",
+            ])
         let broker = try describe(4, "1").configs
         #expect(broker.first { $0.name == "node.id" }?.value == "1")
         #expect(broker.first { $0.name == "message.max.bytes" }?.value == "1048588")
-        #expect(broker.first { $0.name == "advertised.listeners" }?.value
-            == "PLAINTEXT://node1:9001,SASL_PLAINTEXT://node1:9101")
+        #expect(
+            broker.first { $0.name == "advertised.listeners" }?.value
+                == "PLAINTEXT://node1:9001,SASL_PLAINTEXT://node1:9101")
         #expect(broker.first { $0.name == "offsets.retention.minutes" }?.value == "10080")
         #expect(broker.map(\.name) == broker.map(\.name).sorted() && Set(broker.map(\.name)).count == broker.count)
         try client.create("a")
@@ -250,16 +263,18 @@ struct AdminTests {
         let (_, client) = try begin()
         let cases: [(Int64, Int16)] = [(-1, 0), (5, -1), (-2, -2), (Int64.min, Int16.min)]
         for (id, epoch) in cases {
-            let response: InitProducerIdResponse = try client.call(InitProducerIdRequest(
-                transactionalId: nil, transactionTimeoutMs: 0, producerId: id, producerEpoch: epoch))
+            let response: InitProducerIdResponse = try client.call(
+                InitProducerIdRequest(
+                    transactionalId: nil, transactionTimeoutMs: 0, producerId: id, producerEpoch: epoch))
             #expect(response.errorCode == .invalidRequest)
         }
         let empty: InitProducerIdResponse = try client.call(
             InitProducerIdRequest(transactionalId: "", transactionTimeoutMs: 0))
         #expect(empty.errorCode == .invalidRequest)
         // The cluster never gave out this id. As in Kafka, the producer gets a new one.
-        let foreign: InitProducerIdResponse = try client.call(InitProducerIdRequest(
-            transactionalId: nil, transactionTimeoutMs: 0, producerId: 1 << 40, producerEpoch: Int16.max))
+        let foreign: InitProducerIdResponse = try client.call(
+            InitProducerIdRequest(
+                transactionalId: nil, transactionTimeoutMs: 0, producerId: 1 << 40, producerEpoch: Int16.max))
         #expect(foreign.errorCode == .none)
         #expect(foreign.producerEpoch == 0)
     }

@@ -14,9 +14,11 @@ struct AlterConfigsTests {
     private func begin(nodes: Int = 1) throws -> (TestCluster, TestClient) {
         let cluster = try TestCluster.ready(nodes: nodes, kafka: { $0.maximumItemsPerRequest = 3 })
         let client = try cluster.connect()
-        try client.create("t", configs: [
-            .init(name: "retention.ms", value: "7"), .init(name: "segment.ms", value: "9"),
-        ])
+        try client.create(
+            "t",
+            configs: [
+                .init(name: "retention.ms", value: "7"), .init(name: "segment.ms", value: "9"),
+            ])
         return (cluster, client)
     }
 
@@ -91,9 +93,10 @@ struct AlterConfigsTests {
             ]),
             version: version)
         #expect(response.responses == [.init(resourceType: 2, resourceName: "t")])
-        #expect(try overrides(cluster) == [
-            "retention.ms": "7", "max.message.bytes": "100", "cleanup.policy": "delete,compact",
-        ])
+        #expect(
+            try overrides(cluster) == [
+                "retention.ms": "7", "max.message.bytes": "100", "cleanup.policy": "delete,compact",
+            ])
         let removed: IncrementalAlterConfigsResponse = try client.call(
             incremental([Change(name: "cleanup.policy", operation: 3, value: "delete")]), version: version)
         #expect(removed.responses.map(\.errorCode) == [.none])
@@ -128,9 +131,10 @@ struct AlterConfigsTests {
             #expect(response.responses.map(\.errorCode) == [code], "\(changes)")
             #expect(response.responses[0].errorMessage?.isEmpty == false)
         }
-        let legacy: AlterConfigsResponse = try client.call(AlterConfigsRequest(resources: [
-            .init(resourceType: 2, resourceName: "t", configs: [.init(name: "retention.ms", value: nil)])
-        ]))
+        let legacy: AlterConfigsResponse = try client.call(
+            AlterConfigsRequest(resources: [
+                .init(resourceType: 2, resourceName: "t", configs: [.init(name: "retention.ms", value: nil)])
+            ]))
         #expect(legacy.responses.map(\.errorCode) == [.invalidRequest])
         #expect(try overrides(cluster) == before)
     }
@@ -138,9 +142,10 @@ struct AlterConfigsTests {
     private func describe(
         _ client: TestClient, _ type: Int8, _ name: String, _ setting: String
     ) throws -> DescribeConfigsResponse.Config? {
-        let response: DescribeConfigsResponse = try client.call(DescribeConfigsRequest(
-            resources: [.init(resourceType: type, resourceName: name, configurationKeys: [setting])],
-            includeSynonyms: true))
+        let response: DescribeConfigsResponse = try client.call(
+            DescribeConfigsRequest(
+                resources: [.init(resourceType: type, resourceName: name, configurationKeys: [setting])],
+                includeSynonyms: true))
         return response.results[0].configs.first
     }
 
@@ -224,10 +229,11 @@ struct AlterConfigsTests {
     @Test func repeatedAndTooManyResourcesAreRefused() throws {
         let (cluster, client) = try begin()
         for name in ["a", "b", "c"] { try client.create(name) }
-        let response: IncrementalAlterConfigsResponse = try client.call(IncrementalAlterConfigsRequest(
-            resources: ["a", "b", "a", "c"].map {
-                .init(resourceType: 2, resourceName: $0, configs: [set("retention.ms", "1")])
-            }))
+        let response: IncrementalAlterConfigsResponse = try client.call(
+            IncrementalAlterConfigsRequest(
+                resources: ["a", "b", "a", "c"].map {
+                    .init(resourceType: 2, resourceName: $0, configs: [set("retention.ms", "1")])
+                }))
         #expect(response.responses.map(\.errorCode) == [.invalidRequest, .none, .invalidRequest, .policyViolation])
         #expect(try overrides(cluster, "a").isEmpty)
         #expect(try overrides(cluster, "b") == ["retention.ms": "1"])
@@ -239,13 +245,17 @@ struct AlterConfigsTests {
         let other = try cluster.connect(to: follower)
         let response: IncrementalAlterConfigsResponse = try other.call(incremental([set("retention.ms", "8")]))
         #expect(response.responses.map(\.errorCode) == [.none])
-        let legacy: AlterConfigsResponse = try other.call(AlterConfigsRequest(resources: [
-            .init(resourceType: 2, resourceName: "t", configs: [.init(name: "segment.ms", value: "8")])
-        ]))
+        let legacy: AlterConfigsResponse = try other.call(
+            AlterConfigsRequest(resources: [
+                .init(resourceType: 2, resourceName: "t", configs: [.init(name: "segment.ms", value: "8")])
+            ]))
         #expect(legacy.responses.map(\.errorCode) == [.none])
         #expect(cluster.gateways[follower].hub.metrics.forwardedRequests == 2)
-        let described: DescribeConfigsResponse = try client.call(DescribeConfigsRequest(
-            resources: [.init(resourceType: 2, resourceName: "t", configurationKeys: ["segment.ms", "retention.ms"])]))
+        let described: DescribeConfigsResponse = try client.call(
+            DescribeConfigsRequest(
+                resources: [
+                    .init(resourceType: 2, resourceName: "t", configurationKeys: ["segment.ms", "retention.ms"])
+                ]))
         #expect(described.results[0].configs.map(\.value) == ["604800000", "8"])
     }
 

@@ -10,9 +10,10 @@ struct PartitionTests {
     private func ask(
         _ client: TestClient, _ names: [String] = [], limit: Int32 = 2000, from cursor: (String, Int32)? = nil
     ) throws -> DescribeTopicPartitionsResponse {
-        try client.call(DescribeTopicPartitionsRequest(
-            topics: names.map { .init(name: $0) }, responsePartitionLimit: limit,
-            cursor: cursor.map { KafkaPartitionCursor(topicName: $0.0, partitionIndex: $0.1) }))
+        try client.call(
+            DescribeTopicPartitionsRequest(
+                topics: names.map { .init(name: $0) }, responsePartitionLimit: limit,
+                cursor: cursor.map { KafkaPartitionCursor(topicName: $0.0, partitionIndex: $0.1) }))
     }
 
     private func begin(nodes: Int = 1) throws -> (TestCluster, TestClient) {
@@ -33,10 +34,12 @@ struct PartitionTests {
         #expect(topic.errorCode == .none && topic.name == "b" && topic.topicId != .zero && !topic.isInternal)
         #expect(topic.topicAuthorizedOperations == 0x0df8)
         #expect(topic.partitions.map(\.partitionIndex) == [0, 1, 2])
-        #expect(topic.partitions.allSatisfy {
-            $0.errorCode == .none && $0.leaderId == leader && $0.replicaNodes == [1, 2, 3] && $0.isrNodes == [1, 2, 3]
-                && $0.eligibleLeaderReplicas == [] && $0.lastKnownElr == [] && $0.offlineReplicas == []
-        })
+        #expect(
+            topic.partitions.allSatisfy {
+                $0.errorCode == .none && $0.leaderId == leader && $0.replicaNodes == [1, 2, 3]
+                    && $0.isrNodes == [1, 2, 3]
+                    && $0.eligibleLeaderReplicas == [] && $0.lastKnownElr == [] && $0.offlineReplicas == []
+            })
         #expect(topic.partitions[0].leaderEpoch == Int32(cluster.gateways[0].node.replica.term))
     }
 
@@ -110,22 +113,30 @@ struct PartitionTests {
         let size = Int64(batch.count)
         _ = try client.produce(batch, to: "t", partition: 1)
         let all: DescribeLogDirsResponse = try client.call(DescribeLogDirsRequest(topics: nil), version: version)
-        #expect(all == DescribeLogDirsResponse(results: [
-            .init(logDir: "/somewhere", topics: [
-                .init(name: "t", partitions: [
-                    .init(partitionIndex: 0, partitionSize: 0), .init(partitionIndex: 1, partitionSize: size),
-                ]),
-                .init(name: "u", partitions: [.init(partitionIndex: 0, partitionSize: 0)]),
-            ])
-        ]))
+        #expect(
+            all
+                == DescribeLogDirsResponse(results: [
+                    .init(
+                        logDir: "/somewhere",
+                        topics: [
+                            .init(
+                                name: "t",
+                                partitions: [
+                                    .init(partitionIndex: 0, partitionSize: 0),
+                                    .init(partitionIndex: 1, partitionSize: size),
+                                ]),
+                            .init(name: "u", partitions: [.init(partitionIndex: 0, partitionSize: 0)]),
+                        ])
+                ]))
         let some: DescribeLogDirsResponse = try client.call(
             DescribeLogDirsRequest(topics: [
                 .init(name: "t", partitions: [1, 1, 7, -1, Int32.min]), .init(name: "t", partitions: [0]),
                 .init(name: "missing", partitions: [0]), .init(name: "u", partitions: []),
             ]),
             version: version)
-        #expect(some.results[0].topics == [
-            .init(name: "t", partitions: [.init(partitionIndex: 1, partitionSize: size)])
-        ])
+        #expect(
+            some.results[0].topics == [
+                .init(name: "t", partitions: [.init(partitionIndex: 1, partitionSize: size)])
+            ])
     }
 }

@@ -55,9 +55,10 @@ struct PlacementTests {
             ]),
             version: version)
         #expect(response.topics.map(\.name) == ["t", "t"])
-        #expect(response.topics.map { $0.partitions.map(\.errorCode) } == [
-            [.none, .unknownTopicOrPartition, .unknownTopicOrPartition], [.logDirNotFound],
-        ])
+        #expect(
+            response.topics.map { $0.partitions.map(\.errorCode) } == [
+                [.none, .unknownTopicOrPartition, .unknownTopicOrPartition], [.logDirNotFound],
+            ])
     }
 
     @Test(arguments: VersionTests.versions(.describeQuorum)) func everyNodeReturnsTheLeadersViewOfTheQuorum(

@@ -56,9 +56,10 @@ struct DiskSpaceTests {
         #expect(try member.commit([0: 2]) == [.none])
         try client.create("small")
         let deleted: DeleteRecordsResponse = try client.call(
-            DeleteRecordsRequest(topics: [
-                .init(name: "t", partitions: [.init(partitionIndex: 0, offset: 2)])
-            ], timeoutMs: 1000))
+            DeleteRecordsRequest(
+                topics: [
+                    .init(name: "t", partitions: [.init(partitionIndex: 0, offset: 2)])
+                ], timeoutMs: 1000))
         #expect(deleted.topics[0].partitions[0].errorCode == .none)
         #expect(try client.fetch("t", from: 2).values() == ["2"])
         let gone: DeleteTopicsResponse = try client.call(

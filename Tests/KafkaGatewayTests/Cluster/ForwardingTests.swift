@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastSimulator
 import HoldfastTestSupport
 import Testing
+
 @testable import HoldfastGatewayCore
 @testable import HoldfastKafkaGateway
 
@@ -28,8 +29,9 @@ struct ForwardingTests {
             InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 0))
         #expect(identity.errorCode == .none)
         #expect(identity.producerId >= 0)
-        let extended: CreatePartitionsResponse = try client.call(CreatePartitionsRequest(
-            topics: [.init(name: "t", count: 5, assignments: nil)], timeoutMs: 1000, validateOnly: false))
+        let extended: CreatePartitionsResponse = try client.call(
+            CreatePartitionsRequest(
+                topics: [.init(name: "t", count: 5, assignments: nil)], timeoutMs: 1000, validateOnly: false))
         #expect(extended.results.map(\.errorCode) == [.none])
         #expect(cluster.gateways[leader].node.replica.broker.topic(named: "t")?.partitions.count == 5)
         let deleted: DeleteTopicsResponse = try client.call(
@@ -77,9 +79,10 @@ struct ForwardingTests {
 
     @Test func forwardedRequestsAreAnsweredInOrder() throws {
         let (cluster, _, _, client) = try begin()
-        try client.send(CreateTopicsRequest(topics: [
-            .init(name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
-        ]))
+        try client.send(
+            CreateTopicsRequest(topics: [
+                .init(name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
+            ]))
         try client.send(ApiVersionsRequest())
         cluster.turn()
         #expect(client.connection.frameCount == 0)
@@ -104,9 +107,11 @@ struct ForwardingTests {
 
     @Test func aLeaderThatDoesNotAnswerInTimeIsARetriableError() throws {
         let (cluster, _, _, client) = try begin()
-        try client.send(CreateTopicsRequest(topics: [
-            .init(name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
-        ], timeoutMs: 100))
+        try client.send(
+            CreateTopicsRequest(
+                topics: [
+                    .init(name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
+                ], timeoutMs: 100))
         cluster.turn()
         cluster.cluster.clock.advance(milliseconds: 590)
         for gateway in cluster.gateways { gateway.node.tick() }

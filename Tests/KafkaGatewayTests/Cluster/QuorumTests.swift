@@ -44,9 +44,12 @@ struct QuorumTests {
             let metadata: MetadataResponse = try other.call(MetadataRequest(topics: nil))
             #expect(metadata.controllerId == Int32(leader) + 1)
             #expect(metadata.topics.map(\.name) == ["t"])
-            #expect(metadata.topics[0].partitions == [.init(
-                partitionIndex: 0, leaderId: Int32(leader) + 1, leaderEpoch: epoch, replicaNodes: [1, 2, 3],
-                isrNodes: [1, 2, 3])])
+            #expect(
+                metadata.topics[0].partitions == [
+                    .init(
+                        partitionIndex: 0, leaderId: Int32(leader) + 1, leaderEpoch: epoch, replicaNodes: [1, 2, 3],
+                        isrNodes: [1, 2, 3])
+                ])
         }
     }
 
@@ -117,7 +120,7 @@ struct QuorumTests {
         for number in 0..<5 {
             try client.create("new-\(number)")
             let request = DescribeConfigsRequest(resources: [
-                .init(resourceType: 2, resourceName: "new-\(number)", configurationKeys: ["retention.ms"]),
+                .init(resourceType: 2, resourceName: "new-\(number)", configurationKeys: ["retention.ms"])
             ])
             #expect(try asker.call(request, as: DescribeConfigsResponse.self).results.map(\.errorCode) == [.none])
         }
@@ -162,12 +165,14 @@ struct QuorumTests {
         let other = try cluster.connect(to: next)
         #expect(try other.fetch("t", from: 0).values() == ["a"])
         #expect(try other.produce(.batch(["b"]), to: "t").baseOffset == 1)
-        let response: OffsetForLeaderEpochResponse = try other.call(OffsetForLeaderEpochRequest(topics: [
-            .init(name: "t", partitions: [.init(partition: 0, leaderEpoch: Int32(before))])
-        ]))
-        #expect(response.topics[0].partitions == [
-            .init(partition: 0, leaderEpoch: Int32(before), endOffset: 1)
-        ])
+        let response: OffsetForLeaderEpochResponse = try other.call(
+            OffsetForLeaderEpochRequest(topics: [
+                .init(name: "t", partitions: [.init(partition: 0, leaderEpoch: Int32(before))])
+            ]))
+        #expect(
+            response.topics[0].partitions == [
+                .init(partition: 0, leaderEpoch: Int32(before), endOffset: 1)
+            ])
     }
 
     /// Found by the simulator:
@@ -279,9 +284,11 @@ struct QuorumTests {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         try client.send(.one(.batch(["a"]), to: "t", timeoutMs: 50))
-        try client.send(CreateTopicsRequest(topics: [
-            .init(name: "u", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
-        ], timeoutMs: 50))
+        try client.send(
+            CreateTopicsRequest(
+                topics: [
+                    .init(name: "u", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
+                ], timeoutMs: 50))
         cluster.run(milliseconds: 100)
         #expect(try client.receive(ProduceResponse.self).partitions[0].errorCode == .requestTimedOut)
         #expect(try client.receive(CreateTopicsResponse.self).topics[0].errorCode.isRetriable)
@@ -303,9 +310,10 @@ struct QuorumTests {
         let fetched: FetchResponse = try alone.call(.one("t", from: 0, maxWaitMs: 1000))
         expectRetriable(fetched.partitions.map(\.errorCode), "fetch")
         expectRetriable([try alone.offset(of: -1, in: "t").errorCode], "list offsets")
-        let epochs: OffsetForLeaderEpochResponse = try alone.call(OffsetForLeaderEpochRequest(topics: [
-            .init(name: "t", partitions: [.init(partition: 0, leaderEpoch: 1)])
-        ]))
+        let epochs: OffsetForLeaderEpochResponse = try alone.call(
+            OffsetForLeaderEpochRequest(topics: [
+                .init(name: "t", partitions: [.init(partition: 0, leaderEpoch: 1)])
+            ]))
         expectRetriable(epochs.topics[0].partitions.map(\.errorCode), "offset for leader epoch")
         let coordinator: FindCoordinatorResponse = try alone.call(FindCoordinatorRequest(coordinatorKeys: ["g"]))
         expectRetriable(coordinator.coordinators.map(\.errorCode), "find coordinator")
@@ -315,12 +323,14 @@ struct QuorumTests {
     /// Sends requests that wait for a leader for up to one second.
     private func expectAdministrationRetriable(_ cluster: TestCluster, _ client: TestClient) throws {
         try client.send(InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 0))
-        try client.send(CreateTopicsRequest(topics: [
-            .init(name: "u", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
-        ]))
+        try client.send(
+            CreateTopicsRequest(topics: [
+                .init(name: "u", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
+            ]))
         try client.send(DeleteTopicsRequest(topics: [.init(name: "t"), .init(name: "missing")], timeoutMs: 1000))
-        try client.send(CreatePartitionsRequest(
-            topics: [.init(name: "t", count: 2, assignments: nil)], timeoutMs: 1000, validateOnly: false))
+        try client.send(
+            CreatePartitionsRequest(
+                topics: [.init(name: "t", count: 2, assignments: nil)], timeoutMs: 1000, validateOnly: false))
         cluster.settle()
         #expect(client.connection.frameCount == 0)
         // The last three wait one after the other.
@@ -381,9 +391,10 @@ struct QuorumTests {
         let client = try cluster.connect(to: 0)
         #expect(try client.produce(.batch(["a"]), to: "t").errorCode == .notLeaderOrFollower)
         #expect(try client.offset(of: -1, in: "t").errorCode == .notLeaderOrFollower)
-        try client.send(CreateTopicsRequest(topics: [
-            .init(name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
-        ]))
+        try client.send(
+            CreateTopicsRequest(topics: [
+                .init(name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
+            ]))
         cluster.settle()
         #expect(client.connection.frameCount == 0)
         cluster.run(milliseconds: 990)

@@ -16,12 +16,14 @@ import Testing
 /// Compacted topics as clients see them, while the node cleans partitions and rewrites segments.
 struct CompactionTests {
     private func begin(nodes: Int = 1, _ change: (inout NodeSettings) -> Void = { _ in }) throws -> TestCluster {
-        try TestCluster.ready(nodes: nodes, node: {
-            $0.rewriteCheckMilliseconds = 500
-            $0.rewriteStepBytes = 4 << 10
-            TestCluster.sealsEarly(&$0)
-            change(&$0)
-        })
+        try TestCluster.ready(
+            nodes: nodes,
+            node: {
+                $0.rewriteCheckMilliseconds = 500
+                $0.rewriteStepBytes = 4 << 10
+                TestCluster.sealsEarly(&$0)
+                change(&$0)
+            })
     }
 
     private func create(_ client: TestClient, _ name: String, _ settings: [String: String] = [:]) throws {

@@ -37,11 +37,15 @@ struct DeleteRecordsTests {
     @Test(arguments: VersionTests.versions(.deleteRecords)) func earlierRecordsAreDeleted(version: Int16) throws {
         let (_, client) = try begin()
         let response: DeleteRecordsResponse = try client.call(request([(0, -1), (1, 3)]), version: version)
-        #expect(response == DeleteRecordsResponse(topics: [
-            .init(name: "t", partitions: [
-                .init(partitionIndex: 0, lowWatermark: 0), .init(partitionIndex: 1, lowWatermark: 3),
-            ])
-        ]))
+        #expect(
+            response
+                == DeleteRecordsResponse(topics: [
+                    .init(
+                        name: "t",
+                        partitions: [
+                            .init(partitionIndex: 0, lowWatermark: 0), .init(partitionIndex: 1, lowWatermark: 3),
+                        ])
+                ]))
         #expect(try client.offset(of: -2, in: "t", partition: 1).offset == 3)
         #expect(try client.offset(of: -1, in: "t", partition: 1).offset == 10)
         #expect(try client.fetch("t", partition: 1, from: 2).errorCode == .offsetOutOfRange)
@@ -55,8 +59,10 @@ struct DeleteRecordsTests {
         let (cluster, client) = try begin()
         let last = cluster.gateways[0].node.replica.raft.lastPosition.index
         for offset in [Int64(11), Int64.max, -2, Int64.min] {
-            #expect(try delete(client, before: offset) == .init(
-                partitionIndex: 1, lowWatermark: -1, errorCode: .offsetOutOfRange))
+            #expect(
+                try delete(client, before: offset)
+                    == .init(
+                        partitionIndex: 1, lowWatermark: -1, errorCode: .offsetOutOfRange))
         }
         for partition in [Int32(2), -1, Int32.max, Int32.min] {
             #expect(try delete(client, before: 0, partition: partition).errorCode == .unknownTopicOrPartition)
@@ -93,11 +99,14 @@ struct DeleteRecordsTests {
     @Test func topicsThatAreOnlyCompactedKeepTheirRecords() throws {
         let (_, client) = try begin()
         for (policy, code) in [("compact", KafkaErrorCode.policyViolation), ("compact,delete", .none), ("", .none)] {
-            let set: IncrementalAlterConfigsResponse = try client.call(IncrementalAlterConfigsRequest(resources: [
-                .init(resourceType: 2, resourceName: "t", configs: [
-                    .init(name: "cleanup.policy", operation: 0, value: policy)
-                ])
-            ]))
+            let set: IncrementalAlterConfigsResponse = try client.call(
+                IncrementalAlterConfigsRequest(resources: [
+                    .init(
+                        resourceType: 2, resourceName: "t",
+                        configs: [
+                            .init(name: "cleanup.policy", operation: 0, value: policy)
+                        ])
+                ]))
             #expect(set.responses.map(\.errorCode) == [.none])
             #expect(try delete(client, before: 4).errorCode == code)
         }
@@ -123,9 +132,10 @@ struct DeleteRecordsTests {
         // The next leader has the new start, too.
         cluster.isolate(leader)
         cluster.run(milliseconds: 3000)
-        let heir = try #require(cluster.gateways.indices.first {
-            $0 != leader && cluster.gateways[$0].node.replica.leader != nil
-        })
+        let heir = try #require(
+            cluster.gateways.indices.first {
+                $0 != leader && cluster.gateways[$0].node.replica.leader != nil
+            })
         let next = try cluster.connect(to: heir)
         #expect(try next.offset(of: -2, in: "t", partition: 1).offset == 4)
         #expect(try next.fetch("t", partition: 1, from: 3).errorCode == .offsetOutOfRange)

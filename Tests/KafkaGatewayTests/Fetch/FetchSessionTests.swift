@@ -51,9 +51,11 @@ struct FetchSessionTests {
     private let consumer: SessionConsumer
 
     init() throws {
-        cluster = try TestCluster.ready(nodes: 3, kafka: { $0.maximumSessionPartitions = 100 }, clients: {
-            ($0.access.isEnforced, $0.access.allowsWithoutACL) = (true, true)
-        })
+        cluster = try TestCluster.ready(
+            nodes: 3, kafka: { $0.maximumSessionPartitions = 100 },
+            clients: {
+                ($0.access.isEnforced, $0.access.allowsWithoutACL) = (true, true)
+            })
         gateway = cluster.gateways[try cluster.elect()]
         (admin, consumer) = (try cluster.connect(user: "root"), try SessionConsumer(cluster))
         try admin.create("t", partitions: 100)

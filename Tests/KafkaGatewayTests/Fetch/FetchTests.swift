@@ -177,10 +177,12 @@ struct FetchTests {
         _ = try client.produce(.batch([value]), to: "t", partition: 0)
         _ = try client.produce(.batch([value]), to: "t", partition: 1)
         var request = FetchRequest(maxWaitMs: 0, minBytes: 1, maxBytes: 500)
-        request.append(topic: ByteSlice(utf8: "t"), partitions: [
-            .init(index: 1, fetchOffset: 0, maxBytes: 1 << 20), .init(index: 0, fetchOffset: 0, maxBytes: 1 << 20),
-            .init(index: 0, fetchOffset: 7, maxBytes: 1 << 20),
-        ])
+        request.append(
+            topic: ByteSlice(utf8: "t"),
+            partitions: [
+                .init(index: 1, fetchOffset: 0, maxBytes: 1 << 20), .init(index: 0, fetchOffset: 0, maxBytes: 1 << 20),
+                .init(index: 0, fetchOffset: 7, maxBytes: 1 << 20),
+            ])
         let response: FetchResponse = try client.call(request)
         #expect(response.partitions.map(\.errorCode) == [.none, .none, .offsetOutOfRange])
         #expect(response.partitions.map(\.bytes.isEmpty) == [false, true, true])
@@ -214,9 +216,11 @@ struct FetchTests {
             let limits = (all: Int32(1 + dice.below(400_000)), each: Int32(1 + dice.below(200_000)))
             var request = FetchRequest(maxWaitMs: 60_000, minBytes: 1, maxBytes: limits.all)
             let order = [0, 1, 2].map { ($0 + fetches) % 3 }
-            request.append(topic: ByteSlice(utf8: "t"), partitions: order.map {
-                .init(index: Int32($0), fetchOffset: Int64(read[$0].count), maxBytes: limits.each)
-            })
+            request.append(
+                topic: ByteSlice(utf8: "t"),
+                partitions: order.map {
+                    .init(index: Int32($0), fetchOffset: Int64(read[$0].count), maxBytes: limits.each)
+                })
             let response: FetchResponse = try client.call(request)
             let sizes = response.partitions.map(\.bytes.count)
             let first = try #require(sizes.firstIndex { $0 > 0 }, "a fetch must return records")
@@ -240,9 +244,11 @@ struct FetchTests {
         _ = try client.produce(.batch(["a"]), to: "t", partition: 0)
         _ = try client.produce(.batch([String(repeating: "x", count: 200_000)]), to: "t", partition: 1)
         var request = FetchRequest(maxWaitMs: 60_000, minBytes: 10_000, maxBytes: 100_000)
-        request.append(topic: ByteSlice(utf8: "t"), partitions: [
-            .init(index: 0, fetchOffset: 0, maxBytes: 1 << 20), .init(index: 1, fetchOffset: 0, maxBytes: 1 << 20),
-        ])
+        request.append(
+            topic: ByteSlice(utf8: "t"),
+            partitions: [
+                .init(index: 0, fetchOffset: 0, maxBytes: 1 << 20), .init(index: 1, fetchOffset: 0, maxBytes: 1 << 20),
+            ])
         try client.send(request)
         cluster.settle()
         #expect(try client.receive(FetchResponse.self).partitions.map(\.bytes.isEmpty) == [false, true])

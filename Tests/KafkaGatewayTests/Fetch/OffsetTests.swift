@@ -173,19 +173,24 @@ struct OffsetTests {
     @Test func aPartitionNamedTwiceIsAnsweredOnce() throws {
         let (_, client) = try begin()
         _ = try client.produce(.batch(["a"]), to: "t")
-        let request = ListOffsetsRequest(replicaId: -1, topics: [
-            .init(name: "t", partitions: [
-                .init(partitionIndex: 0, timestamp: 0), .init(partitionIndex: 0, timestamp: 0),
-                .init(partitionIndex: 1, timestamp: 0), .init(partitionIndex: -1, timestamp: 0),
-            ]),
-            .init(name: "empty", partitions: []),
-            .init(name: "t", partitions: [.init(partitionIndex: 0, timestamp: -1)]),
-        ])
+        let request = ListOffsetsRequest(
+            replicaId: -1,
+            topics: [
+                .init(
+                    name: "t",
+                    partitions: [
+                        .init(partitionIndex: 0, timestamp: 0), .init(partitionIndex: 0, timestamp: 0),
+                        .init(partitionIndex: 1, timestamp: 0), .init(partitionIndex: -1, timestamp: 0),
+                    ]),
+                .init(name: "empty", partitions: []),
+                .init(name: "t", partitions: [.init(partitionIndex: 0, timestamp: -1)]),
+            ])
         let response: ListOffsetsResponse = try client.call(request)
         #expect(response.topics.map(\.name) == ["t", "empty", "t"])
-        #expect(response.topics[0].partitions.map(\.errorCode) == [
-            .none, .invalidRequest, .unknownTopicOrPartition, .unknownTopicOrPartition,
-        ])
+        #expect(
+            response.topics[0].partitions.map(\.errorCode) == [
+                .none, .invalidRequest, .unknownTopicOrPartition, .unknownTopicOrPartition,
+            ])
         #expect(response.topics[2].partitions.map(\.errorCode) == [.invalidRequest])
     }
 
@@ -197,9 +202,12 @@ struct OffsetTests {
         for partition in stride(from: Int32(0), to: 3000, by: 100) {
             _ = try client.produce(.batch(["a"], timestamp: 7), to: "t", partition: partition)
         }
-        let response: ListOffsetsResponse = try client.call(ListOffsetsRequest(replicaId: -1, topics: [
-            .init(name: "t", partitions: (0..<3000).map { .init(partitionIndex: $0, timestamp: 7) })
-        ]))
+        let response: ListOffsetsResponse = try client.call(
+            ListOffsetsRequest(
+                replicaId: -1,
+                topics: [
+                    .init(name: "t", partitions: (0..<3000).map { .init(partitionIndex: $0, timestamp: 7) })
+                ]))
         let partitions = response.topics[0].partitions
         #expect(partitions.map(\.partitionIndex) == Array(0..<3000))
         #expect(partitions.filter { $0.offset == 0 && $0.timestamp == 7 }.count == 30)
@@ -209,9 +217,11 @@ struct OffsetTests {
     @Test func leaderEpochsAreChecked() throws {
         let (cluster, client) = try begin()
         let epoch = Int32(cluster.gateways[0].node.replica.term)
-        let request = ListOffsetsRequest(replicaId: -1, topics: [
-            .init(name: "t", partitions: [.init(partitionIndex: 0, currentLeaderEpoch: epoch + 1, timestamp: -1)])
-        ])
+        let request = ListOffsetsRequest(
+            replicaId: -1,
+            topics: [
+                .init(name: "t", partitions: [.init(partitionIndex: 0, currentLeaderEpoch: epoch + 1, timestamp: -1)])
+            ])
         let ahead: ListOffsetsResponse = try client.call(request)
         #expect(ahead.topics[0].partitions[0].errorCode == .unknownLeaderEpoch)
         var old = request

@@ -8,12 +8,13 @@ import Testing
 /// Deletion of old records by `retention.ms` and `retention.bytes`, as clients see it.
 struct RetentionTests {
     private func create(_ client: TestClient, _ name: String, _ setting: String, _ value: String) throws {
-        let response: CreateTopicsResponse = try client.call(CreateTopicsRequest(
-            topics: [
-                .init(
-                    name: name, numPartitions: 2, replicationFactor: -1, assignments: [],
-                    configs: [.init(name: setting, value: value)])
-            ], timeoutMs: 5_000))
+        let response: CreateTopicsResponse = try client.call(
+            CreateTopicsRequest(
+                topics: [
+                    .init(
+                        name: name, numPartitions: 2, replicationFactor: -1, assignments: [],
+                        configs: [.init(name: setting, value: value)])
+                ], timeoutMs: 5_000))
         #expect(response.topics.map(\.errorCode) == [.none])
     }
 
@@ -46,11 +47,14 @@ struct RetentionTests {
         let client = try cluster.connect()
         for name in ["a", "b", "c"] {
             try client.create(name, partitions: 1_500)
-            let set: IncrementalAlterConfigsResponse = try client.call(IncrementalAlterConfigsRequest(resources: [
-                .init(resourceType: 2, resourceName: name, configs: [
-                    .init(name: "retention.bytes", operation: 0, value: "0")
-                ])
-            ]))
+            let set: IncrementalAlterConfigsResponse = try client.call(
+                IncrementalAlterConfigsRequest(resources: [
+                    .init(
+                        resourceType: 2, resourceName: name,
+                        configs: [
+                            .init(name: "retention.bytes", operation: 0, value: "0")
+                        ])
+                ]))
             #expect(set.responses.map(\.errorCode) == [.none])
             _ = try client.produce(.batch(["x"]), to: name, partition: 1_499)
         }

@@ -64,9 +64,11 @@ struct SealedFetchTests {
         let (cluster, client) = try begin()
         try fill(cluster, client)
         var request = FetchRequest(maxWaitMs: 60_000, minBytes: 1 << 20, maxBytes: 4 << 20)
-        request.append(topic: ByteSlice(utf8: "t"), partitions: [
-            .init(index: 0, fetchOffset: 3, maxBytes: 1 << 20), .init(index: 1, fetchOffset: 40, maxBytes: 1 << 20),
-        ])
+        request.append(
+            topic: ByteSlice(utf8: "t"),
+            partitions: [
+                .init(index: 0, fetchOffset: 3, maxBytes: 1 << 20), .init(index: 1, fetchOffset: 40, maxBytes: 1 << 20),
+            ])
         let response: FetchResponse = try client.call(request)
         #expect(response.partitions.map(\.errorCode) == [.none, .none])
         #expect(try response.partitions[0].values().first == value(6))
@@ -147,10 +149,12 @@ struct SealedFetchTests {
     /// Bytes on disk change while the node runs, and the background check is off. The first fetch finds the damage. The
     /// node sends no damaged bytes, and repairs them.
     @Test(arguments: [100, 200, 400]) func damagedBytesAreNotServed(_ position: Int) throws {
-        let cluster = try TestCluster.ready(nodes: 3, node: {
-            $0.cacheBytes = 2048
-            $0.scrubMilliseconds = 1 << 30
-        })
+        let cluster = try TestCluster.ready(
+            nodes: 3,
+            node: {
+                $0.cacheBytes = 2048
+                $0.scrubMilliseconds = 1 << 30
+            })
         let client = try cluster.connect()
         try client.create("t", partitions: 2)
         try fill(cluster, client, 120)

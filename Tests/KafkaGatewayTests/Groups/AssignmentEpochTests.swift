@@ -56,9 +56,11 @@ struct AssignmentEpochTests {
     }
 
     @Test func aPatternLeavesOutTopicsThatTheMemberMayNotDescribe() throws {
-        let cluster = try TestCluster.ready(nodes: 3, clients: {
-            ($0.access.isEnforced, $0.access.allowsWithoutACL) = (true, true)
-        })
+        let cluster = try TestCluster.ready(
+            nodes: 3,
+            clients: {
+                ($0.access.isEnforced, $0.access.allowsWithoutACL) = (true, true)
+            })
         let member = try ConsumerClient(cluster, "one")
         let ids = try ["a-open", "a-secret", "a-later"].map { try member.client.create($0).topicId }
         let deny = { (name: String) in

@@ -59,9 +59,11 @@ final class ClassicConsumer {
                 assignments.append(.init(memberId: member.memberId, assignment: assignment.encoded()))
             }
         }
-        try client.send(SyncGroupRequest(
-            groupId: "g", generationId: generation, memberId: id, groupInstanceId: instance, protocolType: "consumer",
-            protocolName: "range", assignments: assignments))
+        try client.send(
+            SyncGroupRequest(
+                groupId: "g", generationId: generation, memberId: id, groupInstanceId: instance,
+                protocolType: "consumer",
+                protocolName: "range", assignments: assignments))
         cluster.settle()
         return .none
     }

@@ -52,7 +52,8 @@ struct ConsumerProtocolTests {
         #expect((first.partitions + second.partitions).sorted() == [0, 1, 2, 3])
         let described = try second.describe()
         #expect(described.groupState == "Stable" && described.groupEpoch == 2 && described.assignorName == "uniform")
-        #expect(described.members.map(\.memberId) == ["a", "b"] && described.members.allSatisfy { $0.memberEpoch == 2 })
+        #expect(
+            described.members.map(\.memberId) == ["a", "b"] && described.members.allSatisfy { $0.memberEpoch == 2 })
         #expect(described.members.allSatisfy { $0.assignment == $0.targetAssignment && $0.memberType == 1 })
     }
 

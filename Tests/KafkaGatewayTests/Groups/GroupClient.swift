@@ -59,11 +59,14 @@ final class GroupClient {
     }
 
     func sendSync(_ assignments: [String: String]) throws {
-        try client.send(SyncGroupRequest(
-            groupId: group, generationId: generation, memberId: id, groupInstanceId: instance, protocolType: "consumer",
-            protocolName: "range", assignments: assignments.sorted { $0.key < $1.key }.map {
-                .init(memberId: $0.key, assignment: ByteSlice(utf8: $0.value))
-            }))
+        try client.send(
+            SyncGroupRequest(
+                groupId: group, generationId: generation, memberId: id, groupInstanceId: instance,
+                protocolType: "consumer",
+                protocolName: "range",
+                assignments: assignments.sorted { $0.key < $1.key }.map {
+                    .init(memberId: $0.key, assignment: ByteSlice(utf8: $0.value))
+                }))
         cluster.settle()
     }
 

@@ -12,11 +12,16 @@ struct OffsetsTopicTests {
     private static let topic = "__consumer_offsets"
 
     private func commit(_ client: TestClient, _ group: String, _ offset: Int64) throws {
-        let response: OffsetCommitResponse = try client.call(OffsetCommitRequest(groupId: group, topics: [
-            .init(name: "t", partitions: [
-                .init(partitionIndex: 0, committedOffset: offset, committedMetadata: "note")
-            ])
-        ]))
+        let response: OffsetCommitResponse = try client.call(
+            OffsetCommitRequest(
+                groupId: group,
+                topics: [
+                    .init(
+                        name: "t",
+                        partitions: [
+                            .init(partitionIndex: 0, committedOffset: offset, committedMetadata: "note")
+                        ])
+                ]))
         #expect(response.topics[0].partitions[0].errorCode == .none)
     }
 
@@ -46,11 +51,16 @@ struct OffsetsTopicTests {
         let client = try cluster.connect()
         try client.create("t", partitions: 400)
         let note = String(repeating: "n", count: 4000)
-        let response: OffsetCommitResponse = try client.call(OffsetCommitRequest(groupId: "g", topics: [
-            .init(name: "t", partitions: (0..<400).map {
-                .init(partitionIndex: $0, committedOffset: 1, committedMetadata: note)
-            })
-        ]))
+        let response: OffsetCommitResponse = try client.call(
+            OffsetCommitRequest(
+                groupId: "g",
+                topics: [
+                    .init(
+                        name: "t",
+                        partitions: (0..<400).map {
+                            .init(partitionIndex: $0, committedOffset: 1, committedMetadata: note)
+                        })
+                ]))
         #expect(response.topics[0].partitions.allSatisfy { $0.errorCode == .none })
         cluster.run(milliseconds: 6_000)
         #expect(try client.offset(of: -1, in: Self.topic).offset == 400)
@@ -78,9 +88,10 @@ struct OffsetsTopicTests {
         let old = try cluster.elect()
         cluster.isolate(old)
         cluster.run(milliseconds: 4_000)
-        let leader = try #require(cluster.gateways.indices.first {
-            $0 != old && cluster.gateways[$0].node.replica.leader != nil
-        })
+        let leader = try #require(
+            cluster.gateways.indices.first {
+                $0 != old && cluster.gateways[$0].node.replica.leader != nil
+            })
         #expect(try published(try cluster.connect(to: leader), from: 3) == ["h t-0=1 note"])
     }
 }

@@ -16,10 +16,13 @@ struct DedupTests {
         cluster = try TestCluster.ready(nodes: 3)
         leader = try cluster.elect()
         client = try cluster.connect(to: leader)
-        try client.create("t", partitions: 2, configs: [
-            .init(name: "holdfast.dedup.window.ms", value: "60000"), .init(name: "holdfast.dedup.id", value: "KEYS"),
-            .init(name: "holdfast.acks.leader", value: "allow"),
-        ])
+        try client.create(
+            "t", partitions: 2,
+            configs: [
+                .init(name: "holdfast.dedup.window.ms", value: "60000"),
+                .init(name: "holdfast.dedup.id", value: "KEYS"),
+                .init(name: "holdfast.acks.leader", value: "allow"),
+            ])
     }
 
     /// A batch with one record for each letter.
@@ -104,10 +107,13 @@ struct DedupTests {
     }
 
     @Test(arguments: ["CreateTime", "LogAppendTime"]) func aSearchByTimeEndsAtAGap(type: String) throws {
-        try client.create("u", configs: [
-            .init(name: "holdfast.dedup.window.ms", value: "60000"), .init(name: "holdfast.dedup.id", value: "KEYS"),
-            .init(name: "message.timestamp.type", value: type),
-        ])
+        try client.create(
+            "u",
+            configs: [
+                .init(name: "holdfast.dedup.window.ms", value: "60000"),
+                .init(name: "holdfast.dedup.id", value: "KEYS"),
+                .init(name: "message.timestamp.type", value: type),
+            ])
         for time: Int64 in [1, 5] {
             _ = try client.produce(try batch("a", at: time), to: "u")
             cluster.run(milliseconds: 20)

@@ -140,9 +140,11 @@ struct LeaderAcksTests {
     /// Kafka has the same rule.
     @Test func minimumReplicasApplyOnlyToAcksAll() throws {
         let setting = try begin()
-        try setting.client.create("both", configs: [
-            .init(name: "holdfast.acks.leader", value: "allow"), .init(name: "min.insync.replicas", value: "3"),
-        ])
+        try setting.client.create(
+            "both",
+            configs: [
+                .init(name: "holdfast.acks.leader", value: "allow"), .init(name: "min.insync.replicas", value: "3"),
+            ])
         setting.cluster.isolate((setting.leader + 1) % 3)
         try setting.client.send(.one(.batch(["a"]), to: "both", acks: 1))
         flush(setting)
@@ -159,11 +161,12 @@ struct LeaderAcksTests {
             let config = response.results[0].configs.first { $0.name == "holdfast.acks.leader" }
             #expect(config?.value == value)
         }
-        let refused: CreateTopicsResponse = try setting.client.call(CreateTopicsRequest(topics: [
-            .init(
-                name: "odd", numPartitions: 1, replicationFactor: -1, assignments: [],
-                configs: [.init(name: "holdfast.acks.leader", value: "maybe")])
-        ]))
+        let refused: CreateTopicsResponse = try setting.client.call(
+            CreateTopicsRequest(topics: [
+                .init(
+                    name: "odd", numPartitions: 1, replicationFactor: -1, assignments: [],
+                    configs: [.init(name: "holdfast.acks.leader", value: "maybe")])
+            ]))
         #expect(refused.topics[0].errorCode == .invalidConfig)
     }
 }

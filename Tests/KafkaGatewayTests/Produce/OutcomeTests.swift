@@ -50,8 +50,9 @@ struct OutcomeTests {
     }
 
     private func delete(_ client: TestClient, before offset: Int64) throws {
-        let response: DeleteRecordsResponse = try client.call(DeleteRecordsRequest(
-            topics: [.init(name: "t", partitions: [.init(partitionIndex: 0, offset: offset)])], timeoutMs: 1000))
+        let response: DeleteRecordsResponse = try client.call(
+            DeleteRecordsRequest(
+                topics: [.init(name: "t", partitions: [.init(partitionIndex: 0, offset: offset)])], timeoutMs: 1000))
         #expect(response.topics[0].partitions[0].lowWatermark == offset)
     }
 

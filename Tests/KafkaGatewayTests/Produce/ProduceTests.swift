@@ -224,8 +224,9 @@ struct ProduceTests {
         let (_, client) = try begin()
         let id = try producer(client)
         _ = try client.produce(.batch(["a"], producer: id, epoch: 0, sequence: 0), to: "t")
-        let bumped: InitProducerIdResponse = try client.call(InitProducerIdRequest(
-            transactionalId: nil, transactionTimeoutMs: 0, producerId: id, producerEpoch: 0))
+        let bumped: InitProducerIdResponse = try client.call(
+            InitProducerIdRequest(
+                transactionalId: nil, transactionTimeoutMs: 0, producerId: id, producerEpoch: 0))
         #expect(bumped.producerEpoch == 1)
         #expect(try client.produce(.batch(["b"], producer: id, epoch: 1, sequence: 0), to: "t").errorCode == .none)
         let old = try client.produce(.batch(["c"], producer: id, epoch: 0, sequence: 1), to: "t")
@@ -270,21 +271,26 @@ struct ProduceTests {
         let (_, client) = try begin()
         try client.create("u", partitions: 2)
         var request = ProduceRequest(acks: -1, timeoutMs: 1000)
-        request.append(topic: ByteSlice(utf8: "u"), partitions: [
-            .init(index: 1, records: .batch(["a"])), .init(index: 2, records: .batch(["b"])),
-            .init(index: -1, records: .batch(["c"])),
-        ])
+        request.append(
+            topic: ByteSlice(utf8: "u"),
+            partitions: [
+                .init(index: 1, records: .batch(["a"])), .init(index: 2, records: .batch(["b"])),
+                .init(index: -1, records: .batch(["c"])),
+            ])
         request.append(topic: ByteSlice(utf8: "missing"), partitions: [.init(index: 0, records: .batch(["d"]))])
         request.append(topic: ByteSlice([0xff, 0xfe]), partitions: [.init(index: 0, records: .batch(["d"]))])
-        request.append(topic: ByteSlice(utf8: "t"), partitions: [
-            .init(index: 0, records: .batch(["e"])), .init(index: 0, records: .batch(["f", "g"])),
-        ])
+        request.append(
+            topic: ByteSlice(utf8: "t"),
+            partitions: [
+                .init(index: 0, records: .batch(["e"])), .init(index: 0, records: .batch(["f", "g"])),
+            ])
         let response: ProduceResponse = try client.call(request)
         #expect(response.topics.map(\.nameText) == ["u", "missing", "\u{fffd}\u{fffd}", "t"])
-        #expect(response.partitions.map(\.errorCode) == [
-            .none, .unknownTopicOrPartition, .unknownTopicOrPartition, .unknownTopicOrPartition,
-            .unknownTopicOrPartition, .none, .none,
-        ])
+        #expect(
+            response.partitions.map(\.errorCode) == [
+                .none, .unknownTopicOrPartition, .unknownTopicOrPartition, .unknownTopicOrPartition,
+                .unknownTopicOrPartition, .none, .none,
+            ])
         #expect(response.partitions.map(\.baseOffset) == [0, -1, -1, -1, -1, 0, 1])
         #expect(try client.fetch("t", from: 0).values() == ["e", "f", "g"])
     }
@@ -371,9 +377,10 @@ struct ProduceTests {
         try client.create("u")
         let admin = try cluster.connect()
         try admin.send(DeleteTopicsRequest(topics: [.init(name: "t")], timeoutMs: 1000))
-        try admin.send(CreateTopicsRequest(topics: [
-            .init(name: "v", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
-        ]))
+        try admin.send(
+            CreateTopicsRequest(topics: [
+                .init(name: "v", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
+            ]))
         var request = ProduceRequest(acks: -1, timeoutMs: 1000)
         request.append(topic: ByteSlice(utf8: "t"), partitions: [.init(index: 0, records: .batch(["a"]))])
         request.append(topic: ByteSlice(utf8: "u"), partitions: [.init(index: 0, records: .batch(["b"]))])

@@ -73,9 +73,10 @@ struct RequestOrderTests {
         let (cluster, client) = try begin()
         try client.send(commit(1))
         try client.send(commit(2))
-        try client.send(OffsetFetchRequest(groups: [
-            .init(groupId: "g", topics: [.init(name: "t", partitions: [0])])
-        ]))
+        try client.send(
+            OffsetFetchRequest(groups: [
+                .init(groupId: "g", topics: [.init(name: "t", partitions: [0])])
+            ]))
         cluster.settle()
         for _ in 0..<2 {
             #expect(try client.receive(OffsetCommitResponse.self).topics[0].partitions[0].errorCode == .none)

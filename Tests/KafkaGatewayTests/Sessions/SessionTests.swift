@@ -165,49 +165,62 @@ struct SessionTests {
         add(FetchRequest.one("t", from: 0, maxWaitMs: 10))
         add(ListOffsetsRequest.one(1001, in: "t"))
         add(MetadataRequest(topics: [.init(name: "t"), .init(name: "u")]))
-        add(CreateTopicsRequest(topics: [
-            .init(
-                name: "v", numPartitions: -1, replicationFactor: -1,
-                assignments: [.init(partitionIndex: 0, brokerIds: [1])],
-                configs: [.init(name: "retention.ms", value: "1")])
-        ]))
-        add(CreatePartitionsRequest(
-            topics: [.init(name: "t", count: 4, assignments: [.init(brokerIds: [1])])], timeoutMs: 10,
-            validateOnly: true))
+        add(
+            CreateTopicsRequest(topics: [
+                .init(
+                    name: "v", numPartitions: -1, replicationFactor: -1,
+                    assignments: [.init(partitionIndex: 0, brokerIds: [1])],
+                    configs: [.init(name: "retention.ms", value: "1")])
+            ]))
+        add(
+            CreatePartitionsRequest(
+                topics: [.init(name: "t", count: 4, assignments: [.init(brokerIds: [1])])], timeoutMs: 10,
+                validateOnly: true))
         add(DescribeConfigsRequest(resources: [.init(resourceType: 2, resourceName: "t", configurationKeys: nil)]))
-        add(AlterConfigsRequest(
-            resources: [.init(resourceType: 2, resourceName: "t", configs: [.init(name: "retention.ms", value: "-1")])],
-            validateOnly: true))
-        add(IncrementalAlterConfigsRequest(resources: [
-            .init(resourceType: 2, resourceName: "t", configs: [
-                .init(name: "cleanup.policy", operation: 2, value: "compact")
-            ])
-        ]))
-        add(DeleteRecordsRequest(
-            topics: [.init(name: "w", partitions: [.init(partitionIndex: 0, offset: 0)])], timeoutMs: 10))
+        add(
+            AlterConfigsRequest(
+                resources: [
+                    .init(resourceType: 2, resourceName: "t", configs: [.init(name: "retention.ms", value: "-1")])
+                ],
+                validateOnly: true))
+        add(
+            IncrementalAlterConfigsRequest(resources: [
+                .init(
+                    resourceType: 2, resourceName: "t",
+                    configs: [
+                        .init(name: "cleanup.policy", operation: 2, value: "compact")
+                    ])
+            ]))
+        add(
+            DeleteRecordsRequest(
+                topics: [.init(name: "w", partitions: [.init(partitionIndex: 0, offset: 0)])], timeoutMs: 10))
         add(DescribeLogDirsRequest(topics: [.init(name: "t", partitions: [0, 1])]))
         add(ElectLeadersRequest(topicPartitions: [.init(name: "t", partitions: [0, 1])], timeoutMs: 10))
-        add(DescribeTopicPartitionsRequest(
-            topics: [.init(name: "t")], cursor: KafkaPartitionCursor(topicName: "t", partitionIndex: 1)))
+        add(
+            DescribeTopicPartitionsRequest(
+                topics: [.init(name: "t")], cursor: KafkaPartitionCursor(topicName: "t", partitionIndex: 1)))
         add(InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 0))
         add(OffsetForLeaderEpochRequest(topics: [.init(name: "t", partitions: [.init(partition: 0, leaderEpoch: 1)])]))
         add(DeleteTopicsRequest(topics: [.init(name: "u")], timeoutMs: 10))
         add(FindCoordinatorRequest(coordinatorKeys: ["g"]))
         add(DescribeClientQuotasRequest(components: [.init(entityType: "user", matchType: 1)]))
-        add(AlterClientQuotasRequest(entries: [
-            .init(
-                entity: [.init(entityType: "client-id", entityName: nil)],
-                operations: [.init(key: "request_percentage", valueBits: (50.0).bitPattern)])
-        ]))
+        add(
+            AlterClientQuotasRequest(entries: [
+                .init(
+                    entity: [.init(entityType: "client-id", entityName: nil)],
+                    operations: [.init(key: "request_percentage", valueBits: (50.0).bitPattern)])
+            ]))
         add(DescribeClusterRequest(includeClusterAuthorizedOperations: true))
-        add(AlterPartitionReassignmentsRequest(topics: [
-            .init(name: "t", partitions: [.init(partitionIndex: 0, replicas: [1])])
-        ]))
+        add(
+            AlterPartitionReassignmentsRequest(topics: [
+                .init(name: "t", partitions: [.init(partitionIndex: 0, replicas: [1])])
+            ]))
         add(ListPartitionReassignmentsRequest(topics: [.init(name: "t", partitions: [0])]))
         add(AlterReplicaLogDirsRequest(dirs: [.init(path: "/", topics: [.init(name: "t", partitions: [0])])]))
-        add(DescribeQuorumRequest(topics: [
-            .init(name: "__cluster_metadata", partitions: [.init(partitionIndex: 0)])
-        ]))
+        add(
+            DescribeQuorumRequest(topics: [
+                .init(name: "__cluster_metadata", partitions: [.init(partitionIndex: 0)])
+            ]))
         add(ListConfigResourcesRequest(resourceTypes: [2, 4]))
         return frames
     }
@@ -333,9 +346,10 @@ struct SessionTests {
         try client.create("t")
         try client.send(.one(.batch(["a"]), to: "t"))
         try client.send(.one("t", from: 5, maxWaitMs: 100))
-        try client.send(CreateTopicsRequest(topics: [
-            .init(name: "u", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
-        ]))
+        try client.send(
+            CreateTopicsRequest(topics: [
+                .init(name: "u", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [])
+            ]))
         try client.send(.one(-1, in: "t"))
         cluster.turn()
         let before = client.connection.frameCount

@@ -108,8 +108,10 @@ struct VersionTests {
         #expect(topic.replicationFactor == (version >= 5 ? 1 : -1))
         if version >= 5 {
             let retention = topic.configs?.first { $0.name == "retention.ms" }
-            #expect(retention == .init(
-                name: "retention.ms", value: "1000", readOnly: false, configSource: 1, isSensitive: false))
+            #expect(
+                retention
+                    == .init(
+                        name: "retention.ms", value: "1000", readOnly: false, configSource: 1, isSensitive: false))
             #expect(topic.configs?.first { $0.name == "segment.ms" }?.configSource == 5)
         }
         #expect(cluster.gateways[0].node.replica.broker.topic(named: "t")?.partitions.count == 3)
@@ -156,10 +158,11 @@ struct VersionTests {
         #expect(configs.map(\.name) == ["cleanup.policy", "retention.ms"])
         #expect(configs.map(\.value) == ["delete", "7"])
         #expect(configs.map(\.configSource) == [5, 1])
-        #expect(configs[1].synonyms == [
-            .init(name: "retention.ms", value: "7", source: 1),
-            .init(name: "retention.ms", value: "604800000", source: 5),
-        ])
+        #expect(
+            configs[1].synonyms == [
+                .init(name: "retention.ms", value: "7", source: 1),
+                .init(name: "retention.ms", value: "604800000", source: 5),
+            ])
         #expect(configs.map(\.configType) == (version >= 3 ? [7, 5] : [0, 0]))
         #expect(configs.allSatisfy { ($0.documentation != nil) == (version >= 3) })
         let broker = response.results[1].configs
@@ -190,24 +193,29 @@ struct VersionTests {
         try client.create("t")
         _ = try client.produce(.batch(["a", "b"]), to: "t")
         let epoch = Int32(cluster.gateways[0].node.replica.term)
-        let request = OffsetForLeaderEpochRequest(replicaId: -1, topics: [
-            .init(name: "t", partitions: [
-                .init(partition: 0, currentLeaderEpoch: epoch, leaderEpoch: epoch),
-                .init(partition: 0, leaderEpoch: epoch + 1),
-                .init(partition: 0, currentLeaderEpoch: epoch + 1, leaderEpoch: epoch),
-                .init(partition: 0, currentLeaderEpoch: epoch - 1, leaderEpoch: epoch),
-                .init(partition: 9, leaderEpoch: epoch),
+        let request = OffsetForLeaderEpochRequest(
+            replicaId: -1,
+            topics: [
+                .init(
+                    name: "t",
+                    partitions: [
+                        .init(partition: 0, currentLeaderEpoch: epoch, leaderEpoch: epoch),
+                        .init(partition: 0, leaderEpoch: epoch + 1),
+                        .init(partition: 0, currentLeaderEpoch: epoch + 1, leaderEpoch: epoch),
+                        .init(partition: 0, currentLeaderEpoch: epoch - 1, leaderEpoch: epoch),
+                        .init(partition: 9, leaderEpoch: epoch),
+                    ])
             ])
-        ])
         let response: OffsetForLeaderEpochResponse = try client.call(request, version: version)
         #expect(response.topics.map(\.name) == ["t"])
-        #expect(response.topics[0].partitions == [
-            .init(partition: 0, leaderEpoch: epoch, endOffset: 2),
-            .init(partition: 0, leaderEpoch: -1, endOffset: -1),
-            .init(errorCode: .unknownLeaderEpoch, partition: 0),
-            .init(errorCode: .fencedLeaderEpoch, partition: 0),
-            .init(errorCode: .unknownTopicOrPartition, partition: 9),
-        ])
+        #expect(
+            response.topics[0].partitions == [
+                .init(partition: 0, leaderEpoch: epoch, endOffset: 2),
+                .init(partition: 0, leaderEpoch: -1, endOffset: -1),
+                .init(errorCode: .unknownLeaderEpoch, partition: 0),
+                .init(errorCode: .fencedLeaderEpoch, partition: 0),
+                .init(errorCode: .unknownTopicOrPartition, partition: 9),
+            ])
     }
 
     @Test(arguments: versions(.describeCluster)) func describeCluster(version: Int16) throws {

@@ -19,10 +19,12 @@ extension KafkaRequestBody where Self == FetchRequest {
         maxBytes: Int32 = 1 << 20, partitionMaxBytes: Int32 = 1 << 20, leaderEpoch: Int32 = -1
     ) -> FetchRequest {
         var request = FetchRequest(maxWaitMs: maxWaitMs, minBytes: minBytes, maxBytes: maxBytes)
-        request.append(topic: ByteSlice(utf8: topic), partitions: [
-            .init(
-                index: partition, currentLeaderEpoch: leaderEpoch, fetchOffset: offset, maxBytes: partitionMaxBytes)
-        ])
+        request.append(
+            topic: ByteSlice(utf8: topic),
+            partitions: [
+                .init(
+                    index: partition, currentLeaderEpoch: leaderEpoch, fetchOffset: offset, maxBytes: partitionMaxBytes)
+            ])
         return request
     }
 }
@@ -40,9 +42,11 @@ extension FetchRequest {
 
 extension KafkaRequestBody where Self == ListOffsetsRequest {
     static func one(_ timestamp: Int64, in topic: String, partition: Int32 = 0) -> ListOffsetsRequest {
-        ListOffsetsRequest(replicaId: -1, topics: [
-            .init(name: topic, partitions: [.init(partitionIndex: partition, timestamp: timestamp)])
-        ])
+        ListOffsetsRequest(
+            replicaId: -1,
+            topics: [
+                .init(name: topic, partitions: [.init(partitionIndex: partition, timestamp: timestamp)])
+            ])
     }
 }
 

@@ -94,7 +94,8 @@ extension TestClient {
         _ topic: String, partition: Int32 = 0, from offset: Int64, version: Int16? = nil
     ) throws -> FetchResponse.Partition {
         let isByID = (version ?? 0) >= 13
-        let request = isByID
+        let request =
+            isByID
             ? FetchRequest.one(id: try topicID(topic), partition: partition, from: offset)
             : FetchRequest.one(topic, partition: partition, from: offset)
         let response: FetchResponse = try call(request, version: version)

@@ -70,9 +70,10 @@ struct TransactionVersion2Tests {
     }
 
     @Test func aProducerWithAnOpenTransactionDoesNotExpire() throws {
-        let one = try TransactionClient(try TestCluster.ready(node: {
-            ($0.tasks.producerExpirationMilliseconds, $0.tasks.expirationCheckMilliseconds) = (1_000, 1_000)
-        }))
+        let one = try TransactionClient(
+            try TestCluster.ready(node: {
+                ($0.tasks.producerExpirationMilliseconds, $0.tasks.expirationCheckMilliseconds) = (1_000, 1_000)
+            }))
         one.usesVersion2 = true
         try one.client.create("t")
         try one.initialize()
@@ -137,7 +138,8 @@ struct TransactionVersion2Tests {
         let versions: ApiVersionsResponse = try one.client.call(ApiVersionsRequest())
         let feature = versions.finalizedFeatures.first { $0.name == "transaction.version" }
         let describeGroups = versions.apiKeys.first { $0.apiKey == ApiKey.describeGroups.rawValue }
-        #expect([feature?.maxVersionLevel, describeGroups?.maxVersion] == (level == .transactionsV2 ? [2, 6] : [1, 5]))
+        #expect(
+            [feature?.maxVersionLevel, describeGroups?.maxVersion] == (level == .transactionsV2 ? [2, 6] : [1, 5]))
         one.usesVersion2 = true
         try one.client.create("t")
         try one.initialize()

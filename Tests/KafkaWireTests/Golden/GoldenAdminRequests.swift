@@ -2,81 +2,121 @@ import HoldfastKafkaWire
 
 /// Request frames of the administration APIs, without the length prefix, encoded by kafka-python 3.0.12.
 let goldenAdminRequests: [GoldenFrame] = [
-    GoldenFrame(.deleteRecords, 0, start: 1, """
+    GoldenFrame(
+        .deleteRecords, 0, start: 1,
+        """
         00150000000003e8ffff0000000200047332c3a9000000020000000300000000ee6b281c000000050000000165a0bc2a00047337
         c3a900000002000000080000000218711a3f0000000a000000028fa6ae4d0000000c
         """),
-    GoldenFrame(.deleteRecords, 1, start: 4, """
+    GoldenFrame(
+        .deleteRecords, 1, start: 4,
+        """
         00150001000003e90008636c69656e742d310000000200047335c3a9000000020000000600000001a13b86310000000800000002
         18711a3f0005733130c3a9000000020000000b00000002cb4178540000000d0000000342770c620000000f
         """),
-    GoldenFrame(.deleteRecords, 2, start: 7, """
+    GoldenFrame(
+        .deleteRecords, 2, start: 7,
+        """
         00150002000003ea0008636c69656e742d320003057338c3a9030000000900000002540be446000000000b00000002cb41785400
         0006733133c3a9030000000e000000037e11d669000000001000000003f5476a7700000000001200
         """),
-    GoldenFrame(.alterConfigs, 0, start: 1, """
+    GoldenFrame(
+        .alterConfigs, 0, start: 1,
+        """
         00210000000003e8ffff000000020200047333c3a90000000200047334c3a900026e3500047336c3a900026e370800047339c3a9
         000000020005733130c3a900036e31310005733132c3a900036e313300
         """),
-    GoldenFrame(.alterConfigs, 1, start: 4, """
+    GoldenFrame(
+        .alterConfigs, 1, start: 4,
+        """
         00210001000003e90008636c69656e742d31000000020500047336c3a90000000200047337c3a900026e3800047339c3a900036e
         31300b0005733132c3a9000000020005733133c3a900036e31340005733135c3a900036e313601
         """),
-    GoldenFrame(.alterConfigs, 2, start: 7, """
+    GoldenFrame(
+        .alterConfigs, 2, start: 7,
+        """
         00210002000003ea0008636c69656e742d32000308057339c3a90306733130c3a9046e31310006733132c3a9046e313300000e06
         733135c3a90306733136c3a9046e31370006733138c3a9046e313900000000
         """),
-    GoldenFrame(.describeLogDirs, 1, start: 4, """
+    GoldenFrame(
+        .describeLogDirs, 1, start: 4,
+        """
         00230001000003e90008636c69656e742d310000000200047336c3a900000002000000070000000800047339c3a9000000020000
         000a0000000b
         """),
-    GoldenFrame(.describeLogDirs, 2, start: 7, """
+    GoldenFrame(
+        .describeLogDirs, 2, start: 7,
+        """
         00230002000003ea0008636c69656e742d32000000
         """),
-    GoldenFrame(.describeLogDirs, 3, start: 10, """
+    GoldenFrame(
+        .describeLogDirs, 3, start: 10,
+        """
         00230003000003ebffff000306733132c3a9030000000d0000000e0006733135c3a90300000010000000110000
         """),
-    GoldenFrame(.describeLogDirs, 4, start: 13, """
+    GoldenFrame(
+        .describeLogDirs, 4, start: 13,
+        """
         00230004000003ec0008636c69656e742d34000306733135c3a90300000010000000110006733138c3a903000000130000001400
         00
         """),
-    GoldenFrame(.electLeaders, 0, start: 1, """
+    GoldenFrame(
+        .electLeaders, 0, start: 1,
+        """
         002b0000000003e8ffff0000000200047334c3a900000002000000050000000600047337c3a90000000200000008000000090000
         000a
         """),
-    GoldenFrame(.electLeaders, 1, start: 4, """
+    GoldenFrame(
+        .electLeaders, 1, start: 4,
+        """
         002b0001000003e90008636c69656e742d31050000000200047337c3a90000000200000008000000090005733130c3a900000002
         0000000b0000000c0000000d
         """),
-    GoldenFrame(.electLeaders, 2, start: 7, """
+    GoldenFrame(
+        .electLeaders, 2, start: 7,
+        """
         002b0002000003ea0008636c69656e742d3200080306733130c3a9030000000b0000000c0006733133c3a9030000000e0000000f
         000000001000
         """),
-    GoldenFrame(.incrementalAlterConfigs, 0, start: 1, """
+    GoldenFrame(
+        .incrementalAlterConfigs, 0, start: 1,
+        """
         002c0000000003e8ffff000000020200047333c3a90000000200047334c3a905ffff00047337c3a908ffff0a0005733131c3a900
         0000020005733132c3a90d00036e31340005733135c3a91000036e313700
         """),
-    GoldenFrame(.incrementalAlterConfigs, 1, start: 4, """
+    GoldenFrame(
+        .incrementalAlterConfigs, 1, start: 4,
+        """
         002c0001000003e90008636c69656e742d31000305057336c3a903057337c3a908000006733130c3a90b0000000d06733134c3a9
         0306733135c3a910046e31370006733138c3a913046e323000000100
         """),
-    GoldenFrame(.describeClientQuotas, 0, start: 1, """
+    GoldenFrame(
+        .describeClientQuotas, 0, start: 1,
+        """
         00300000000003e8ffff0000000200047332c3a90300026e3400047335c3a90600026e3700
         """),
-    GoldenFrame(.describeClientQuotas, 1, start: 4, """
+    GoldenFrame(
+        .describeClientQuotas, 1, start: 4,
+        """
         00300001000003e90008636c69656e742d310003057335c3a906036e3700057338c3a909046e3130000100
         """),
-    GoldenFrame(.alterClientQuotas, 0, start: 1, """
+    GoldenFrame(
+        .alterClientQuotas, 0, start: 1,
+        """
         00310000000003e8ffff000000020000000200047332c3a9ffff00047334c3a900026e350000000200047336c3a9401c00000000
         00000000047339c3a9402400000000000001000000020005733132c3a900036e31330005733134c3a9ffff000000020005733136
         c3a94031000000000000000005733139c3a940340000000000000100
         """),
-    GoldenFrame(.alterClientQuotas, 1, start: 4, """
+    GoldenFrame(
+        .alterClientQuotas, 1, start: 4,
+        """
         00310001000003e90008636c69656e742d31000303057335c3a90000057337c3a9036e380003057339c3a9402400000000000001
         0006733132c3a9402a0000000000000000000306733135c3a9046e31360006733137c3a900000306733139c3a940340000000000
         00010006733232c3a940370000000000000000000100
         """),
-    GoldenFrame(.describeTopicPartitions, 0, start: 1, """
+    GoldenFrame(
+        .describeTopicPartitions, 0, start: 1,
+        """
         004b0000000003e8ffff0003057332c3a900057333c3a9000000000401057336c3a9000000070000
         """),
 ]

@@ -3,32 +3,46 @@ import HoldfastKafkaWire
 /// Frames of the APIs for the consumer protocol (KIP-848), without the length prefix. kafka-python 3.0.12 encoded them,
 /// but does not know these messages: their definitions were added for this purpose.
 let goldenConsumerGroupRequests: [GoldenFrame] = [
-    GoldenFrame(.consumerGroupHeartbeat, 0, start: 0, """
+    GoldenFrame(
+        .consumerGroupHeartbeat, 0, start: 0,
+        """
         00440000000003e8ffff00057331c3a9057332c3a900000003036e34036e350000000603057338c3a9057339c3a9046e31310000
         """),
-    GoldenFrame(.consumerGroupHeartbeat, 1, start: 3, """
+    GoldenFrame(
+        .consumerGroupHeartbeat, 1, start: 3,
+        """
         00440001000003e90008636c69656e742d3100057334c3a9057335c3a900000006036e37036e38000000090306733131c3a90673
         3132c3a9046e3133046e313403000000000000001000000000000000300300000011000000120000000000000000130000000000
         0000390300000014000000150000
         """),
-    GoldenFrame(.consumerGroupDescribe, 0, start: 0, """
+    GoldenFrame(
+        .consumerGroupDescribe, 0, start: 0,
+        """
         00450000000003e8ffff0003057331c3a9057332c3a90100
         """),
-    GoldenFrame(.consumerGroupDescribe, 1, start: 3, """
+    GoldenFrame(
+        .consumerGroupDescribe, 1, start: 3,
+        """
         00450001000003e90008636c69656e742d310003057334c3a9057335c3a90000
         """),
 ]
 
 let goldenConsumerGroupResponses: [GoldenFrame] = [
-    GoldenFrame(.consumerGroupHeartbeat, 0, start: 0, """
+    GoldenFrame(
+        .consumerGroupHeartbeat, 0, start: 0,
+        """
         000003e80000000001000200036e34000000050000000601030000000000000008000000000000001803000000090000000a0000
         0000000000000b0000000000000021030000000c0000000d000000
         """),
-    GoldenFrame(.consumerGroupHeartbeat, 1, start: 3, """
+    GoldenFrame(
+        .consumerGroupHeartbeat, 1, start: 3,
+        """
         000003e90000000004000500036e3700000008000000090103000000000000000b0000000000000021030000000c0000000d0000
         0000000000000e000000000000002a030000000f00000010000000
         """),
-    GoldenFrame(.consumerGroupDescribe, 0, start: 0, """
+    GoldenFrame(
+        .consumerGroupDescribe, 0, start: 0,
+        """
         000003e8000000000103000200057334c3a9057335c3a90000000600000007057338c3a903057339c3a9046e3130046e31310000
         000c06733133c3a906733134c3a90306733135c3a906733136c3a9046e3137030000000000000012000000000000003606733139
         c3a9030000001400000015000000000000000016000000000000004206733233c3a9030000001800000019000003000000000000
@@ -46,7 +60,9 @@ let goldenConsumerGroupResponses: [GoldenFrame] = [
         000000007000000000000001500773313133c3a9030000007200000073000000000000000074000000000000015c0773313137c3
         a9030000007600000077000000000000790000
         """),
-    GoldenFrame(.consumerGroupDescribe, 1, start: 3, """
+    GoldenFrame(
+        .consumerGroupDescribe, 1, start: 3,
+        """
         000003e9000000000403000500057337c3a9057338c3a9000000090000000a06733131c3a90306733132c3a9046e3133046e3134
         0000000f06733136c3a906733137c3a90306733138c3a906733139c3a9046e3230030000000000000015000000000000003f0673
         3232c3a9030000001700000018000000000000000019000000000000004b06733236c3a9030000001b0000001c00000300000000

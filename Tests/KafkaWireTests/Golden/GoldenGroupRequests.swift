@@ -2,224 +2,344 @@ import HoldfastKafkaWire
 
 /// Request frames of the consumer-group APIs as kafka-python 3.0.12 encodes them, without the length prefix.
 let goldenGroupRequests: [GoldenFrame] = [
-    GoldenFrame(.offsetCommit, 2, start: 6, """
+    GoldenFrame(
+        .offsetCommit, 2, start: 6,
+        """
         00080002000003ea0008636c69656e742d3200047337c3a90000000800047339c3a9000000028fa6ae4d000000020005733132c3
         a9000000020000000d0000000342770c6200036e3136000000110000000430e2347e00036e32300005733231c3a9000000020000
         0016000000055ae826a100036e32350000001a0000000649534ebd00036e3239
         """),
-    GoldenFrame(.offsetCommit, 3, start: 9, """
+    GoldenFrame(
+        .offsetCommit, 3, start: 9,
+        """
         00080003000003ebffff0005733130c3a90000000b0005733132c3a90000000342770c62000000020005733135c3a90000000200
         00001000000003f5476a7700036e31390000001400000004e3b2929300036e32330005733234c3a9000000020000001900000006
         0db884b600036e32380000001d00000006fc23acd200036e3332
         """),
-    GoldenFrame(.offsetCommit, 4, start: 12, """
+    GoldenFrame(
+        .offsetCommit, 4, start: 12,
+        """
         00080004000003ec0008636c69656e742d340005733133c3a90000000e0005733135c3a900000003f5476a770000000200057331
         38c3a9000000020000001300000004a817c88c00036e323200000017000000059682f0a800036e32360005733237c3a900000002
         0000001c00000006c088e2cb00036e33310000002000000007aef40ae700036e3335
         """),
-    GoldenFrame(.offsetCommit, 5, start: 15, """
+    GoldenFrame(
+        .offsetCommit, 5, start: 15,
+        """
         00080005000003ed0008636c69656e742d350005733136c3a9000000110005733138c3a9000000020005733231c3a90000000200
         000016000000055ae826a100036e32350000001a0000000649534ebd00036e32390005733330c3a9000000020000001f00000007
         735940e000036e3334000000230000000861c468fc00036e3338
         """),
-    GoldenFrame(.offsetCommit, 6, start: 18, """
+    GoldenFrame(
+        .offsetCommit, 6, start: 18,
+        """
         00080006000003eeffff0005733139c3a9000000140005733231c3a9000000020005733234c3a90000000200000019000000060d
         b884b60000001b00036e32380000001d00000006fc23acd20000001f00036e33320005733333c3a9000000020000002200000008
         26299ef50000002400036e333700000026000000091494c7110000002800036e3431
         """),
-    GoldenFrame(.offsetCommit, 7, start: 21, """
+    GoldenFrame(
+        .offsetCommit, 7, start: 21,
+        """
         00080007000003ef0008636c69656e742d370005733232c3a9000000170005733234c3a900036e3235000000020005733237c3a9
         000000020000001c00000006c088e2cb0000001e00036e33310000002000000007aef40ae70000002200036e33350005733336c3
         a9000000020000002500000008d8f9fd0a0000002700036e34300000002900000009c76525260000002b00036e3434
         """),
-    GoldenFrame(.offsetCommit, 8, start: 24, """
+    GoldenFrame(
+        .offsetCommit, 8, start: 24,
+        """
         00080008000003f00008636c69656e742d380006733235c3a90000001a06733237c3a9046e32380306733330c3a9030000001f00
         000007735940e000000021046e333400000000230000000861c468fc00000025046e3338000006733339c3a90300000028000000
         098bca5b1f0000002a046e3433000000002c0000000a7a35833b0000002e046e3437000000
         """),
-    GoldenFrame(.offsetCommit, 9, start: 27, """
+    GoldenFrame(
+        .offsetCommit, 9, start: 27,
+        """
         00080009000003f1ffff0006733238c3a90000001d06733330c3a9046e33310306733333c3a903000000220000000826299ef500
         000024046e33370000000026000000091494c71100000028046e3431000006733432c3a9030000002b0000000a3e9ab934000000
         2d046e3436000000002f0000000b2d05e15000000031046e3530000000
         """),
-    GoldenFrame(.offsetFetch, 1, start: 3, """
+    GoldenFrame(
+        .offsetFetch, 1, start: 3,
+        """
         00090001000003e90008636c69656e742d3100047334c3a90000000200047336c3a900000002000000070000000800047339c3a9
         000000020000000a0000000b
         """),
-    GoldenFrame(.offsetFetch, 2, start: 6, """
+    GoldenFrame(
+        .offsetFetch, 2, start: 6,
+        """
         00090002000003ea0008636c69656e742d3200047337c3a9ffffffff
         """),
-    GoldenFrame(.offsetFetch, 3, start: 9, """
+    GoldenFrame(
+        .offsetFetch, 3, start: 9,
+        """
         00090003000003ebffff0005733130c3a9000000020005733132c3a9000000020000000d0000000e0005733135c3a90000000200
         00001000000011
         """),
-    GoldenFrame(.offsetFetch, 4, start: 12, """
+    GoldenFrame(
+        .offsetFetch, 4, start: 12,
+        """
         00090004000003ec0008636c69656e742d340005733133c3a9000000020005733135c3a900000002000000100000001100057331
         38c3a9000000020000001300000014
         """),
-    GoldenFrame(.offsetFetch, 5, start: 15, """
+    GoldenFrame(
+        .offsetFetch, 5, start: 15,
+        """
         00090005000003ed0008636c69656e742d350005733136c3a9000000020005733138c3a900000002000000130000001400057332
         31c3a9000000020000001600000017
         """),
-    GoldenFrame(.offsetFetch, 6, start: 18, """
+    GoldenFrame(
+        .offsetFetch, 6, start: 18,
+        """
         00090006000003eeffff0006733139c3a90000
         """),
-    GoldenFrame(.offsetFetch, 7, start: 21, """
+    GoldenFrame(
+        .offsetFetch, 7, start: 21,
+        """
         00090007000003ef0008636c69656e742d370006733232c3a90306733234c3a903000000190000001a0006733237c3a903000000
         1c0000001d000000
         """),
-    GoldenFrame(.offsetFetch, 8, start: 24, """
+    GoldenFrame(
+        .offsetFetch, 8, start: 24,
+        """
         00090008000003f00008636c69656e742d38000306733333c3a9000006733337c3a900000100
         """),
-    GoldenFrame(.offsetFetch, 9, start: 27, """
+    GoldenFrame(
+        .offsetFetch, 9, start: 27,
+        """
         00090009000003f1ffff000306733336c3a9046e3337000000260306733430c3a903000000290000002a0006733433c3a9030000
         002c0000002d000006733436c3a9046e3437000000300306733530c3a90300000033000000340006733533c3a903000000360000
         003700000000
         """),
-    GoldenFrame(.joinGroup, 0, start: 0, """
+    GoldenFrame(
+        .joinGroup, 0, start: 0,
+        """
         000b0000000003e8ffff00047331c3a90000000200047334c3a900047336c3a90000000200047337c3a9000000010800047339c3
         a9000000030a0a0a
         """),
-    GoldenFrame(.joinGroup, 1, start: 3, """
+    GoldenFrame(
+        .joinGroup, 1, start: 3,
+        """
         000b0001000003e90008636c69656e742d3100047334c3a9000000050000000600047337c3a900047339c3a90000000200057331
         30c3a9000000040b0b0b0b0005733132c3a9000000060d0d0d0d0d0d
         """),
-    GoldenFrame(.joinGroup, 2, start: 6, """
+    GoldenFrame(
+        .joinGroup, 2, start: 6,
+        """
         000b0002000003ea0008636c69656e742d3200047337c3a900000008000000090005733130c3a90005733132c3a9000000020005
         733133c3a9000000000005733135c3a9000000021010
         """),
-    GoldenFrame(.joinGroup, 3, start: 9, """
+    GoldenFrame(
+        .joinGroup, 3, start: 9,
+        """
         000b0003000003ebffff0005733130c3a90000000b0000000c0005733133c3a90005733135c3a9000000020005733136c3a90000
         00031111110005733138c3a9000000051313131313
         """),
-    GoldenFrame(.joinGroup, 4, start: 12, """
+    GoldenFrame(
+        .joinGroup, 4, start: 12,
+        """
         000b0004000003ec0008636c69656e742d340005733133c3a90000000e0000000f0005733136c3a90005733138c3a90000000200
         05733139c3a9000000061414141414140005733231c3a90000000116
         """),
-    GoldenFrame(.joinGroup, 5, start: 15, """
+    GoldenFrame(
+        .joinGroup, 5, start: 15,
+        """
         000b0005000003ed0008636c69656e742d350005733136c3a900000011000000120005733139c3a900036e32300005733231c3a9
         000000020005733232c3a90000000217170005733234c3a90000000419191919
         """),
-    GoldenFrame(.joinGroup, 6, start: 18, """
+    GoldenFrame(
+        .joinGroup, 6, start: 18,
+        """
         000b0006000003eeffff0006733139c3a9000000140000001506733232c3a9046e323306733234c3a90306733235c3a9061a1a1a
         1a1a0006733237c3a9010000
         """),
-    GoldenFrame(.joinGroup, 7, start: 21, """
+    GoldenFrame(
+        .joinGroup, 7, start: 21,
+        """
         000b0007000003ef0008636c69656e742d370006733232c3a9000000170000001806733235c3a9046e323606733237c3a9030673
         3238c3a9021d0006733330c3a9041f1f1f0000
         """),
-    GoldenFrame(.joinGroup, 8, start: 24, """
+    GoldenFrame(
+        .joinGroup, 8, start: 24,
+        """
         000b0008000003f00008636c69656e742d380006733235c3a90000001a0000001b06733238c3a9046e323906733330c3a9030673
         3331c3a905202020200006733333c3a90722222222222200046e333500
         """),
-    GoldenFrame(.joinGroup, 9, start: 27, """
+    GoldenFrame(
+        .joinGroup, 9, start: 27,
+        """
         000b0009000003f1ffff0006733238c3a90000001d0000001e06733331c3a9046e333206733333c3a90306733334c3a901000673
         3336c3a903252500046e333800
         """),
-    GoldenFrame(.heartbeat, 0, start: 0, """
+    GoldenFrame(
+        .heartbeat, 0, start: 0,
+        """
         000c0000000003e8ffff00047331c3a90000000200047333c3a9
         """),
-    GoldenFrame(.heartbeat, 1, start: 3, """
+    GoldenFrame(
+        .heartbeat, 1, start: 3,
+        """
         000c0001000003e90008636c69656e742d3100047334c3a90000000500047336c3a9
         """),
-    GoldenFrame(.heartbeat, 2, start: 6, """
+    GoldenFrame(
+        .heartbeat, 2, start: 6,
+        """
         000c0002000003ea0008636c69656e742d3200047337c3a90000000800047339c3a9
         """),
-    GoldenFrame(.heartbeat, 3, start: 9, """
+    GoldenFrame(
+        .heartbeat, 3, start: 9,
+        """
         000c0003000003ebffff0005733130c3a90000000b0005733132c3a900036e3133
         """),
-    GoldenFrame(.heartbeat, 4, start: 12, """
+    GoldenFrame(
+        .heartbeat, 4, start: 12,
+        """
         000c0004000003ec0008636c69656e742d340006733133c3a90000000e06733135c3a9046e313600
         """),
-    GoldenFrame(.leaveGroup, 0, start: 0, """
+    GoldenFrame(
+        .leaveGroup, 0, start: 0,
+        """
         000d0000000003e8ffff00047331c3a900047332c3a9
         """),
-    GoldenFrame(.leaveGroup, 1, start: 3, """
+    GoldenFrame(
+        .leaveGroup, 1, start: 3,
+        """
         000d0001000003e90008636c69656e742d3100047334c3a900047335c3a9
         """),
-    GoldenFrame(.leaveGroup, 2, start: 6, """
+    GoldenFrame(
+        .leaveGroup, 2, start: 6,
+        """
         000d0002000003ea0008636c69656e742d3200047337c3a900047338c3a9
         """),
-    GoldenFrame(.leaveGroup, 3, start: 9, """
+    GoldenFrame(
+        .leaveGroup, 3, start: 9,
+        """
         000d0003000003ebffff0005733130c3a9000000020005733132c3a900036e31330005733135c3a900036e3136
         """),
-    GoldenFrame(.leaveGroup, 4, start: 12, """
+    GoldenFrame(
+        .leaveGroup, 4, start: 12,
+        """
         000d0004000003ec0008636c69656e742d340006733133c3a90306733135c3a9046e31360006733138c3a9046e31390000
         """),
-    GoldenFrame(.leaveGroup, 5, start: 15, """
+    GoldenFrame(
+        .leaveGroup, 5, start: 15,
+        """
         000d0005000003ed0008636c69656e742d350006733136c3a90306733138c3a9046e3139046e32300006733231c3a9046e323204
         6e32330000
         """),
-    GoldenFrame(.syncGroup, 0, start: 0, """
+    GoldenFrame(
+        .syncGroup, 0, start: 0,
+        """
         000e0000000003e8ffff00047331c3a90000000200047333c3a90000000200047337c3a9000000010800047339c3a9000000030a
         0a0a
         """),
-    GoldenFrame(.syncGroup, 1, start: 3, """
+    GoldenFrame(
+        .syncGroup, 1, start: 3,
+        """
         000e0001000003e90008636c69656e742d3100047334c3a90000000500047336c3a9000000020005733130c3a9000000040b0b0b
         0b0005733132c3a9000000060d0d0d0d0d0d
         """),
-    GoldenFrame(.syncGroup, 2, start: 6, """
+    GoldenFrame(
+        .syncGroup, 2, start: 6,
+        """
         000e0002000003ea0008636c69656e742d3200047337c3a90000000800047339c3a9000000020005733133c3a900000000000573
         3135c3a9000000021010
         """),
-    GoldenFrame(.syncGroup, 3, start: 9, """
+    GoldenFrame(
+        .syncGroup, 3, start: 9,
+        """
         000e0003000003ebffff0005733130c3a90000000b0005733132c3a900036e3133000000020005733136c3a90000000311111100
         05733138c3a9000000051313131313
         """),
-    GoldenFrame(.syncGroup, 4, start: 12, """
+    GoldenFrame(
+        .syncGroup, 4, start: 12,
+        """
         000e0004000003ec0008636c69656e742d340006733133c3a90000000e06733135c3a9046e31360306733139c3a9071414141414
         140006733231c3a902160000
         """),
-    GoldenFrame(.syncGroup, 5, start: 15, """
+    GoldenFrame(
+        .syncGroup, 5, start: 15,
+        """
         000e0005000003ed0008636c69656e742d350006733136c3a90000001106733138c3a9046e3139046e3230000306733232c3a903
         17170006733234c3a905191919190000
         """),
-    GoldenFrame(.describeGroups, 0, start: 0, """
+    GoldenFrame(
+        .describeGroups, 0, start: 0,
+        """
         000f0000000003e8ffff0000000200047331c3a900047332c3a9
         """),
-    GoldenFrame(.describeGroups, 1, start: 3, """
+    GoldenFrame(
+        .describeGroups, 1, start: 3,
+        """
         000f0001000003e90008636c69656e742d310000000200047334c3a900047335c3a9
         """),
-    GoldenFrame(.describeGroups, 2, start: 6, """
+    GoldenFrame(
+        .describeGroups, 2, start: 6,
+        """
         000f0002000003ea0008636c69656e742d320000000200047337c3a900047338c3a9
         """),
-    GoldenFrame(.describeGroups, 3, start: 9, """
+    GoldenFrame(
+        .describeGroups, 3, start: 9,
+        """
         000f0003000003ebffff000000020005733130c3a90005733131c3a900
         """),
-    GoldenFrame(.describeGroups, 4, start: 12, """
+    GoldenFrame(
+        .describeGroups, 4, start: 12,
+        """
         000f0004000003ec0008636c69656e742d34000000020005733133c3a90005733134c3a901
         """),
-    GoldenFrame(.describeGroups, 5, start: 15, """
+    GoldenFrame(
+        .describeGroups, 5, start: 15,
+        """
         000f0005000003ed0008636c69656e742d35000306733136c3a906733137c3a90000
         """),
-    GoldenFrame(.listGroups, 0, start: 0, """
+    GoldenFrame(
+        .listGroups, 0, start: 0,
+        """
         00100000000003e8ffff
         """),
-    GoldenFrame(.listGroups, 1, start: 3, """
+    GoldenFrame(
+        .listGroups, 1, start: 3,
+        """
         00100001000003e90008636c69656e742d31
         """),
-    GoldenFrame(.listGroups, 2, start: 6, """
+    GoldenFrame(
+        .listGroups, 2, start: 6,
+        """
         00100002000003ea0008636c69656e742d32
         """),
-    GoldenFrame(.listGroups, 3, start: 9, """
+    GoldenFrame(
+        .listGroups, 3, start: 9,
+        """
         00100003000003ebffff0000
         """),
-    GoldenFrame(.listGroups, 4, start: 12, """
+    GoldenFrame(
+        .listGroups, 4, start: 12,
+        """
         00100004000003ec0008636c69656e742d34000306733133c3a906733134c3a900
         """),
-    GoldenFrame(.listGroups, 5, start: 15, """
+    GoldenFrame(
+        .listGroups, 5, start: 15,
+        """
         00100005000003ed0008636c69656e742d35000306733136c3a906733137c3a90306733138c3a906733139c3a900
         """),
-    GoldenFrame(.deleteGroups, 0, start: 0, """
+    GoldenFrame(
+        .deleteGroups, 0, start: 0,
+        """
         002a0000000003e8ffff0000000200047331c3a900047332c3a9
         """),
-    GoldenFrame(.deleteGroups, 1, start: 3, """
+    GoldenFrame(
+        .deleteGroups, 1, start: 3,
+        """
         002a0001000003e90008636c69656e742d310000000200047334c3a900047335c3a9
         """),
-    GoldenFrame(.deleteGroups, 2, start: 6, """
+    GoldenFrame(
+        .deleteGroups, 2, start: 6,
+        """
         002a0002000003ea0008636c69656e742d320003057337c3a9057338c3a900
         """),
-    GoldenFrame(.offsetDelete, 0, start: 0, """
+    GoldenFrame(
+        .offsetDelete, 0, start: 0,
+        """
         002f0000000003e8ffff00047331c3a90000000200047332c3a900000002000000030000000400047335c3a90000000200000006
         00000007
         """),

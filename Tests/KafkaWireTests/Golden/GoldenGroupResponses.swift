@@ -2,245 +2,365 @@ import HoldfastKafkaWire
 
 /// Response frames of the consumer-group APIs as kafka-python 3.0.12 encodes them, without the length prefix.
 let goldenGroupResponses: [GoldenFrame] = [
-    GoldenFrame(.offsetCommit, 2, start: 6, """
+    GoldenFrame(
+        .offsetCommit, 2, start: 6,
+        """
         000003ea0000000200047338c3a90000000200000009000a0000000b000c0005733133c3a9000000020000000e000f0000001000
         11
         """),
-    GoldenFrame(.offsetCommit, 3, start: 9, """
+    GoldenFrame(
+        .offsetCommit, 3, start: 9,
+        """
         000003eb0000000a000000020005733131c3a9000000020000000c000d0000000e000f0005733136c3a900000002000000110012
         000000130014
         """),
-    GoldenFrame(.offsetCommit, 4, start: 12, """
+    GoldenFrame(
+        .offsetCommit, 4, start: 12,
+        """
         000003ec0000000d000000020005733134c3a9000000020000000f00100000001100120005733139c3a900000002000000140015
         000000160017
         """),
-    GoldenFrame(.offsetCommit, 5, start: 15, """
+    GoldenFrame(
+        .offsetCommit, 5, start: 15,
+        """
         000003ed00000010000000020005733137c3a9000000020000001200130000001400150005733232c3a900000002000000170018
         00000019001a
         """),
-    GoldenFrame(.offsetCommit, 6, start: 18, """
+    GoldenFrame(
+        .offsetCommit, 6, start: 18,
+        """
         000003ee00000013000000020005733230c3a9000000020000001500160000001700180005733235c3a9000000020000001a001b
         0000001c001d
         """),
-    GoldenFrame(.offsetCommit, 7, start: 21, """
+    GoldenFrame(
+        .offsetCommit, 7, start: 21,
+        """
         000003ef00000016000000020005733233c3a9000000020000001800190000001a001b0005733238c3a9000000020000001d001e
         0000001f0020
         """),
-    GoldenFrame(.offsetCommit, 8, start: 24, """
+    GoldenFrame(
+        .offsetCommit, 8, start: 24,
+        """
         000003f000000000190306733236c3a9030000001b001c000000001d001e000006733331c3a90300000020002100000000220023
         000000
         """),
-    GoldenFrame(.offsetCommit, 9, start: 27, """
+    GoldenFrame(
+        .offsetCommit, 9, start: 27,
+        """
         000003f1000000001c0306733239c3a9030000001e001f00000000200021000006733334c3a90300000023002400000000250026
         000000
         """),
-    GoldenFrame(.offsetFetch, 1, start: 3, """
+    GoldenFrame(
+        .offsetFetch, 1, start: 3,
+        """
         000003e90000000200047335c3a9000000020000000600000001a13b8631ffff000a0000000b00000002cb41785400036e313400
         0f0005733136c3a900000002000000110000000430e2347e00036e3230001500000016000000055ae826a100036e3235001a
         """),
-    GoldenFrame(.offsetFetch, 2, start: 6, """
+    GoldenFrame(
+        .offsetFetch, 2, start: 6,
+        """
         000003ea0000000200047338c3a9000000020000000900000002540be446ffff000d0000000e000000037e11d66900036e313700
         120005733139c3a9000000020000001400000004e3b2929300036e3233001800000019000000060db884b600036e3238001d001e
         """),
-    GoldenFrame(.offsetFetch, 3, start: 9, """
+    GoldenFrame(
+        .offsetFetch, 3, start: 9,
+        """
         000003eb0000000a000000020005733131c3a9000000020000000c0000000306dc425bffff0010000000110000000430e2347e00
         036e323000150005733232c3a90000000200000017000000059682f0a800036e3236001b0000001c00000006c088e2cb00036e33
         3100200021
         """),
-    GoldenFrame(.offsetFetch, 4, start: 12, """
+    GoldenFrame(
+        .offsetFetch, 4, start: 12,
+        """
         000003ec0000000d000000020005733134c3a9000000020000000f00000003b9aca070ffff00130000001400000004e3b2929300
         036e323300180005733235c3a9000000020000001a0000000649534ebd00036e3239001e0000001f00000007735940e000036e33
         3400230024
         """),
-    GoldenFrame(.offsetFetch, 5, start: 15, """
+    GoldenFrame(
+        .offsetFetch, 5, start: 15,
+        """
         000003ed00000010000000020005733137c3a90000000200000012000000046c7cfe8500000014ffff0016000000170000000596
         82f0a80000001900036e3236001b0005733238c3a9000000020000001d00000006fc23acd20000001f00036e3332002100000022
         0000000826299ef50000002400036e333700260027
         """),
-    GoldenFrame(.offsetFetch, 6, start: 18, """
+    GoldenFrame(
+        .offsetFetch, 6, start: 18,
+        """
         000003ee00000000130306733230c3a90300000015000000051f4d5c9a00000017000019000000001a0000000649534ebd000000
         1c046e3239001e000006733331c3a9030000002000000007aef40ae700000022046e33350024000000002500000008d8f9fd0a00
         000027046e343000290000002a00
         """),
-    GoldenFrame(.offsetFetch, 7, start: 21, """
+    GoldenFrame(
+        .offsetFetch, 7, start: 21,
+        """
         000003ef00000000160306733233c3a9030000001800000005d21dbaaf0000001a00001c000000001d00000006fc23acd2000000
         1f046e33320021000006733334c3a903000000230000000861c468fc00000025046e333800270000000028000000098bca5b1f00
         00002a046e3433002c0000002d00
         """),
-    GoldenFrame(.offsetFetch, 8, start: 24, """
+    GoldenFrame(
+        .offsetFetch, 8, start: 24,
+        """
         000003f000000000190306733439c3a90306733530c3a903000000330000000c1b71096c0000003500003700000000380000000d
         4576fb8f0000003a046e3539003c000006733631c3a9030000003e0000000eab17b7b900000040046e3635004200000000430000
         000fd51da9dc00000045046e37300047000000480006733733c3a90306733734c3a9030000004b00000011b1f3fa140000004d00
         004f000000005000000012dbf9ec3700000052046e38330054000006733835c3a9030000005600000014419aa86100000058046e
         3839005a000000005b000000156ba09a840000005d046e3934005f000000600000
         """),
-    GoldenFrame(.offsetFetch, 9, start: 27, """
+    GoldenFrame(
+        .offsetFetch, 9, start: 27,
+        """
         000003f1000000001c0306733532c3a90306733533c3a903000000360000000cce4167810000003800003a000000003b0000000d
         f84759a40000003d046e3632003f000006733634c3a903000000410000000f5de815ce00000043046e3638004500000000460000
         001087ee07f100000048046e3733004a0000004b0006733736c3a90306733737c3a9030000004e0000001264c458290000005000
         00520000000053000000138eca4a4c00000055046e38360057000006733838c3a9030000005900000014f46b06760000005b046e
         3932005d000000005e000000161e70f89900000060046e39370062000000630000
         """),
-    GoldenFrame(.joinGroup, 0, start: 0, """
+    GoldenFrame(
+        .joinGroup, 0, start: 0,
+        """
         000003e800020000000300026e3500047336c3a900047338c3a90000000200047339c3a9000000040b0b0b0b0005733132c3a900
         000000
         """),
-    GoldenFrame(.joinGroup, 1, start: 3, """
+    GoldenFrame(
+        .joinGroup, 1, start: 3,
+        """
         000003e900050000000600026e3800047339c3a90005733131c3a9000000020005733132c3a9000000000005733135c3a9000000
         03111111
         """),
-    GoldenFrame(.joinGroup, 2, start: 6, """
+    GoldenFrame(
+        .joinGroup, 2, start: 6,
+        """
         000003ea0000000700080000000900036e31310005733132c3a90005733134c3a9000000020005733135c3a90000000311111100
         05733138c3a900000006141414141414
         """),
-    GoldenFrame(.joinGroup, 3, start: 9, """
+    GoldenFrame(
+        .joinGroup, 3, start: 9,
+        """
         000003eb0000000a000b0000000c00036e31340005733135c3a90005733137c3a9000000020005733138c3a90000000614141414
         14140005733231c3a9000000021717
         """),
-    GoldenFrame(.joinGroup, 4, start: 12, """
+    GoldenFrame(
+        .joinGroup, 4, start: 12,
+        """
         000003ec0000000d000e0000000f00036e31370005733138c3a90005733230c3a9000000020005733231c3a90000000217170005
         733234c3a9000000051a1a1a1a1a
         """),
-    GoldenFrame(.joinGroup, 5, start: 15, """
+    GoldenFrame(
+        .joinGroup, 5, start: 15,
+        """
         000003ed0000001000110000001200036e32300005733231c3a90005733233c3a9000000020005733234c3a900036e3235000000
         051a1a1a1a1a0005733237c3a900036e3238000000011d
         """),
-    GoldenFrame(.joinGroup, 6, start: 18, """
+    GoldenFrame(
+        .joinGroup, 6, start: 18,
+        """
         000003ee0000000013001400000015046e323306733234c3a906733236c3a90306733237c3a9046e3238021d0006733330c3a904
         6e333105202020200000
         """),
-    GoldenFrame(.joinGroup, 7, start: 21, """
+    GoldenFrame(
+        .joinGroup, 7, start: 21,
+        """
         000003ef0000000016001700000018046e3235046e323606733237c3a906733239c3a90306733330c3a9046e3331052020202000
         06733333c3a9046e3334010000
         """),
-    GoldenFrame(.joinGroup, 8, start: 24, """
+    GoldenFrame(
+        .joinGroup, 8, start: 24,
+        """
         000003f00000000019001a0000001b046e3238046e323906733330c3a906733332c3a90306733333c3a9046e3334010006733336
         c3a9046e3337042626260000
         """),
-    GoldenFrame(.joinGroup, 9, start: 27, """
+    GoldenFrame(
+        .joinGroup, 9, start: 27,
+        """
         000003f1000000001c001d0000001e046e3331046e333206733333c3a90006733335c3a90306733336c3a9046e33370426262600
         06733339c3a9046e3430072929292929290000
         """),
-    GoldenFrame(.heartbeat, 0, start: 0, """
+    GoldenFrame(
+        .heartbeat, 0, start: 0,
+        """
         000003e80002
         """),
-    GoldenFrame(.heartbeat, 1, start: 3, """
+    GoldenFrame(
+        .heartbeat, 1, start: 3,
+        """
         000003e9000000040005
         """),
-    GoldenFrame(.heartbeat, 2, start: 6, """
+    GoldenFrame(
+        .heartbeat, 2, start: 6,
+        """
         000003ea000000070008
         """),
-    GoldenFrame(.heartbeat, 3, start: 9, """
+    GoldenFrame(
+        .heartbeat, 3, start: 9,
+        """
         000003eb0000000a000b
         """),
-    GoldenFrame(.heartbeat, 4, start: 12, """
+    GoldenFrame(
+        .heartbeat, 4, start: 12,
+        """
         000003ec000000000d000e00
         """),
-    GoldenFrame(.leaveGroup, 0, start: 0, """
+    GoldenFrame(
+        .leaveGroup, 0, start: 0,
+        """
         000003e80002
         """),
-    GoldenFrame(.leaveGroup, 1, start: 3, """
+    GoldenFrame(
+        .leaveGroup, 1, start: 3,
+        """
         000003e9000000040005
         """),
-    GoldenFrame(.leaveGroup, 2, start: 6, """
+    GoldenFrame(
+        .leaveGroup, 2, start: 6,
+        """
         000003ea000000070008
         """),
-    GoldenFrame(.leaveGroup, 3, start: 9, """
+    GoldenFrame(
+        .leaveGroup, 3, start: 9,
+        """
         000003eb0000000a000b000000020005733132c3a900036e3133000e0005733135c3a900036e31360011
         """),
-    GoldenFrame(.leaveGroup, 4, start: 12, """
+    GoldenFrame(
+        .leaveGroup, 4, start: 12,
+        """
         000003ec000000000d000e0306733135c3a9046e313600110006733138c3a9046e313900140000
         """),
-    GoldenFrame(.leaveGroup, 5, start: 15, """
+    GoldenFrame(
+        .leaveGroup, 5, start: 15,
+        """
         000003ed000000001000110306733138c3a9046e313900140006733231c3a9046e323200170000
         """),
-    GoldenFrame(.syncGroup, 0, start: 0, """
+    GoldenFrame(
+        .syncGroup, 0, start: 0,
+        """
         000003e80002000000050505050505
         """),
-    GoldenFrame(.syncGroup, 1, start: 3, """
+    GoldenFrame(
+        .syncGroup, 1, start: 3,
+        """
         000003e90000000400050000000108
         """),
-    GoldenFrame(.syncGroup, 2, start: 6, """
+    GoldenFrame(
+        .syncGroup, 2, start: 6,
+        """
         000003ea000000070008000000040b0b0b0b
         """),
-    GoldenFrame(.syncGroup, 3, start: 9, """
+    GoldenFrame(
+        .syncGroup, 3, start: 9,
+        """
         000003eb0000000a000b00000000
         """),
-    GoldenFrame(.syncGroup, 4, start: 12, """
+    GoldenFrame(
+        .syncGroup, 4, start: 12,
+        """
         000003ec000000000d000e0411111100
         """),
-    GoldenFrame(.syncGroup, 5, start: 15, """
+    GoldenFrame(
+        .syncGroup, 5, start: 15,
+        """
         000003ed0000000010001100046e31390714141414141400
         """),
-    GoldenFrame(.describeGroups, 0, start: 0, """
+    GoldenFrame(
+        .describeGroups, 0, start: 0,
+        """
         000003e800000002000200047333c3a900047334c3a900047335c3a900047336c3a90000000200047337c3a900047339c3a90005
         733130c3a9000000040b0b0b0b000000050c0c0c0c0c0005733133c3a90005733135c3a90005733136c3a9000000031111110000
         00041212121200140005733231c3a90005733232c3a90005733233c3a90005733234c3a9000000020005733235c3a90005733237
         c3a90005733238c3a9000000011d000000021e1e0005733331c3a90005733333c3a90005733334c3a9000000000000000124
         """),
-    GoldenFrame(.describeGroups, 1, start: 3, """
+    GoldenFrame(
+        .describeGroups, 1, start: 3,
+        """
         000003e90000000400000002000500047336c3a900047337c3a900047338c3a900047339c3a9000000020005733130c3a9000573
         3132c3a90005733133c3a900000000000000010f0005733136c3a90005733138c3a90005733139c3a90000000614141414141400
         00000000170005733234c3a90005733235c3a90005733236c3a90005733237c3a9000000020005733238c3a90005733330c3a900
         05733331c3a900000004202020200000000521212121210005733334c3a90005733336c3a90005733337c3a90000000326262600
         00000427272727
         """),
-    GoldenFrame(.describeGroups, 2, start: 6, """
+    GoldenFrame(
+        .describeGroups, 2, start: 6,
+        """
         000003ea0000000700000002000800047339c3a90005733130c3a90005733131c3a90005733132c3a9000000020005733133c3a9
         0005733135c3a90005733136c3a90000000311111100000004121212120005733139c3a90005733231c3a90005733232c3a90000
         0002171700000003181818001a0005733237c3a90005733238c3a90005733239c3a90005733330c3a9000000020005733331c3a9
         0005733333c3a90005733334c3a90000000000000001240005733337c3a90005733339c3a90005733430c3a90000000629292929
         292900000000
         """),
-    GoldenFrame(.describeGroups, 3, start: 9, """
+    GoldenFrame(
+        .describeGroups, 3, start: 9,
+        """
         000003eb0000000a00000002000b0005733132c3a90005733133c3a90005733134c3a90005733135c3a9000000020005733136c3
         a90005733138c3a90005733139c3a900000006141414141414000000000005733232c3a90005733234c3a90005733235c3a90000
         00051a1a1a1a1a000000061b1b1b1b1b1b0000001c001d0005733330c3a90005733331c3a90005733332c3a90005733333c3a900
         0000020005733334c3a90005733336c3a90005733337c3a90000000326262600000004272727270005733430c3a90005733432c3
         a90005733433c3a9000000022c2c000000032d2d2d0000002e
         """),
-    GoldenFrame(.describeGroups, 4, start: 12, """
+    GoldenFrame(
+        .describeGroups, 4, start: 12,
+        """
         000003ec0000000d00000002000e0005733135c3a90005733136c3a90005733137c3a90005733138c3a9000000020005733139c3
         a900036e32300005733231c3a90005733232c3a9000000021717000000031818180005733235c3a900036e32360005733237c3a9
         0005733238c3a9000000011d000000021e1e0000001f00200005733333c3a90005733334c3a90005733335c3a90005733336c3a9
         000000020005733337c3a900036e33380005733339c3a90005733430c3a900000006292929292929000000000005733433c3a900
         036e34340005733435c3a90005733436c3a9000000052f2f2f2f2f0000000630303030303000000031
         """),
-    GoldenFrame(.describeGroups, 5, start: 15, """
+    GoldenFrame(
+        .describeGroups, 5, start: 15,
+        """
         000003ed000000001003001106733138c3a906733139c3a906733230c3a906733231c3a90306733232c3a9046e323306733234c3
         a906733235c3a9061a1a1a1a1a071b1b1b1b1b1b0006733238c3a9046e323906733330c3a906733331c3a9052020202006212121
         2121000000002200002306733336c3a906733337c3a906733338c3a906733339c3a90306733430c3a9046e343106733432c3a906
         733433c3a9032c2c042d2d2d0006733436c3a9046e343706733438c3a906733439c3a9023203333300000000340000
         """),
-    GoldenFrame(.listGroups, 0, start: 0, """
+    GoldenFrame(
+        .listGroups, 0, start: 0,
+        """
         000003e800020000000200047333c3a900047334c3a900047337c3a900047338c3a9
         """),
-    GoldenFrame(.listGroups, 1, start: 3, """
+    GoldenFrame(
+        .listGroups, 1, start: 3,
+        """
         000003e90000000400050000000200047336c3a900047337c3a90005733130c3a90005733131c3a9
         """),
-    GoldenFrame(.listGroups, 2, start: 6, """
+    GoldenFrame(
+        .listGroups, 2, start: 6,
+        """
         000003ea0000000700080000000200047339c3a90005733130c3a90005733133c3a90005733134c3a9
         """),
-    GoldenFrame(.listGroups, 3, start: 9, """
+    GoldenFrame(
+        .listGroups, 3, start: 9,
+        """
         000003eb000000000a000b0306733132c3a906733133c3a90006733136c3a906733137c3a90000
         """),
-    GoldenFrame(.listGroups, 4, start: 12, """
+    GoldenFrame(
+        .listGroups, 4, start: 12,
+        """
         000003ec000000000d000e0306733135c3a906733136c3a906733137c3a90006733139c3a906733230c3a906733231c3a90000
         """),
-    GoldenFrame(.listGroups, 5, start: 15, """
+    GoldenFrame(
+        .listGroups, 5, start: 15,
+        """
         000003ed000000001000110306733138c3a906733139c3a906733230c3a906733231c3a90006733232c3a906733233c3a9067332
         34c3a906733235c3a90000
         """),
-    GoldenFrame(.deleteGroups, 0, start: 0, """
+    GoldenFrame(
+        .deleteGroups, 0, start: 0,
+        """
         000003e8000000010000000200047332c3a9000300047334c3a90005
         """),
-    GoldenFrame(.deleteGroups, 1, start: 3, """
+    GoldenFrame(
+        .deleteGroups, 1, start: 3,
+        """
         000003e9000000040000000200047335c3a9000600047337c3a90008
         """),
-    GoldenFrame(.deleteGroups, 2, start: 6, """
+    GoldenFrame(
+        .deleteGroups, 2, start: 6,
+        """
         000003ea000000000703057338c3a900090006733130c3a9000b0000
         """),
-    GoldenFrame(.offsetDelete, 0, start: 0, """
+    GoldenFrame(
+        .offsetDelete, 0, start: 0,
+        """
         000003e80001000000020000000200047333c3a90000000200000004000500000006000700047338c3a90000000200000009000a
         0000000b000c
         """),

@@ -3,69 +3,101 @@ import HoldfastKafkaWire
 /// Frames of the APIs for replica placement, the Raft quorum and the list of config resources, without the length
 /// prefix, encoded by kafka-python 3.0.12.
 let goldenPlacementRequests: [GoldenFrame] = [
-    GoldenFrame(.alterReplicaLogDirs, 1, start: 0, """
+    GoldenFrame(
+        .alterReplicaLogDirs, 1, start: 0,
+        """
         00220001000003e90008636c69656e742d310000000200047331c3a90000000200047332c3a90000000200000003000000040004
         7335c3a900000002000000060000000700047338c3a90000000200047339c3a9000000020000000a0000000b0005733132c3a900
         0000020000000d0000000e
         """),
-    GoldenFrame(.alterReplicaLogDirs, 2, start: 3, """
+    GoldenFrame(
+        .alterReplicaLogDirs, 2, start: 3,
+        """
         00220002000003ea0008636c69656e742d320003057334c3a903057335c3a903000000060000000700057338c3a9030000000900
         00000a000006733131c3a90306733132c3a9030000000d0000000e0006733135c3a9030000001000000011000000
         """),
-    GoldenFrame(.alterPartitionReassignments, 0, start: 0, """
+    GoldenFrame(
+        .alterPartitionReassignments, 0, start: 0,
+        """
         002d0000000003e8ffff000000000103057333c3a903000000040300000006000000070000000008030000000a0000000b000006
         733132c3a9030000000d030000000f000000100000000011030000001300000014000000
         """),
-    GoldenFrame(.alterPartitionReassignments, 1, start: 3, """
+    GoldenFrame(
+        .alterPartitionReassignments, 1, start: 3,
+        """
         002d0001000003e90008636c69656e742d3100000000040103057336c3a90300000007000000000009030000000b0000000c0000
         06733133c3a9030000000e0300000010000000110000000012030000001400000015000000
         """),
-    GoldenFrame(.listPartitionReassignments, 0, start: 0, """
+    GoldenFrame(
+        .listPartitionReassignments, 0, start: 0,
+        """
         002e0000000003e8ffff000000000103057333c3a903000000040000000500057336c3a90300000007000000080000
         """),
-    GoldenFrame(.describeQuorum, 0, start: 0, """
+    GoldenFrame(
+        .describeQuorum, 0, start: 0,
+        """
         00370000000003e8ffff0003057331c3a9030000000200000000030000057334c3a903000000050000000006000000
         """),
-    GoldenFrame(.describeQuorum, 1, start: 3, """
+    GoldenFrame(
+        .describeQuorum, 1, start: 3,
+        """
         00370001000003e90008636c69656e742d310003057334c3a9030000000500000000060000057337c3a903000000080000000009
         000000
         """),
-    GoldenFrame(.describeQuorum, 2, start: 6, """
+    GoldenFrame(
+        .describeQuorum, 2, start: 6,
+        """
         00370002000003ea0008636c69656e742d320003057337c3a903000000080000000009000006733130c3a9030000000b00000000
         0c000000
         """),
-    GoldenFrame(.listConfigResources, 0, start: 0, """
+    GoldenFrame(
+        .listConfigResources, 0, start: 0,
+        """
         004a0000000003e8ffff0000
         """),
-    GoldenFrame(.listConfigResources, 1, start: 3, """
+    GoldenFrame(
+        .listConfigResources, 1, start: 3,
+        """
         004a0001000003e90008636c69656e742d310003040500
         """),
 ]
 
 let goldenPlacementResponses: [GoldenFrame] = [
-    GoldenFrame(.alterReplicaLogDirs, 1, start: 0, """
+    GoldenFrame(
+        .alterReplicaLogDirs, 1, start: 0,
+        """
         000003e9000000010000000200047332c3a90000000200000003000400000005000600047337c3a9000000020000000800090000
         000a000b
         """),
-    GoldenFrame(.alterReplicaLogDirs, 2, start: 3, """
+    GoldenFrame(
+        .alterReplicaLogDirs, 2, start: 3,
+        """
         000003ea000000000403057335c3a90300000006000700000000080009000006733130c3a9030000000b000c000000000d000e00
         0000
         """),
-    GoldenFrame(.alterPartitionReassignments, 0, start: 0, """
+    GoldenFrame(
+        .alterPartitionReassignments, 0, start: 0,
+        """
         000003e800000000010003036e3403057335c3a903000000060007036e380000000009000a046e3131000006733132c3a9030000
         000d000e000000000010001100000000
         """),
-    GoldenFrame(.alterPartitionReassignments, 1, start: 3, """
+    GoldenFrame(
+        .alterPartitionReassignments, 1, start: 3,
+        """
         000003e90000000004010006036e3703057338c3a90300000009000a046e3131000000000c000d046e3134000006733135c3a903
         000000100011000000000013001400000000
         """),
-    GoldenFrame(.listPartitionReassignments, 0, start: 0, """
+    GoldenFrame(
+        .listPartitionReassignments, 0, start: 0,
+        """
         000003e8000000000100020003057334c3a90300000005030000000600000007030000000800000009030000000a0000000b0000
         00000c030000000d0000000e030000000f00000010030000001100000012000006733139c3a90300000014030000001500000016
         03000000170000001803000000190000001a000000001b030000001c0000001d030000001e0000001f0300000020000000210000
         00
         """),
-    GoldenFrame(.describeQuorum, 0, start: 0, """
+    GoldenFrame(
+        .describeQuorum, 0, start: 0,
+        """
         000003e800000103057333c3a90300000004000500000007000000080000000218711a3f030000000a00000002cb417854000000
         000f00000003f5476a77000300000014000000051f4d5c9a00000000190000000649534ebd00000000001e001f00000021000000
         220000000826299ef5030000002400000008d8f9fd0a00000000290000000a02ffef2d00030000002e0000000b2d05e150000000
@@ -74,7 +106,9 @@ let goldenPlacementResponses: [GoldenFrame] = [
         00005600000057000000147d3572680300000059000000153005d07d000000005e000000165a0bc2a00003000000630000001784
         11b4c3000000006800000018ae17a6e600000000
         """),
-    GoldenFrame(.describeQuorum, 1, start: 3, """
+    GoldenFrame(
+        .describeQuorum, 1, start: 3,
+        """
         000003e900000403057336c3a9030000000700080000000a0000000b00000002cb417854030000000d000000037e11d669000000
         03b9aca07000000003f5476a77000000001200000004a817c88c00000004e3b29293000000051f4d5c9a00030000001700000005
         d21dbaaf000000060db884b60000000649534ebd000000001c00000006fc23acd20000000737be76d900000007735940e0000000
@@ -88,7 +122,9 @@ let goldenPlacementResponses: [GoldenFrame] = [
         178411b4c30003000000660000001836e212d800000018727cdcdf00000018ae17a6e6000000006b0000001960e804fb00000019
         9c82cf0200000019d81d990900000000
         """),
-    GoldenFrame(.describeQuorum, 2, start: 6, """
+    GoldenFrame(
+        .describeQuorum, 2, start: 6,
+        """
         000003ea000007036e3803057339c3a9030000000a000b000000000d0000000e000000037e11d669030000001000000000000000
         1100000000000000330000000430e2347e000000046c7cfe8500000004a817c88c00000000150000000000000016000000000000
         0042000000055ae826a1000000059682f0a800000005d21dbaaf00030000001a000000000000001b000000000000005100000006
@@ -109,10 +145,14 @@ let goldenPlacementResponses: [GoldenFrame] = [
         313139c3a90773313230c3a9007900000000007a030773313233c3a90773313234c3a9007d000773313236c3a90773313237c3a9
         0080000000
         """),
-    GoldenFrame(.listConfigResources, 0, start: 0, """
+    GoldenFrame(
+        .listConfigResources, 0, start: 0,
+        """
         000003e80000000001000203057333c3a900057335c3a90000
         """),
-    GoldenFrame(.listConfigResources, 1, start: 3, """
+    GoldenFrame(
+        .listConfigResources, 1, start: 3,
+        """
         000003e90000000004000503057336c3a90700057338c3a9090000
         """),
 ]

@@ -2,164 +2,252 @@ import HoldfastKafkaWire
 
 /// Frames of the transaction APIs, without the length prefix, encoded by kafka-python 3.0.12.
 let goldenTransactionRequests: [GoldenFrame] = [
-    GoldenFrame(.addPartitionsToTxn, 0, start: 0, """
+    GoldenFrame(
+        .addPartitionsToTxn, 0, start: 0,
+        """
         00180000000003e8ffff00047331c3a9000000007735940e00030000000200047334c3a900000002000000050000000600047337
         c3a9000000020000000800000009
         """),
-    GoldenFrame(.addPartitionsToTxn, 1, start: 3, """
+    GoldenFrame(
+        .addPartitionsToTxn, 1, start: 3,
+        """
         00180001000003e90008636c69656e742d3100047334c3a9000000012a05f22300060000000200047337c3a90000000200000008
         000000090005733130c3a9000000020000000b0000000c
         """),
-    GoldenFrame(.addPartitionsToTxn, 2, start: 6, """
+    GoldenFrame(
+        .addPartitionsToTxn, 2, start: 6,
+        """
         00180002000003ea0008636c69656e742d3200047337c3a900000001dcd650380009000000020005733130c3a900000002000000
         0b0000000c0005733133c3a9000000020000000e0000000f
         """),
-    GoldenFrame(.addPartitionsToTxn, 3, start: 9, """
+    GoldenFrame(
+        .addPartitionsToTxn, 3, start: 9,
+        """
         00180003000003ebffff0006733130c3a9000000028fa6ae4d000c0306733133c3a9030000000e0000000f0006733136c3a90300
         000011000000120000
         """),
-    GoldenFrame(.addOffsetsToTxn, 0, start: 0, """
+    GoldenFrame(
+        .addOffsetsToTxn, 0, start: 0,
+        """
         00190000000003e8ffff00047331c3a9000000007735940e000300047334c3a9
         """),
-    GoldenFrame(.addOffsetsToTxn, 1, start: 3, """
+    GoldenFrame(
+        .addOffsetsToTxn, 1, start: 3,
+        """
         00190001000003e90008636c69656e742d3100047334c3a9000000012a05f223000600047337c3a9
         """),
-    GoldenFrame(.addOffsetsToTxn, 2, start: 6, """
+    GoldenFrame(
+        .addOffsetsToTxn, 2, start: 6,
+        """
         00190002000003ea0008636c69656e742d3200047337c3a900000001dcd6503800090005733130c3a9
         """),
-    GoldenFrame(.addOffsetsToTxn, 3, start: 9, """
+    GoldenFrame(
+        .addOffsetsToTxn, 3, start: 9,
+        """
         00190003000003ebffff0006733130c3a9000000028fa6ae4d000c06733133c3a900
         """),
-    GoldenFrame(.addOffsetsToTxn, 4, start: 12, """
+    GoldenFrame(
+        .addOffsetsToTxn, 4, start: 12,
+        """
         00190004000003ec0008636c69656e742d340006733133c3a90000000342770c62000f06733136c3a900
         """),
-    GoldenFrame(.endTxn, 0, start: 0, """
+    GoldenFrame(
+        .endTxn, 0, start: 0,
+        """
         001a0000000003e8ffff00047331c3a9000000007735940e000300
         """),
-    GoldenFrame(.endTxn, 1, start: 3, """
+    GoldenFrame(
+        .endTxn, 1, start: 3,
+        """
         001a0001000003e90008636c69656e742d3100047334c3a9000000012a05f223000601
         """),
-    GoldenFrame(.endTxn, 2, start: 6, """
+    GoldenFrame(
+        .endTxn, 2, start: 6,
+        """
         001a0002000003ea0008636c69656e742d3200047337c3a900000001dcd65038000900
         """),
-    GoldenFrame(.endTxn, 3, start: 9, """
+    GoldenFrame(
+        .endTxn, 3, start: 9,
+        """
         001a0003000003ebffff0006733130c3a9000000028fa6ae4d000c0100
         """),
-    GoldenFrame(.endTxn, 4, start: 12, """
+    GoldenFrame(
+        .endTxn, 4, start: 12,
+        """
         001a0004000003ec0008636c69656e742d340006733133c3a90000000342770c62000f0000
         """),
-    GoldenFrame(.txnOffsetCommit, 0, start: 0, """
+    GoldenFrame(
+        .txnOffsetCommit, 0, start: 0,
+        """
         001c0000000003e8ffff00047331c3a900047332c3a900000000b2d05e1500040000000200047338c3a900000002000000090000
         0002540be446ffff0000000d0000000342770c6200036e31360005733137c3a90000000200000012000000046c7cfe85ffff0000
         0016000000055ae826a100036e3235
         """),
-    GoldenFrame(.txnOffsetCommit, 1, start: 3, """
+    GoldenFrame(
+        .txnOffsetCommit, 1, start: 3,
+        """
         001c0001000003e90008636c69656e742d3100047334c3a900047335c3a90000000165a0bc2a0007000000020005733131c3a900
         0000020000000c0000000306dc425bffff0000001000000003f5476a7700036e31390005733230c3a90000000200000015000000
         051f4d5c9affff00000019000000060db884b600036e3238
         """),
-    GoldenFrame(.txnOffsetCommit, 2, start: 6, """
+    GoldenFrame(
+        .txnOffsetCommit, 2, start: 6,
+        """
         001c0002000003ea0008636c69656e742d3200047337c3a900047338c3a90000000218711a3f000a000000020005733134c3a900
         0000020000000f00000003b9aca07000000011ffff0000001300000004a817c88c0000001500036e32320005733233c3a9000000
         020000001800000005d21dbaaf0000001affff0000001c00000006c088e2cb0000001e00036e3331
         """),
-    GoldenFrame(.txnOffsetCommit, 3, start: 9, """
+    GoldenFrame(
+        .txnOffsetCommit, 3, start: 9,
+        """
         001c0003000003ebffff0006733130c3a906733131c3a900000002cb417854000d0000000e06733135c3a9046e31360306733137
         c3a90300000012000000046c7cfe8500000014000000000016000000055ae826a100000018046e3235000006733236c3a9030000
         001b0000000684ee18c40000001d00000000001f00000007735940e000000021046e3334000000
         """),
-    GoldenFrame(.txnOffsetCommit, 4, start: 12, """
+    GoldenFrame(
+        .txnOffsetCommit, 4, start: 12,
+        """
         001c0004000003ec0008636c69656e742d340006733133c3a906733134c3a9000000037e11d66900100000001106733138c3a904
         6e31390306733230c3a90300000015000000051f4d5c9a00000017000000000019000000060db884b60000001b046e3238000006
         733239c3a9030000001e0000000737be76d9000000200000000000220000000826299ef500000024046e3337000000
         """),
-    GoldenFrame(.describeProducers, 0, start: 0, """
+    GoldenFrame(
+        .describeProducers, 0, start: 0,
+        """
         003d0000000003e8ffff0003057331c3a903000000020000000300057334c3a90300000005000000060000
         """),
-    GoldenFrame(.describeTransactions, 0, start: 0, """
+    GoldenFrame(
+        .describeTransactions, 0, start: 0,
+        """
         00410000000003e8ffff0003057331c3a9057332c3a900
         """),
-    GoldenFrame(.listTransactions, 0, start: 0, """
+    GoldenFrame(
+        .listTransactions, 0, start: 0,
+        """
         00420000000003e8ffff0003057331c3a9057332c3a90300000000b2d05e1500000000ee6b281c00
         """),
-    GoldenFrame(.listTransactions, 1, start: 3, """
+    GoldenFrame(
+        .listTransactions, 1, start: 3,
+        """
         00420001000003e90008636c69656e742d310003057334c3a9057335c3a9030000000165a0bc2a00000001a13b863100000001dc
         d6503800
         """),
-    GoldenFrame(.listTransactions, 2, start: 6, """
+    GoldenFrame(
+        .listTransactions, 2, start: 6,
+        """
         00420002000003ea0008636c69656e742d320003057337c3a9057338c3a9030000000218711a3f00000002540be446000000028f
         a6ae4d0000
         """),
 ]
 
 let goldenTransactionResponses: [GoldenFrame] = [
-    GoldenFrame(.addPartitionsToTxn, 0, start: 0, """
+    GoldenFrame(
+        .addPartitionsToTxn, 0, start: 0,
+        """
         000003e8000000010000000200047332c3a90000000200000003000400000005000600047337c3a9000000020000000800090000
         000a000b
         """),
-    GoldenFrame(.addPartitionsToTxn, 1, start: 3, """
+    GoldenFrame(
+        .addPartitionsToTxn, 1, start: 3,
+        """
         000003e9000000040000000200047335c3a9000000020000000600070000000800090005733130c3a9000000020000000b000c00
         00000d000e
         """),
-    GoldenFrame(.addPartitionsToTxn, 2, start: 6, """
+    GoldenFrame(
+        .addPartitionsToTxn, 2, start: 6,
+        """
         000003ea000000070000000200047338c3a90000000200000009000a0000000b000c0005733133c3a9000000020000000e000f00
         0000100011
         """),
-    GoldenFrame(.addPartitionsToTxn, 3, start: 9, """
+    GoldenFrame(
+        .addPartitionsToTxn, 3, start: 9,
+        """
         000003eb000000000a0306733131c3a9030000000c000d000000000e000f000006733136c3a90300000011001200000000130014
         000000
         """),
-    GoldenFrame(.addOffsetsToTxn, 0, start: 0, """
+    GoldenFrame(
+        .addOffsetsToTxn, 0, start: 0,
+        """
         000003e8000000010002
         """),
-    GoldenFrame(.addOffsetsToTxn, 1, start: 3, """
+    GoldenFrame(
+        .addOffsetsToTxn, 1, start: 3,
+        """
         000003e9000000040005
         """),
-    GoldenFrame(.addOffsetsToTxn, 2, start: 6, """
+    GoldenFrame(
+        .addOffsetsToTxn, 2, start: 6,
+        """
         000003ea000000070008
         """),
-    GoldenFrame(.addOffsetsToTxn, 3, start: 9, """
+    GoldenFrame(
+        .addOffsetsToTxn, 3, start: 9,
+        """
         000003eb000000000a000b00
         """),
-    GoldenFrame(.addOffsetsToTxn, 4, start: 12, """
+    GoldenFrame(
+        .addOffsetsToTxn, 4, start: 12,
+        """
         000003ec000000000d000e00
         """),
-    GoldenFrame(.endTxn, 0, start: 0, """
+    GoldenFrame(
+        .endTxn, 0, start: 0,
+        """
         000003e8000000010002
         """),
-    GoldenFrame(.endTxn, 1, start: 3, """
+    GoldenFrame(
+        .endTxn, 1, start: 3,
+        """
         000003e9000000040005
         """),
-    GoldenFrame(.endTxn, 2, start: 6, """
+    GoldenFrame(
+        .endTxn, 2, start: 6,
+        """
         000003ea000000070008
         """),
-    GoldenFrame(.endTxn, 3, start: 9, """
+    GoldenFrame(
+        .endTxn, 3, start: 9,
+        """
         000003eb000000000a000b00
         """),
-    GoldenFrame(.endTxn, 4, start: 12, """
+    GoldenFrame(
+        .endTxn, 4, start: 12,
+        """
         000003ec000000000d000e00
         """),
-    GoldenFrame(.txnOffsetCommit, 0, start: 0, """
+    GoldenFrame(
+        .txnOffsetCommit, 0, start: 0,
+        """
         000003e8000000010000000200047332c3a90000000200000003000400000005000600047337c3a9000000020000000800090000
         000a000b
         """),
-    GoldenFrame(.txnOffsetCommit, 1, start: 3, """
+    GoldenFrame(
+        .txnOffsetCommit, 1, start: 3,
+        """
         000003e9000000040000000200047335c3a9000000020000000600070000000800090005733130c3a9000000020000000b000c00
         00000d000e
         """),
-    GoldenFrame(.txnOffsetCommit, 2, start: 6, """
+    GoldenFrame(
+        .txnOffsetCommit, 2, start: 6,
+        """
         000003ea000000070000000200047338c3a90000000200000009000a0000000b000c0005733133c3a9000000020000000e000f00
         0000100011
         """),
-    GoldenFrame(.txnOffsetCommit, 3, start: 9, """
+    GoldenFrame(
+        .txnOffsetCommit, 3, start: 9,
+        """
         000003eb000000000a0306733131c3a9030000000c000d000000000e000f000006733136c3a90300000011001200000000130014
         000000
         """),
-    GoldenFrame(.txnOffsetCommit, 4, start: 12, """
+    GoldenFrame(
+        .txnOffsetCommit, 4, start: 12,
+        """
         000003ec000000000d0306733134c3a9030000000f001000000000110012000006733139c3a90300000014001500000000160017
         000000
         """),
-    GoldenFrame(.describeProducers, 0, start: 0, """
+    GoldenFrame(
+        .describeProducers, 0, start: 0,
+        """
         000003e8000000000103057332c3a903000000030004036e35030000000165a0bc2a00000007000000080000000218711a3f0000
         000a000000028fa6ae4d0000000002cb4178540000000d0000000e000000037e11d6690000001000000003f5476a770000000000
         120013046e32300300000004e3b292930000001600000017000000059682f0a800000019000000060db884b6000000000649534e
@@ -168,20 +256,28 @@ let goldenTransactionResponses: [GoldenFrame] = [
         b5d04d420000002f0000000b2d05e150000000000031003200030000000c1b71096c00000035000000360000000cce4167810000
         00380000000d4576fb8f000000000d8111c5960000003b0000003c0000000e33e223ab0000003e0000000eab17b7b900000000
         """),
-    GoldenFrame(.describeTransactions, 0, start: 0, """
+    GoldenFrame(
+        .describeTransactions, 0, start: 0,
+        """
         000003e80000000001030002057333c3a9057334c3a9000000050000000165a0bc2a00000001a13b8631000803057339c3a90300
         00000a0000000b0006733132c3a9030000000d0000000e0000000f06733136c3a906733137c3a900000012000000046c7cfe8500
         000004a817c88c00150306733232c3a90300000017000000180006733235c3a9030000001a0000001b000000
         """),
-    GoldenFrame(.listTransactions, 0, start: 0, """
+    GoldenFrame(
+        .listTransactions, 0, start: 0,
+        """
         000003e80000000001000203057333c3a9057334c3a903057335c3a90000000165a0bc2a057337c3a900057338c3a90000000218
         711a3f06733130c3a90000
         """),
-    GoldenFrame(.listTransactions, 1, start: 3, """
+    GoldenFrame(
+        .listTransactions, 1, start: 3,
+        """
         000003e90000000004000503057336c3a9057337c3a903057338c3a90000000218711a3f06733130c3a90006733131c3a9000000
         02cb41785406733133c3a90000
         """),
-    GoldenFrame(.listTransactions, 2, start: 6, """
+    GoldenFrame(
+        .listTransactions, 2, start: 6,
+        """
         000003ea0000000007000803057339c3a906733130c3a90306733131c3a900000002cb41785406733133c3a90006733134c3a900
         0000037e11d66906733136c3a90000
         """),

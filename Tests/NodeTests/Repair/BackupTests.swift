@@ -111,7 +111,7 @@ import Testing
             #expect(throws: BackupError.self) { try BackupFiles(disk) }
             calls += 1
             disk.callsUntilPowerLoss = calls
-            do { try copy(try begin(), to: disk) } catch where disk.isWithoutPower {}
+            do { try copy(try begin(), to: disk) } catch  where disk.isWithoutPower {}
             disk.losePower()
         }
         #expect(calls < 4 * values.count, "no single attempt has copied everything")
@@ -150,7 +150,7 @@ import Testing
             let disk = copy.member(1).disk
             let survivor = try SurvivingNode(disk, settings: copy.settings.log, entropy: SeededEntropy(seed: 4))
             disk.callsUntilPowerLoss = calls
-            do { try install(survivor.image, on: disk) } catch where disk.isWithoutPower {}
+            do { try install(survivor.image, on: disk) } catch  where disk.isWithoutPower {}
             let isComplete = !disk.isWithoutPower
             disk.losePower()
             if try ClusterImage.pendingIdentity(on: disk) != nil {

@@ -35,9 +35,10 @@ import Testing
     }
 
     private func expectEverywhere(_ values: [String]) throws {
-        try #require(cluster.run(until: {
-            cluster.leader != nil && cluster.members.allSatisfy { $0.node?.status.isRejoining == false }
-        }))
+        try #require(
+            cluster.run(until: {
+                cluster.leader != nil && cluster.members.allSatisfy { $0.node?.status.isRejoining == false }
+            }))
         cluster.run(milliseconds: 200)
         for member in cluster.members { #expect(try writer.readAll(at: member, cluster) == values) }
     }

@@ -434,7 +434,8 @@ import Testing
         let member = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         cluster.crash(member, losesPower: false)
         let log = try LogStore.open(
-            member.disk, directory: Node.groupDirectory, settings: settings().log, entropy: { 7 }).store
+            member.disk, directory: Node.groupDirectory, settings: settings().log, entropy: { 7 }
+        ).store
         let last = log.last
         var operations = log.truncate(after: last.index - 1)
         operations += log.append([

@@ -158,8 +158,9 @@ import Testing
         #expect(try recover().losses.first?.hasSuffix("it is now recovered-\(creation)-1") == true)
         let broker = try #require(cluster.leader?.node?.replica.broker)
         #expect((0..<3).map { broker.topic(number: $0)?.name } == ["t", "recovered-\(creation)-1", "later"])
-        #expect(try [nameless, later].map { try $0.readAll(at: cluster.member(1), cluster) }
-            == [["of nameless"], ["of later"]])
+        #expect(
+            try [nameless, later].map { try $0.readAll(at: cluster.member(1), cluster) }
+                == [["of nameless"], ["of later"]])
     }
 
     @Test func recordsAreNotGivenToATopicByGuessing() throws {

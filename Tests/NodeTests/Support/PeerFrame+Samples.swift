@@ -31,24 +31,34 @@ extension PeerFrame {
             .raft(.append(append), entries: [command, change]),
             .raft(.appendReply(AppendReply(term: 3, outcome: .flushed(7))), entries: []),
             .raft(
-                .appendReply(AppendReply(
-                    term: 3, outcome: .mismatch(rejected: 7, hint: position, lastIndex: 6))), entries: []),
+                .appendReply(
+                    AppendReply(
+                        term: 3, outcome: .mismatch(rejected: 7, hint: position, lastIndex: 6))), entries: []),
             .raft(.heartbeat(Heartbeat(term: 3, commit: 4, round: 5)), entries: []),
             .raft(.heartbeatReply(HeartbeatReply(term: 3, round: 5)), entries: []),
             .snapshotOffer(SnapshotOffer(term: 3, position: position, membership: members), chain: 6),
             .raft(.snapshotReply(SnapshotReply(term: 3, installed: 5)), entries: []),
             .raft(.timeoutNow(TimeoutNow(term: 3)), entries: []),
-            .hello(Hello(
-                incarnation: 7, isFounder: true, advertisement: Advertisement(rack: "r", listeners: [
-                    ListenerAddress("kafka", Endpoint(host: "h", port: 9092))
-                ]), levels: .first ... .quotas)),
-            .bootEpochs(BootEpochReport(
-                directory: 7, bootEpochs: bootEpochs, term: 3, isOldCopy: false, last: position, membership: members)),
+            .hello(
+                Hello(
+                    incarnation: 7, isFounder: true,
+                    advertisement: Advertisement(
+                        rack: "r",
+                        listeners: [
+                            ListenerAddress("kafka", Endpoint(host: "h", port: 9092))
+                        ]), levels: .first ... .quotas)),
+            .bootEpochs(
+                BootEpochReport(
+                    directory: 7, bootEpochs: bootEpochs, term: 3, isOldCopy: false, last: position, membership: members
+                )),
             .notMember(configuration: 8), .incarnationMismatch(configuration: 9),
             .forward(.admin, id: 2, request: ByteSlice([4])),
             .forward(.kafka, id: 1, request: ByteSlice([1, 2])), .forwardReply(id: 1, reply: ByteSlice([3])),
-            .relay(.open(stream: 1, term: 2, RelayedIdentity(
-                protocolID: .kafka, host: "h", listener: "l", usesTLS: true, needsLogin: false, user: "u")),
+            .relay(
+                .open(
+                    stream: 1, term: 2,
+                    RelayedIdentity(
+                        protocolID: .kafka, host: "h", listener: "l", usesTLS: true, needsLogin: false, user: "u")),
                 position: .unknown),
             .relay(.bytes(stream: 1, [ByteSlice([1, 2])]), position: .unknown),
             .relay(.bytes(stream: 1, [ByteSlice([1, 2])]), position: RelayPosition(rawValue: 7)),

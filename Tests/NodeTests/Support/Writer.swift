@@ -30,9 +30,10 @@ final class Writer: CommitWaiter {
 
     func createTopic() throws {
         created = nil
-        let command = Command.topics(.create(
-            name: name, id: TopicID(high: name.utf8.reduce(0) { $0 + UInt64($1) }, low: UInt64(topic) + 1),
-            partitionCount: 1, configs: []))
+        let command = Command.topics(
+            .create(
+                name: name, id: TopicID(high: name.utf8.reduce(0) { $0 + UInt64($1) }, low: UInt64(topic) + 1),
+                partitionCount: 1, configs: []))
         try propose(command)
         topic = try #require(created)
     }

@@ -72,7 +72,8 @@ extension ConsumerDescription: BinaryCodable {
 
 extension QueueRequest: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
-        case declareQueue = 1, inspectQueue, checkOwner, purge, deleteQueue, resumeDeletion, declareExchange
+        case declareQueue = 1
+        case inspectQueue, checkOwner, purge, deleteQueue, resumeDeletion, declareExchange
         case inspectExchange, deleteExchange, bind, unbind, consume, cancel, get, sync, close
     }
 

@@ -117,7 +117,8 @@ struct Attachment: Equatable {
 
 extension SessionCommand: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
-        case attach = 1, operation, credit, forget, end
+        case attach = 1
+        case operation, credit, forget, end
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -143,7 +144,8 @@ extension SessionCommand: BinaryCodable {
 
 extension ChannelOperation: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
-        case publish = 1, stage, commit, rollBack, settle, limitChannel, limitConsumers, close, request
+        case publish = 1
+        case stage, commit, rollBack, settle, limitChannel, limitConsumers, close, request
     }
 
     func encode(into writer: inout ByteWriter) {

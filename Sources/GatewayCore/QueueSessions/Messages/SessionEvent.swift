@@ -71,7 +71,8 @@ extension ChannelDelivery: BinaryCodable {
 
 extension SessionEvent: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
-        case attached = 1, expired, committed, settled, blocked, response, refusal, deliveries, cancelled, timedOut
+        case attached = 1
+        case expired, committed, settled, blocked, response, refusal, deliveries, cancelled, timedOut
     }
 
     func encode(into writer: inout ByteWriter) {

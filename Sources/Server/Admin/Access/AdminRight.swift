@@ -20,9 +20,10 @@ enum AdminRight: Sendable {
     case readMessages, outcome, history, declareQueue, declareExchange, bind, unbind, policy
 
     /// Rights by the route's path. A user needs all of them. No user may use a route that is missing here.
-    static let byPath = Dictionary(uniqueKeysWithValues: table.flatMap { paths, rights in
-        paths.split(separator: " ").map { (String($0), rights) }
-    })
+    static let byPath = Dictionary(
+        uniqueKeysWithValues: table.flatMap { paths, rights in
+            paths.split(separator: " ").map { (String($0), rights) }
+        })
 
     private static let table: KeyValuePairs<String, [AdminRight]> = [
         "/access /login /topics /groups /queues /queue/list /exchanges /vhosts /policies": [.login],

@@ -58,7 +58,8 @@ extension AdminHandler {
     private func queueManager(_ parameters: Parameters) throws(AdminError) -> QueueManager {
         try parameters.finish()
         guard replica.level >= .queues else {
-            let message = "queues need cluster level \(ClusterLevel.queues), and the cluster has level "
+            let message =
+                "queues need cluster level \(ClusterLevel.queues), and the cluster has level "
                 + "\(replica.level); run 'holdfast cluster upgrade'"
             throw AdminError(409, "level-too-low", message)
         }

@@ -72,7 +72,8 @@ final class ClusterResource: AdminHandler {
         let membership = replica.raft.membership
         guard membership.voters.contains(target.rawValue) else {
             let isLearner = membership.learners.contains(target.rawValue)
-            let error = isLearner
+            let error =
+                isLearner
                 ? AdminError(409, "not-a-voter", "node \(target) is a learner; promote it first")
                 : AdminError(.unknownMember, node: "\(target)", members: memberList)
             return respond(error.response)

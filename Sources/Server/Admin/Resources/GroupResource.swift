@@ -142,7 +142,8 @@ final class GroupResource: AdminHandler {
     }
 
     private func progress(of group: String, at key: PartitionKey) -> Document {
-        let subscription = showsSubscriptions(ofGroup: group)
+        let subscription =
+            showsSubscriptions(ofGroup: group)
             ? broker.subscriptions.find(group: group, topic: key.topic) : nil
         let committed = subscription == nil ? broker.offsets(ofGroup: group).offset(of: key) : nil
         let position = subscription.map { .subscribed(key, id: $0.id) } ?? committed.map(GroupPosition.committed)
@@ -232,7 +233,8 @@ final class GroupResource: AdminHandler {
             switch result {
             case .success(let counts): respond((["moved": counts.moved, "left": counts.left] as Document).response)
             case .failure(.refused(.entryFull)):
-                let message = "another redrive of the group is under way, the group has too many unacknowledged "
+                let message =
+                    "another redrive of the group is under way, the group has too many unacknowledged "
                     + "messages, or the leader is overloaded"
                 respond(AdminError(409, "conflict", message).response)
             case .failure(.refused(.unreadableRecords)):

@@ -107,7 +107,8 @@ extension Incident: JSONConvertible {
             switch self {
             case .hungConsumer(let name, let time):
                 (name, ["kind": "queue", "code": "hung-consumer", "milliseconds": time.wholeMilliseconds])
-            case .unroutable(let name, let count): (name, ["kind": "exchange", "code": "unroutable", "messages": count])
+            case .unroutable(let name, let count):
+                (name, ["kind": "exchange", "code": "unroutable", "messages": count])
             }
         return (rest + ["name": name.name, "vhost": name.host]).jsonValue
     }

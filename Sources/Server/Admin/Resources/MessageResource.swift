@@ -92,15 +92,16 @@ final class MessageResource: AdminHandler {
             let upper = max(min(before.offset(at: index) ?? end, end), lower)
             return (PartitionKey(topic: topic.number, partition: UInt32(number)), lower..<upper)
         }
-        searches.append(MessageSearch(replica, query, ranges) { [self] found in
-            let leftOut = requested.count - bounds.count
-            send(found + ["topic": name, "partitions": bounds, "partitionsLeftOut": leftOut], respond)
-            // Start the next search in a later event loop turn. Otherwise searches that finish at once would recurse.
-            context.loop.soon { [self] in
-                searches.removeFirst()
-                searches.first?.run()
-            }
-        })
+        searches.append(
+            MessageSearch(replica, query, ranges) { [self] found in
+                let leftOut = requested.count - bounds.count
+                send(found + ["topic": name, "partitions": bounds, "partitionsLeftOut": leftOut], respond)
+                // Start the next search in a later event loop turn. Otherwise searches that finish at once would recurse.
+                context.loop.soon { [self] in
+                    searches.removeFirst()
+                    searches.first?.run()
+                }
+            })
         if searches.count == 1 { searches[0].run() }
     }
 

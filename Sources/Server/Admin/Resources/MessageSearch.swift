@@ -137,7 +137,8 @@ final class MessageSearch {
         // Drop the messages beyond the limit, and add their offsets back to `remainders` for the next request.
         while best.count > query.limit, let dropped = best.popLast() {
             let rest = remainders[dropped.index]
-            remainders[dropped.index] = query.isNewestFirst
+            remainders[dropped.index] =
+                query.isNewestFirst
                 ? min(rest.lowerBound, dropped.offset)..<dropped.offset + 1 : dropped.offset..<rest.upperBound
         }
         run()
@@ -242,11 +243,17 @@ private struct PartitionScan: Sendable {
         for message in query.isNewestFirst ? matches.reversed() : matches {
             let record = message.record
             let rank = max(query.isNewestFirst ? ~record.timestamp : record.timestamp, found.last?.rank ?? .min)
-            if let cutoff, rank >= cutoff { return isFinished = true }
+            if let cutoff, rank >= cutoff {
+                isFinished = true
+                return
+            }
             let document: Document = ["partition": key.partition] + message.document(transactions)
             found.append(Found(index: index, offset: record.offset, rank: rank, document: document))
             pass(record.offset..<record.offset + 1)
-            if found.count == query.limit { return isFinished = true }
+            if found.count == query.limit {
+                isFinished = true
+                return
+            }
         }
     }
 }

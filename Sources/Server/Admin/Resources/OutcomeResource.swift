@@ -22,9 +22,11 @@ final class OutcomeResource: AdminHandler {
         ) { result in
             switch result {
             case .known(let outcome, let commit):
-                let members = outcome.members + [
-                    ("commit", JSONValue.integer(Int64(clamping: commit))), ("leader", .integer(Int64(own.rawValue))),
-                ]
+                let members =
+                    outcome.members + [
+                        ("commit", JSONValue.integer(Int64(clamping: commit))),
+                        ("leader", .integer(Int64(own.rawValue))),
+                    ]
                 respond(.json(JSONValue.object(members).encoded + "\n"))
             case .unknownPartition: respond(missing.response)
             case .notLeading: respond(AdminError.noLeader(own).response)

@@ -35,7 +35,10 @@ extension QueueStatistics {
             ("dropped", counters.dropped),
         ]
         return gauges.map { ($0.0, .integer(Int64($0.1))) } + counts.map { ($0.0, .integer(Int64(clamping: $0.1))) }
-            + [("drops", counters.drops.json), ("oldestMilliseconds", oldestMilliseconds.map { .integer($0) } ?? .null)]
+            + [
+                ("drops", counters.drops.json),
+                ("oldestMilliseconds", oldestMilliseconds.map { .integer($0) } ?? .null),
+            ]
     }
 }
 

@@ -85,9 +85,10 @@ final class TopicResource: AdminHandler {
         let (nodes, list) = (nodes, numbers.map(String.init).joined(separator: ","))
         context.channel.gather("/traffic", ["topics": list], from: nodes, timeout: Self.trafficTimeout) { documents in
             let reports = documents.map { $0?["topics"]?.elements ?? [] }
-            completion(rows.enumerated().map { index, row in
-                row + ["traffic": Traffic.sum(reports.map { $0.dropFirst(index).first }, of: nodes)]
-            })
+            completion(
+                rows.enumerated().map { index, row in
+                    row + ["traffic": Traffic.sum(reports.map { $0.dropFirst(index).first }, of: nodes)]
+                })
         }
     }
 

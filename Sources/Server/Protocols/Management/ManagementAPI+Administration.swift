@@ -76,10 +76,11 @@ extension ManagementAPI {
             guard let target = Policy.Target(name: try fields.text("apply-to", default: "all")) else {
                 throw .badRequest("'apply-to' is unknown")
             }
-            change = .set(Policy(
-                name: name.name, pattern: try fields.text("pattern"),
-                priority: Int64(try fields.number("priority", in: Int(Int32.min)...Int(Int32.max)) ?? 0),
-                target: target, definition: try fields.table("definition")))
+            change = .set(
+                Policy(
+                    name: name.name, pattern: try fields.text("pattern"),
+                    priority: Int64(try fields.number("priority", in: Int(Int32.min)...Int(Int32.max)) ?? 0),
+                    target: target, definition: try fields.table("definition")))
         }
         let isNew = broker.virtualHosts[name.host]?.policies.contains { $0.name == name.name } != true
         changePolicy(change, in: name.host, isDryRun: false, try manager()) {

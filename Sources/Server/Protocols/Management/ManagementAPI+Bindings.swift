@@ -65,7 +65,8 @@ extension ManagementAPI {
             guard let found else { return call.fail(.objectNotFound) }
             if call.method == "GET" { return call.send(found.item.value()) }
             let (name, key, arguments) = (found.destination, found.key, found.arguments)
-            let method: AMQPMethod = isExchange
+            let method: AMQPMethod =
+                isExchange
                 ? .exchangeUnbind(destination: name, source: source.name, key: key, arguments: arguments)
                 : .queueUnbind(queue: name, exchange: source.name, key: key, arguments: arguments)
             call.attempt { () throws(AdminError) in try perform(method, call) }
@@ -75,7 +76,8 @@ extension ManagementAPI {
     func bind(_ call: ManagementCall) throws(AdminError) {
         let (source, name) = (call.exchange, call.names[2])
         let (key, arguments) = (try call.fields.name("routing_key", default: ""), try call.fields.table("arguments"))
-        let method: AMQPMethod = try leadsToExchange(call)
+        let method: AMQPMethod =
+            try leadsToExchange(call)
             ? .exchangeBind(destination: name, source: source.name, key: key, arguments: arguments)
             : .queueBind(queue: name, exchange: source.name, key: key, arguments: arguments)
         try LocalAMQPClient(call, self).request(method) { _ in

@@ -23,9 +23,10 @@ extension ManagementAPI {
     }
 
     func listFeatureFlags(_ call: ManagementCall) {
-        call.send(Self.featureFlags.map { name -> Document in
-            ["name": name, "desc": "", "state": "enabled", "stability": "required", "provided_by": "holdfast"]
-        })
+        call.send(
+            Self.featureFlags.map { name -> Document in
+                ["name": name, "desc": "", "state": "enabled", "stability": "required", "provided_by": "holdfast"]
+            })
     }
 
     func overview(_ call: ManagementCall) {
@@ -103,12 +104,16 @@ extension ManagementAPI {
             case ("virtual-hosts", nil), ("is-in-service", nil), ("ready-to-serve-clients", nil):
                 (context.isReady && missingDefinitions == nil, "this node is not ready")
             case ("node-is-quorum-critical", nil):
-                (voters.count == 1 || voters.count(where: node.connectedPeers.contains) > voters.count / 2,
-                    "the cluster has no majority without this node")
+                (
+                    voters.count == 1 || voters.count(where: node.connectedPeers.contains) > voters.count / 2,
+                    "the cluster has no majority without this node"
+                )
             case ("port-listener", let port?): (listeners.contains { $0.address.port == UInt16(port) }, "no listener")
             case ("protocol-listener", let given?):
-                (listeners.contains { $0.name == ["amqps": "amqp/ssl", "amqp091": "amqp"][given] ?? given },
-                    "no listener")
+                (
+                    listeners.contains { $0.name == ["amqps": "amqp/ssl", "amqp091": "amqp"][given] ?? given },
+                    "no listener"
+                )
             default: throw .objectNotFound
             }
         let document: Document = isHealthy ? ["status": "ok"] : ["status": "failed", "reason": reason]

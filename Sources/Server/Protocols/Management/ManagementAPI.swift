@@ -40,7 +40,8 @@ final class ManagementAPI: AdminHandler {
         let tag = call.has(.management) ? call.route.tag : .management
         if call.has(tag) { return }
         let advice =
-            call.tags.contains(tag.rawValue) ? "; an access rule must also allow this user to alter the cluster"
+            call.tags.contains(tag.rawValue)
+            ? "; an access rule must also allow this user to alter the cluster"
             : context.configuration.management.needsLogin ? "" : "; see the setting management-guest-tags"
         throw .notAuthorised("Not \(tag.rawValue) user" + advice)
     }

@@ -164,10 +164,11 @@ final class ManagementList {
 
     private static func select(_ columns: [[String]], of value: JSONValue) -> JSONValue {
         guard !columns.isEmpty, !columns.contains([]), case .object(let members) = value else { return value }
-        return .object(members.compactMap { name, member in
-            let inner = columns.filter { $0[0] == name }.map { Array($0.dropFirst()) }
-            return inner.isEmpty ? nil : (name, select(inner, of: member))
-        })
+        return .object(
+            members.compactMap { name, member in
+                let inner = columns.filter { $0[0] == name }.map { Array($0.dropFirst()) }
+                return inner.isEmpty ? nil : (name, select(inner, of: member))
+            })
     }
 }
 

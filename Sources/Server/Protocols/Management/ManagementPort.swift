@@ -124,9 +124,10 @@ final class ManagementPort: AdminHandler {
         while segments.last == "" { segments.removeLast() }
         let respond = { [self] (response: HTTPResponse) in
             if response.status == 401 {
-                context.audit.record(AuditEvent(
-                    .refusedRight, user: account, host: host, listener: listener.name, action: request.method,
-                    resource: request.path, details: response.document?["reason"]?.text ?? ""))
+                context.audit.record(
+                    AuditEvent(
+                        .refusedRight, user: account, host: host, listener: listener.name, action: request.method,
+                        resource: request.path, details: response.document?["reason"]?.text ?? ""))
             }
             send(response, reply)
         }

@@ -36,13 +36,15 @@ final class KeyWriter: KafkaClient {
         let request = InitProducerIdRequest(
             transactionalId: transactionalId,
             transactionTimeoutMs: transactionalId == nil ? 0 : Int32(random.between(1000...4000)))
-        callLeader(request, as: InitProducerIdResponse.self, code: { $0.errorCode }, then: {
-            [unowned self] response, code in
-            if self.isFenced(code, "InitProducerId") { return }
-            self.identity = (response.producerId, response.producerEpoch)
-            self.sequences = Array(repeating: 0, count: self.plan.partitions)
-            self.next()
-        })
+        callLeader(
+            request, as: InitProducerIdResponse.self, code: { $0.errorCode },
+            then: {
+                [unowned self] response, code in
+                if self.isFenced(code, "InitProducerId") { return }
+                self.identity = (response.producerId, response.producerEpoch)
+                self.sequences = Array(repeating: 0, count: self.plan.partitions)
+                self.next()
+            })
     }
 
     /// Returns true if the transaction cannot continue, because the broker has aborted it after a timeout.
@@ -156,11 +158,13 @@ final class KeyWriter: KafkaClient {
         let request = EndTxnRequest(
             transactionalId: transactionalId ?? "", producerId: identity.id, producerEpoch: identity.epoch,
             committed: commits)
-        callLeader(request, as: EndTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
-            if self.isFenced(code, "EndTxn") { return }
-            self.compaction.history.ended(transaction, commits: commits)
-            self.transaction = nil
-            self.next()
-        })
+        callLeader(
+            request, as: EndTxnResponse.self, code: { $0.errorCode },
+            then: { [unowned self] _, code in
+                if self.isFenced(code, "EndTxn") { return }
+                self.compaction.history.ended(transaction, commits: commits)
+                self.transaction = nil
+                self.next()
+            })
     }
 }

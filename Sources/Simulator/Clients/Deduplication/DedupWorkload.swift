@@ -102,9 +102,11 @@ final class DedupWorkload {
 
     /// Records an acknowledgement. `replica` has sent it just now; if nil, it has come over the network.
     func acknowledge(_ attempt: Int, by replica: Replica? = nil, isDelayed: Bool = false) {
-        let newest = replica ?? simulation.machines.lazy.compactMap(\.node?.replica).first {
-            $0.appliedIndex >= simulation.observer.committedIndex
-        }
+        let newest =
+            replica
+            ?? simulation.machines.lazy.compactMap(\.node?.replica).first {
+                $0.appliedIndex >= simulation.observer.committedIndex
+            }
         let isCommitted = isDelayed ? nil : newest.map { hasCommitted(attempt, $0.broker) }
         if let wrong = history.acknowledge(attempt, isCommitted: isCommitted) { simulation.fail(wrong) }
     }

@@ -48,7 +48,10 @@ final class DedupWriter: KafkaClient {
     private func next(after open: [Int]) {
         simulation.after(workload.pause()) { [unowned self] in
             if !open.isEmpty, !workload.maySend || random.chance(perMille: 600) { return end(open) }
-            guard workload.maySend else { return isIdle = true }
+            guard workload.maySend else {
+                isIdle = true
+                return
+            }
             let target = random.pick(workload.targets.filter { $0 != .small })
             let partition = target.isQueue ? 0 : Int32(random.below(2))
             guard style == .transactional else { return produce(to: target, partition, after: []) }

@@ -58,10 +58,12 @@ final class OffsetTransactions: KafkaClient {
         let request = AddOffsetsToTxnRequest(
             transactionalId: transactionalId, producerId: producerIdentity.id, producerEpoch: producerIdentity.epoch,
             groupId: group.name)
-        sendRequest(request, as: AddOffsetsToTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
-            if self.isFenced(code, "AddOffsetsToTxn", []) { return }
-            self.sendOffsets()
-        })
+        sendRequest(
+            request, as: AddOffsetsToTxnResponse.self, code: { $0.errorCode },
+            then: { [unowned self] _, code in
+                if self.isFenced(code, "AddOffsetsToTxn", []) { return }
+                self.sendOffsets()
+            })
     }
 
     private func sendOffsets() {
@@ -119,20 +121,22 @@ final class OffsetTransactions: KafkaClient {
         let request = EndTxnRequest(
             transactionalId: transactionalId, producerId: producerIdentity.id, producerEpoch: producerIdentity.epoch,
             committed: commits)
-        sendRequest(request, as: EndTxnResponse.self, code: { $0.errorCode }, then: { [unowned self] _, code in
-            if self.isFenced(code, "EndTxn", attempts) { return }
-            if commits {
-                self.simulation.coverage[.groupTransactionCommitted] += 1
-                for attempt in attempts {
-                    if let wrong = self.member.history.ended(attempt) { return self.member.fail(wrong) }
+        sendRequest(
+            request, as: EndTxnResponse.self, code: { $0.errorCode },
+            then: { [unowned self] _, code in
+                if self.isFenced(code, "EndTxn", attempts) { return }
+                if commits {
+                    self.simulation.coverage[.groupTransactionCommitted] += 1
+                    for attempt in attempts {
+                        if let wrong = self.member.history.ended(attempt) { return self.member.fail(wrong) }
+                    }
+                    self.member.committed(attempts)
+                } else {
+                    self.simulation.coverage[.groupTransactionAborted] += 1
+                    self.member.rewind(attempts)
                 }
-                self.member.committed(attempts)
-            } else {
-                self.simulation.coverage[.groupTransactionAborted] += 1
-                self.member.rewind(attempts)
-            }
-            self.end()
-        })
+                self.end()
+            })
     }
 
     /// Returns true if the transaction cannot continue: it has timed out, or the response to its commit was lost.

@@ -74,7 +74,8 @@ final class SimulatedGroup {
         guard isClosing || processes.count < Self.maximumProcesses else { return }
         let name = "member \(number).\(processes.count)"
         let instance = memberSlots[index].instance
-        let process = isClassic
+        let process =
+            isClassic
             ? ClassicMemberClient(name: name, random: random.fork(), group: self, instance: instance)
             : ConsumerMemberClient(name: name, random: random.fork(), group: self, instance: instance)
         simulation.logEvent(name, "starts", "\(isClassic ? "classic" : "consumer"), \(instance ?? "no instance")")

@@ -146,7 +146,10 @@ final class QueueConsumer: AMQPClient {
         subscription = history.subscribe(on: channel)
         call(.get(queue: queue, noAck: false)) { [unowned self] _ in
             if self.asksDeposedLeader { self.check("Q2: a leader answers a basic.get that was sent after its term") }
-            guard self.style == .getter else { return self.isAsleep = true }
+            guard self.style == .getter else {
+                self.isAsleep = true
+                return
+            }
             self.schedule(self.random.between(0...self.queues.plan.publishInterval)) { [unowned self] in self.get() }
         }
     }

@@ -89,10 +89,12 @@ final class QueueTopicWriter: KafkaClient {
         if commits { queues.history.willCommit(transaction) }
         let request = EndTxnRequest(
             transactionalId: Self.id, producerId: identity.id, producerEpoch: identity.epoch, committed: commits)
-        sendRequest(request, code: { (response: EndTxnResponse) in response.errorCode }, then: { [unowned self] _ in
-            if let wrong = self.queues.history.ended(transaction, commits: commits) { self.simulation.fail(wrong) }
-            self.simulation.coverage[.queueWrittenByKafka] += 1
-            self.pause { [unowned self] in self.beginTransaction() }
-        })
+        sendRequest(
+            request, code: { (response: EndTxnResponse) in response.errorCode },
+            then: { [unowned self] _ in
+                if let wrong = self.queues.history.ended(transaction, commits: commits) { self.simulation.fail(wrong) }
+                self.simulation.coverage[.queueWrittenByKafka] += 1
+                self.pause { [unowned self] in self.beginTransaction() }
+            })
     }
 }

@@ -115,7 +115,10 @@ class RocketMQClient {
                 return requestRoute(of: topic, template: "TBW102")
             }
             // Real clients change their name server only if it does not respond.
-            guard let response else { return nameServer = (nameServer + 1) % connections.count }
+            guard let response else {
+                nameServer = (nameServer + 1) % connections.count
+                return
+            }
             guard response.responseCode == .success else { return }
             var brokers = try TopicRoute(body: response.body).brokers
             let before = addresses

@@ -21,7 +21,8 @@ final class EchoClient: SteppingClient {
         (messages, replies, awaitsMessages) = (MessageSequence(), MessageSequence(), false)
         mode = random.pick(Mode.allCases)
         acknowledges = mode != .transactional && random.chance(perMille: 400)
-        call(.queueDeclare(name: ownQueue, options: random.pick([.exclusive, .autoDelete, [.exclusive, .autoDelete]])))
+        call(
+            .queueDeclare(name: ownQueue, options: random.pick([.exclusive, .autoDelete, [.exclusive, .autoDelete]])))
         call(.queueBind(queue: ownQueue, exchange: "amq.direct", key: ownQueue))
         call(.qos(size: 0, count: random.pick([0, 2]), isGlobal: random.chance(perMille: 300)))
         switch mode {
@@ -41,7 +42,10 @@ final class EchoClient: SteppingClient {
         // A fault between the two bursts finds half a transaction, or an earlier publish without an outcome.
         schedule(random.between(0...random.pick([3_000, 100_000]))) { [unowned self] in
             publishBurst(isRolledBack: isRolledBack)
-            guard mode == .transactional else { return awaitsMessages = true }
+            guard mode == .transactional else {
+                awaitsMessages = true
+                return
+            }
             call(isRolledBack ? .txRollback : .txCommit) { [unowned self] _ in
                 awaitsMessages = true
                 finishIfComplete()

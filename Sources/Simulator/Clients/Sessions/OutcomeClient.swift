@@ -28,7 +28,9 @@ final class OutcomeClient: SteppingClient {
     }
 
     override func step() {
-        if random.chance(perMille: 700) { publishBurst() } else {
+        if random.chance(perMille: 700) {
+            publishBurst()
+        } else {
             let deletion = AMQPMethod.queueDelete(name: ownQueue, ifUnused: false, ifEmpty: false)
             model.count(removes: true)
             call(random.pick([.queuePurge(name: ownQueue, noWait: false), deletion])) { [unowned self] in record($0) }

@@ -100,7 +100,8 @@ final class GRPCConsumer: Subscriber {
 
     /// Sends an acknowledgement until it has an answer, often through another node than the message came from.
     private func send(_ type: AckType, of delivery: SubscribedGroup.Delivery, _ receipt: String, delay: UInt64) {
-        let method: GRPCMethod = type == .accept
+        let method: GRPCMethod =
+            type == .accept
             ? .ackMessage : type == .reject ? .forwardMessageToDeadLetterQueue : .changeInvisibleDuration
         var request = ProtobufWriter()
         request.message(1) { $0.text(2, group.plan.name) }

@@ -124,7 +124,10 @@ final class SubscribedGroup {
         return { [unowned self] isValid in
             simulation.logEvent(name, isValid ? "is confirmed" : "is refused", "\(type) of \(delivery.place)")
             history.acknowledgements[number].answer = (isValid, simulation.now)
-            guard isValid else { return simulation.coverage[.receiptRefused] += 1 }
+            guard isValid else {
+                simulation.coverage[.receiptRefused] += 1
+                return
+            }
             if delivery.take.elections.received < simulation.observer.elections {
                 simulation.coverage[.receiptOutlivedLeader] += 1
             }

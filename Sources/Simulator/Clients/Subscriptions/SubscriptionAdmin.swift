@@ -152,9 +152,10 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
             let isRejected = text(DeadLetterHeader.reason) == "rejected"
             simulation.logEvent(name, "reads dead letter", "\(place) at offset \(record.offset) of \(topic)")
             simulation.coverage[isRejected ? .subscriberRejected : .subscriberAtLimit] += 1
-            group.history.deadLetters.append(.init(
-                place: place, value: value, count: number(DeadLetterHeader.deliveryCount), isRejected: isRejected,
-                read: simulation.now))
+            group.history.deadLetters.append(
+                .init(
+                    place: place, value: value, count: number(DeadLetterHeader.deliveryCount), isRejected: isRejected,
+                    read: simulation.now))
         }
     }
 }

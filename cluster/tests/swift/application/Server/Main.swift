@@ -65,14 +65,17 @@ import Synchronization
                 await current.take()?.task.value
             default:
                 let client = try connect()
-                current = (client, Task.detached {
-                    do {
-                        try await calls[words[0]]!(client, words[1])
-                        say("ended well")
-                    } catch {
-                        say("ended \((error as? HoldfastError)?.code.description ?? "otherwise") \(error)")
+                current = (
+                    client,
+                    Task.detached {
+                        do {
+                            try await calls[words[0]]!(client, words[1])
+                            say("ended well")
+                        } catch {
+                            say("ended \((error as? HoldfastError)?.code.description ?? "otherwise") \(error)")
+                        }
                     }
-                })
+                )
             }
             say("obeyed")
         }
