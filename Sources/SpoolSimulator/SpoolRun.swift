@@ -27,6 +27,8 @@ package final class SpoolRun: BlockingClient {
     var history = SpoolHistory()
     /// Chances of a fault at each wait of a forwarder, in thousandths; 0 outside the phase with faults.
     private var chances = (crash: 0, break: 0)
+    /// Chance that the producers send their own messages in a tick, in thousandths.
+    private lazy var sendPerMille = random.pick([10, 30, 200])
     private var isProducing = false
     private var machine: SimulatedCluster?
     private var process: SpoolProcess?
@@ -34,10 +36,9 @@ package final class SpoolRun: BlockingClient {
     /// Counts of the crashes and broken connections that have hit the spool.
     private(set) var faults = (crashes: 0, breaks: 0)
 
-    package init(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)? = nil) {
-        let plan = SimulationPlan(forBlockingClient: seed)
+    package init(plan: SimulationPlan, trace: ((UInt64, String, String, String) -> Void)? = nil) {
         simulation = Simulation(plan: plan, trace: trace)
-        random = SimulationRandom(seed: seed ^ 0x7370_6f6f_6c)
+        random = SimulationRandom(seed: plan.seed ^ 0x7370_6f6f_6c)
         settings.client.bootstrap = (1...plan.machines + plan.spares).map { "node\($0):\(9000 + $0)" }
         (settings.client.amqp, settings.virtualHosts) = (settings.client.bootstrap, ["/"])
         (settings.client.connectTimeout, settings.client.requestTimeout) = (.seconds(1), .seconds(1))
@@ -95,9 +96,16 @@ package final class SpoolRun: BlockingClient {
         checking {
             let destinations = SpoolProducers.partitions + [SpoolProducers.rocketMQPartition, SpoolProducers.queue]
             let stored = try destinations.map { destination in
-                (destination, try retrying { try read(destination, $0.clusterConnection()) })
+                (destination, try retrying { try read(destination, $0.clusterConnection()) }.map(Self.number))
             }
-            let dead = try retrying { try read(.init(topic: Backlog.deadLetterTopic), $0.localConnection()) }
+            var dead: [Int] = []
+            for body in try retrying({ try read(.init(topic: Backlog.deadLetterTopic), $0.localConnection()) }) {
+                if let mixed = simulation.mixed, let number = mixed.number(in: body) {
+                    mixed.onDeadLetterInSpool(number)
+                } else {
+                    dead.append(try Self.number(in: body))
+                }
+            }
             simulation.logEvent("spool", "checked", "\(history.confirmed.count) confirmed, \(dead.count) dead letters")
             if let violation = history.violation(stored: stored, deadLetters: dead) { simulation.fail(violation) }
         }
@@ -127,7 +135,7 @@ package final class SpoolRun: BlockingClient {
         machine?.tick()
         guard let process else { return }
         if producers == nil, !process.forwarders.isEmpty { producers = SpoolProducers(process, in: self) }
-        if isProducing, random.chance(perMille: 200) { producers?.send() }
+        if isProducing { producers?.send(perMille: sendPerMille) }
         checking { try producers?.receive() }
         process.turn()
         // Also crash at random times, so that a crash can fall between any two disk operations.
@@ -173,10 +181,17 @@ package final class SpoolRun: BlockingClient {
         }
     }
 
-    /// Returns the ids of the committed messages in a partition or a queue.
-    private func read(_ destination: SpoolHistory.Destination, _ connection: LeaderConnection) throws -> [Int] {
+    private static func number(in body: ByteSlice) throws -> Int {
+        guard let number = SpoolProducers.number(in: body) else {
+            throw SpoolError("no producer has sent '\(body.text)'")
+        }
+        return number
+    }
+
+    /// Returns the bodies of the committed messages in a partition or a queue.
+    private func read(_ destination: SpoolHistory.Destination, _ connection: LeaderConnection) throws -> [ByteSlice] {
         try connection.open()
-        var (numbers, offset) = ([Int](), Int64(0))
+        var (bodies, offset) = ([ByteSlice](), Int64(0))
         while true {
             var request = FetchRequest(maxWaitMs: 0, minBytes: 0, isolationLevel: 1)
             request.append(
@@ -187,15 +202,10 @@ package final class SpoolRun: BlockingClient {
             if partition.errorCode.isError {
                 throw SpoolError("reading \(destination.topic): \(partition.errorCode)")
             }
-            if offset >= partition.highWatermark { return numbers }
+            if offset >= partition.highWatermark { return bodies }
             let stored = try StoredBatches(partition, from: offset)
             guard let end = stored.end else { throw SpoolError("\(destination.topic) has an open transaction") }
-            for record in try stored.chunks.flatMap({ try $0.records() }) {
-                guard let number = record.value?.text.split(separator: " ").first.flatMap({ Int($0) }) else {
-                    throw SpoolError("\(destination.topic) has a record that no producer has sent")
-                }
-                numbers.append(number)
-            }
+            bodies += try stored.chunks.flatMap { try $0.records() }.map { $0.value ?? .empty }
             offset = end
         }
     }

@@ -5,33 +5,19 @@ import HoldfastSpoolSimulator
 import HoldfastSystemIO
 import Synchronization
 
-/// Production code that runs beside the simulated cluster, in place of most other clients. Each has a flag.
-enum Guest: String, CaseIterable {
-    case spool, client
-
-    init?(_ arguments: Arguments) {
-        guard let named = Self.allCases.first(where: { arguments.has($0.rawValue) }) else { return nil }
-        self = named
-    }
-
-    func run(_ seed: UInt64, trace: ((UInt64, String, String, String) -> Void)? = nil) -> SimulationResult {
-        self == .spool ? SpoolRun(seed: seed, trace: trace).run() : ClientRun(seed: seed, trace: trace).run()
-    }
-}
-
 /// Runs the simulation once for each of many seeds, on several threads. A seed determines all random choices.
 struct Campaign: Sendable {
     let seeds: ClosedRange<UInt64>
-    let withQueues: Bool
-    let withRocketMQ: Bool
-    let withSubscriptions: Bool
-    let guest: Guest?
+    /// Choices that are the same for all seeds. They must be valid.
+    let stored: StoredPlan
+    /// Flags that give `stored` to another call of the command.
+    let planFlags: String
     let jobs: Int
     /// Number of failed seeds after which the campaign stops.
     let maximumFailures: Int
 
-    /// A campaign with at least this many seeds fails if some kind of simulated fault had no effect in any of them.
-    static let seedsForCoverage = 800
+    /// A campaign with at least this many seeds and no fixed choice must have each fault and each pair of features.
+    static let seedsForCoverage = 500
 
     private final class Shared: Sendable {
         let state: Mutex<(next: UInt64?, report: CampaignReport)>
@@ -82,9 +68,8 @@ struct Campaign: Sendable {
             }
             guard let seed else { return }
             CrashReporter.setContext("seed \(seed) of the simulation")
-            let plan = SimulationPlan(
-                seed: seed, withQueues: withQueues, withRocketMQ: withRocketMQ, withSubscriptions: withSubscriptions)
-            let result = guest?.run(seed) ?? Simulation(plan: plan).run()
+            let result: SimulationResult
+            do { result = try SimulationPlan(seed: seed, stored).run() } catch { fatalError("seed \(seed): \(error)") }
             shared.state.withLock { state in
                 state.report.add(result)
                 if state.report.failures.count >= maximumFailures { state.next = nil }
@@ -95,20 +80,14 @@ struct Campaign: Sendable {
     private func conclude(_ report: CampaignReport, seconds: Double) throws(CommandError) -> Int32 {
         var output = Output()
         try output.write(report.summary(seconds: seconds, jobs: jobs))
+        if stored.isEmpty { try output.write("\n" + report.pairSummary) }
         for failure in report.failures.sorted(by: { $0.seed < $1.seed }) {
             try output.write("\n" + CampaignReport.describe(failure))
-            let flag =
-                (guest.map { " --\($0)" } ?? (withQueues ? " --queues" : ""))
-                + (withRocketMQ ? " --rocketmq" : "") + (withSubscriptions ? " --subscriptions" : "")
-            try output.write("replay: cluster/simulate --seed \(failure.seed)\(flag)\n")
+            try output.write("replay: cluster/simulate --seed \(failure.seed)\(planFlags)\n")
         }
-        // Runs with a guest lack most other clients, so the faults for those never occur.
-        let missing = guest != nil ? [] : report.missing(afterRuns: Self.seedsForCoverage)
-        if !missing.isEmpty {
-            let names = missing.map(\.rawValue).joined(separator: ", ")
-            try output.write("\nfaults that never took effect: \(names)\n")
-        }
+        let gaps = stored.isEmpty && report.runs >= Self.seedsForCoverage ? report.gaps : []
+        for gap in gaps { try output.write("\nFAILED: \(gap)\n") }
         try output.flush()
-        return report.failures.isEmpty && missing.isEmpty ? 0 : 1
+        return report.failures.isEmpty && gaps.isEmpty ? 0 : 1
     }
 }

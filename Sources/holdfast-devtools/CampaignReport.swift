@@ -4,13 +4,10 @@ import HoldfastSimulator
 
 struct CampaignReport {
     private(set) var runs = 0
-    private var queueRuns = 0
-    private var rocketMQRuns = 0
-    private var subscriptionRuns = 0
-    /// Number of runs that have only Kafka clients.
-    private var kafkaRuns = 0
     private(set) var failures: [SimulationResult] = []
     private var coverage = Coverage()
+    /// Number of runs in which each pair of features has met on a message.
+    private var pairs: [FeaturePair: Int] = [:]
     private var simulated: UInt64 = 0
     private var acknowledged = 0
     private var elections = 0
@@ -22,10 +19,7 @@ struct CampaignReport {
 
     mutating func add(_ result: SimulationResult) {
         runs += 1
-        if result.hasQueues { queueRuns += 1 }
-        if result.hasRocketMQ { rocketMQRuns += 1 }
-        if result.hasSubscriptions { subscriptionRuns += 1 }
-        if !result.hasQueues, !result.hasRocketMQ, !result.hasSubscriptions { kafkaRuns += 1 }
+        for pair in result.pairs { pairs[pair, default: 0] += 1 }
         coverage.add(result.coverage)
         simulated += result.simulated
         acknowledged += result.acknowledged
@@ -36,15 +30,31 @@ struct CampaignReport {
         if result.violation == nil { recoveries.append(result.recovery) } else { failures.append(result) }
     }
 
-    /// Returns the faults that never took effect, if there were enough runs to expect them. Ordinary faults need
-    /// `minimum` runs with only Kafka clients. Events of other clients need a tenth as many runs with those clients.
-    func missing(afterRuns minimum: Int) -> [FaultClass] {
-        coverage.missing.filter {
-            if $0 == .sharedRepaired { return queueRuns >= minimum }
-            if FaultClass.rocketMQEvents.contains($0) { return rocketMQRuns >= minimum / 10 }
-            if FaultClass.subscriptionEvents.contains($0) { return subscriptionRuns >= minimum / 10 }
-            return FaultClass.queueEvents.contains($0) ? queueRuns >= minimum / 10 : kafkaRuns >= minimum
+    /// Describes what a large campaign must not lack, and pairs that have met although they should not.
+    var gaps: [String] {
+        let lists: [(String, [any CustomStringConvertible])] = [
+            ("faults that never took effect", coverage.missing),
+            ("pairs of features that never met", FeaturePair.all.filter { $0.obstacle == nil && pairs[$0] == nil }),
+            ("pairs of features that must not meet", FeaturePair.all.filter { $0.obstacle != nil && pairs[$0] != nil }),
+        ]
+        return lists.filter { !$1.isEmpty }.map { "\($0): \($1.map(\.description).joined(separator: ", "))" }
+    }
+
+    /// Lists the pairs of features that never met on one message, by reason, and the rarest of the other pairs.
+    var pairSummary: String {
+        let met = FeaturePair.all.compactMap { pair in pairs[pair].map { (pair: pair, runs: $0) } }
+        let rarest = met.sorted { $0.runs < $1.runs }.prefix(3).map { "\($0.pair) (\($0.runs))" }
+        var text = "pairs of features that met on one message: \(met.count) of \(FeaturePair.all.count)\n"
+        text += "  in the fewest seeds: \(rarest.joined(separator: ", "))\n"
+        for obstacle in [nil] + FeaturePair.Obstacle.allCases {
+            let missing = FeaturePair.all.filter { $0.obstacle == obstacle && pairs[$0] == nil }
+            text += "never met, \(obstacle?.rawValue ?? "without a reason"): \(missing.count)\n"
+            for feature in Feature.allCases {
+                let others = missing.filter { $0.first == feature }.map(\.second.rawValue)
+                if !others.isEmpty { text += "  \(feature) + \(others.joined(separator: ", "))\n" }
+            }
         }
+        return text
     }
 
     /// Simulated seconds per second of real time.
@@ -67,9 +77,6 @@ struct CampaignReport {
         return TextTable(rows: rows).text + "\n"
             + TextTable(rows: [
                 ["seeds", NumberText.grouped(runs)],
-                ["seeds with queues", NumberText.grouped(queueRuns)],
-                ["seeds with RocketMQ clients", NumberText.grouped(rocketMQRuns)],
-                ["seeds with subscriptions", NumberText.grouped(subscriptionRuns)],
                 ["events", NumberText.grouped(events)],
                 ["event hash", String(eventHash, radix: 16)],
                 ["simulated seconds", NumberText.grouped(Int(Duration.microseconds(simulated).wholeSeconds))],

@@ -1,6 +1,8 @@
 import HoldfastBytes
 import HoldfastCLICore
 import HoldfastSimulator
+import HoldfastSpoolSimulator
+import HoldfastSystemIO
 
 extension Command {
     static let simulate = Command(
@@ -8,11 +10,9 @@ extension Command {
         flags: [
             Flag("seed", "N", "run this seed and print every event"),
             Flag("seeds", "A..B", "run all seeds from A to B"),
-            Flag(switch: "queues", "give every seed queues and AMQP clients"),
-            Flag(switch: "rocketmq", "give every seed RocketMQ clients"),
-            Flag(switch: "subscriptions", "give every seed Kafka share consumers or RocketMQ gRPC consumers"),
-            Flag(switch: "spool", "give every seed a spool, in place of most other clients"),
-            Flag(switch: "client", "give every seed users of the Swift client, in place of most other clients"),
+            Flag("plan", "FILE", "take the choices in this file; without --seed or --seeds, also take its seeds"),
+            Flag("set", "CHOICES", "fix choices, such as 'features = +spool; machines = 5'; replaces lines of --plan"),
+            Flag(switch: "print-plan", "with --seed: print all its choices as a file for --plan, and run nothing"),
             Flag(switch: "first-start", "run empty nodes with auto-format instead, on one thread"),
             Flag("jobs", "N", "number of threads for --seeds", default: "2"),
             Flag("stop-after", "N", "stop after N failed seeds", default: "10"),
@@ -26,43 +26,59 @@ extension Command {
               2. A healthy majority of the nodes must serve the clients.
               3. All remaining nodes must agree on the same data.
 
-            The odd seeds from \(SimulationPlan.firstSeedWithQueues) on have queues and AMQP clients. The multiples of 5
-            from \(SimulationPlan.firstSeedWithRocketMQ) on have RocketMQ clients. The seeds that end in 3 or 8
-            from \(SimulationPlan.firstSeedWithSubscriptions) on have share consumers or gRPC consumers.
+            Each seed draws a random subset of all features, workloads and faults. A campaign of many seeds prints how
+            often each fault took effect, and which pairs of features never met on one message.
 
-            The exit code is 1 if a seed fails. The output then has the command that repeats it. The exit code is also 1
-            if a kind of fault never took effect in \(Campaign.seedsForCoverage) seeds or more.
+            The exit code is 1 if a seed fails. The output then has the command that repeats it. With
+            \(Campaign.seedsForCoverage) seeds or more and no fixed choice, it is also 1 if a fault or a possible pair is missing.
             """
     ) { arguments throws(CommandError) in
-        for flag in ["queues", "rocketmq", "subscriptions", "client"] where arguments.has(flag) {
-            guard let guest = Guest(arguments), guest.rawValue != flag else { continue }
-            throw .usage("give --\(flag) or --\(guest), not both")
-        }
         if arguments.has("link-graphs") { return try linkGraphs() }
         if arguments.has("link-graph") {
             return try replay(graph: try arguments.integer("link-graph", in: 0...LinkGraphRun.count - 1))
         }
-        switch (arguments.optional("seed"), arguments.optional("seeds")) {
+        let stored = try storedPlan(arguments)
+        if arguments.has("print-plan"), !arguments.has("seed") { throw .usage("--print-plan needs --seed") }
+        switch (try arguments.optional("seed").map(number), try arguments.optional("seeds").map(range)) {
         case (let seed?, nil) where arguments.has("first-start"):
-            return try firstStarts(try number(seed)...number(seed), Transcript(), arguments)
-        case (nil, let seeds?) where arguments.has("first-start"):
-            return try firstStarts(try range(seeds), nil, arguments)
-        case (let seed?, nil): return try replay(try number(seed), arguments)
-        case (nil, let seeds?):
+            return try firstStarts(seed...seed, Transcript(), arguments)
+        case (nil, let seeds?) where arguments.has("first-start"): return try firstStarts(seeds, nil, arguments)
+        case (let seed?, nil):
+            let plan = try plan(of: seed, stored)
+            guard arguments.has("print-plan") else { return try replay(plan) }
+            try Output.printAll(plan.text)
+            return 0
+        case (nil, let seeds):
+            guard let seeds = seeds ?? stored.seeds, !arguments.has("first-start") else { fallthrough }
+            _ = try plan(of: seeds.lowerBound, stored)
+            let flags = ["plan", "set"].compactMap { name in arguments.optional(name).map { " --\(name) '\($0)'" } }
             let campaign = Campaign(
-                seeds: try range(seeds), withQueues: arguments.has("queues"), withRocketMQ: arguments.has("rocketmq"),
-                withSubscriptions: arguments.has("subscriptions"), guest: Guest(arguments),
+                seeds: seeds, stored: stored, planFlags: flags.joined(),
                 jobs: try arguments.integer("jobs", in: 1...64),
                 maximumFailures: try arguments.integer("stop-after", in: 1...1_000_000))
             return try campaign.run()
-        default: throw .usage("give one of --seed, --seeds, --link-graph and --link-graphs")
+        default: throw .usage("give one of --seed, --seeds, --link-graph and --link-graphs, or a --plan with seeds")
         }
+    }
+
+    private static func storedPlan(_ arguments: Arguments) throws(CommandError) -> StoredPlan {
+        var text = ""
+        if let path = arguments.optional("plan") {
+            do { text = try TextFile.read(path, limit: 1 << 20) } catch {
+                throw .usage("--plan \(path): \(error.reason)")
+            }
+        }
+        do { return try StoredPlan(text + "\n" + (arguments.optional("set") ?? "")) } catch { throw .usage("\(error)") }
+    }
+
+    private static func plan(of seed: UInt64, _ stored: StoredPlan) throws(CommandError) -> SimulationPlan {
+        do { return try SimulationPlan(seed: seed, stored) } catch { throw .usage("\(error)") }
     }
 
     private static func firstStarts(
         _ seeds: ClosedRange<UInt64>, _ transcript: Transcript?, _ arguments: Arguments
     ) throws(CommandError) -> Int32 {
-        for flag in ["queues", "rocketmq", "subscriptions", "spool", "client"] where arguments.has(flag) {
+        for flag in ["plan", "set", "print-plan"] where arguments.has(flag) {
             throw .usage("give --\(flag) or --first-start, not both")
         }
         let limit = try arguments.integer("stop-after", in: 1...1_000_000)
@@ -100,11 +116,7 @@ extension Command {
     }
 
     private static func range(_ text: String) throws(CommandError) -> ClosedRange<UInt64> {
-        let sides = text.split(separator: ".", omittingEmptySubsequences: false)
-        guard sides.count == 3, sides[1].isEmpty, let first = UInt64(sides[0]), let last = UInt64(sides[2]),
-            first <= last, last < UInt64.max
-        else { throw .usage("--seeds '\(text)' is no range such as 1..1000") }
-        return first...last
+        do { return try StoredPlan.seeds(text) } catch { throw .usage("--seeds: \(error)") }
     }
 
     private static func replay(graph number: Int) throws(CommandError) -> Int32 {
@@ -115,13 +127,9 @@ extension Command {
         return violation == nil ? 0 : 1
     }
 
-    private static func replay(_ seed: UInt64, _ arguments: Arguments) throws(CommandError) -> Int32 {
+    private static func replay(_ plan: SimulationPlan) throws(CommandError) -> Int32 {
         let transcript = Transcript()
-        let plan = SimulationPlan(
-            seed: seed, withQueues: arguments.has("queues"), withRocketMQ: arguments.has("rocketmq"),
-            withSubscriptions: arguments.has("subscriptions"))
-        let result =
-            Guest(arguments)?.run(seed, trace: transcript.add) ?? Simulation(plan: plan, trace: transcript.add).run()
+        let result = plan.run(trace: transcript.add)
         if let failure = transcript.failure { throw failure }
         try Output.printAll(CampaignReport.describe(result))
         return result.violation == nil ? 0 : 1

@@ -8,15 +8,19 @@ import Testing
 
 /// A campaign plays a hundred thousand runs in one process, so each run must free its memory.
 struct MemoryTests {
-    @Test(
-        arguments: [1, 2, 3, 1_000_001, 1_000_003, 1_000_035, 2_000_000, 2_000_002, 2_000_010, 6_000_008] as [UInt64])
-    func aFinishedRunIsFreed(_ seed: UInt64) throws {
+    @Test(arguments: [
+        "workloads = transactions groups compaction upgrade", "workloads = queues dedup", "workloads = rocketmq",
+    ])
+    func aFinishedRunIsFreed(_ workloads: String) throws {
+        let features = Feature.allCases.filter { ![.fault, .asyncFlush, .rejectPublish].contains($0) }
+        let choices =
+            "\(workloads); fault-phase = 2000000; features = " + features.map(\.rawValue).joined(separator: " ")
         weak var node: Node?
         weak var gateway: KafkaGateway?
         weak var gateways: GatewayHub?
         weak var disk: SimulatedDisk?
         do {
-            let simulation = Simulation(plan: SimulationPlan(seed: seed))
+            let simulation = Simulation(plan: SimulationPlan(seed: 1, fixing: choices))
             _ = simulation.run()
             let machine = try #require(simulation.machines.first { $0.isUp })
             (node, gateway, gateways, disk) = (machine.node, machine.kafka, machine.gateways, machine.disk)

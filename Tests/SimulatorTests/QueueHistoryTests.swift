@@ -13,12 +13,14 @@ struct QueueHistoryTests {
         QueueRules(name: "ranked", hasPriorities: true),
     ])
 
+    private let channels = SessionHistory()
+
     private func publish(in transaction: Int? = nil) -> Copy {
         Copy(message: history.publish(on: 0, to: [0], in: transaction), queue: 0)
     }
 
     private func consumer(isSoleConsumer: Bool = false) -> QueueHistory.Subscription {
-        history.subscribe(on: history.addChannel(), isSoleConsumer: isSoleConsumer)
+        history.subscribe(on: channels.addChannel(), isSoleConsumer: isSoleConsumer)
     }
 
     private func letter(_ copy: Copy) -> Copy { Copy(message: copy.message, queue: copy.queue, isDead: true) }

@@ -17,6 +17,11 @@ struct SubscriptionHistoryTests {
         for (second, event) in script.split(separator: " ").enumerated() {
             let (time, token) = (UInt64(second) * 1_000_000, event.first(where: \.isLetter)?.hexDigitValue ?? 0)
             if event == "reset" { history.subscriptions.append((1, time)) }
+            if event == "redrive" {
+                history.onRedrive()
+                history.deadLetterStarts[0] = Int64(history.deadLetters.count)
+                counts = [0, 0]
+            }
             if event == "forget" { counts = [0, 0] }
             let types: [Substring: AckType] = ["+": .accept, "-": .release, "!": .reject]
             for number in event.compactMap(\.wholeNumberValue) {
@@ -27,7 +32,9 @@ struct SubscriptionHistoryTests {
                         .init(delivery: held, type: type, sent: time, answer: (true, time + 1)))
                 } else if event.hasPrefix("#") {
                     history.deadLetters.append(
-                        .init(place: place, value: 7, count: counts[number], isRejected: true, read: time))
+                        .init(
+                            place: place, value: 7, count: counts[number], isRejected: true, read: time,
+                            position: (0, Int64(history.deadLetters.count))))
                 } else {
                     if held == nil { counts[number] += 1 }
                     let take = SubscriptionHistory.Take(
@@ -41,6 +48,7 @@ struct SubscriptionHistoryTests {
 
     @Test(arguments: [
         "ok a01 A01 +a0 . b1 !b1 #1", "ok a01 -a01 b01 +b01 +a01", "ok ordered a01 -a01 b0 +b0 c1 +c1",
+        "ok a01 +a0 !a1 #1 redrive b1 +b1", "ok a01 +a0 !a1 #1 redrive b1 !b1 #1", "C1 a01 +a0 !a1 #1 redrive",
         "C1 a01 +a0", "C1 a01 +a0 !a1", "C1 a0 A1 +a01",
         "C2 a01 +a01 . b1",
         "C3 a01 b01 +b01", "C3 a01 . . b01 +a01", "C3 a01 reset +a01", "C3 ordered a01 . . b0 +a1 +b0",

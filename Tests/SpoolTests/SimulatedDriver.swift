@@ -9,7 +9,7 @@ import HoldfastSimulator
 final class SimulatedDriver: ClientDriver, BlockingClient, @unchecked Sendable {
     let jobs: JobQueue
     let network: SimulatedClientNetwork
-    private let simulation = Simulation(plan: SimulationPlan(forBlockingClient: 1), trace: nil)
+    private let simulation = Simulation(plan: SimulationPlan(seed: 1, fixing: SimulationPlan.quiet))
     private var sockets: [any Socket] = []
     private var serve: (() -> Void)?
 

@@ -86,7 +86,6 @@ final class QueueHistory {
     private var returned: [Int: Copy] = [:]
     /// Confirmed copies in priority queues that no client has seen yet, with the logical time of the confirm.
     private var unseen: [(copy: Copy, since: Int)] = []
-    private var channels = 0
     /// Logical clock. It tells which of two events came first.
     private var clock = 0
     private(set) var confirmedCount = 0
@@ -109,11 +108,6 @@ final class QueueHistory {
     private func nextTimestamp() -> Int {
         clock += 1
         return clock
-    }
-
-    func addChannel() -> Int {
-        channels += 1
-        return channels
     }
 
     func onPolicySent() { limitedBelow = .max }

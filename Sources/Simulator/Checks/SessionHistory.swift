@@ -28,6 +28,13 @@ final class SessionHistory {
     /// Latest logical time at which each connection's session is known to have been alive.
     private var aliveAt: [Int: Int] = [:]
     private var clock = 0
+    private var channels = 0
+
+    /// Returns an id that no other channel of the run has.
+    func addChannel() -> Int {
+        channels += 1
+        return channels
+    }
 
     func nextTimestamp() -> Int {
         clock += 1

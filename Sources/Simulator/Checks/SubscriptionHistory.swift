@@ -63,6 +63,8 @@ struct SubscriptionHistory {
         let count: Int
         let isRejected: Bool
         let read: UInt64
+        /// Number of the dead-letter topic, and the offset there.
+        var position: (topic: UInt32, offset: Int64) = (0, 0)
     }
 
     let group: SubscriptionPlan.Group
@@ -77,6 +79,16 @@ struct SubscriptionHistory {
     var logStarts: [Int32: Int64] = [:]
     /// Time by which wrong clocks can bring a due time forward at a new leader.
     var clockError: UInt64 = 0
+
+    /// Offset before which redrives have deleted dead letters, by the number of their topic.
+    var deadLetterStarts: [UInt32: Int64] = [:]
+    /// Messages that a redrive may have returned to the group.
+    private(set) var redriven: Set<Place> = []
+
+    /// Records that a redrive begins. All dead letters so far must be in `deadLetters`.
+    mutating func onRedrive() { redriven.formUnion(deadLetters.map(\.place)) }
+
+    func isRedriven(_ place: Place) -> Bool { redriven.contains(place) }
 
     /// Returns the first violation. The group must have settled all messages.
     func audit() -> String? {
@@ -100,7 +112,13 @@ struct SubscriptionHistory {
             }
             for life in lives {
                 let partition = life.message.place.partition
-                guard let (rule, text) = life.check(among: lives.filter { $0.message.place.partition == partition })
+                // A redriven message comes out of order, and its counts begin anew.
+                let neighbours = lives.filter {
+                    $0.message.place.partition == partition && !isRedriven($0.message.place)
+                }
+                guard
+                    let (rule, text) = isRedriven(life.message.place)
+                        ? life.checkRedriven() : life.check(among: neighbours)
                 else { continue }
                 return "C\(rule): \(life.message.place) of \(group.name) \(text)"
             }
@@ -136,6 +154,15 @@ private struct MessageLife {
             if let wrong = wrong ?? checkDueTime(of: delivery) ?? checkOrder(of: delivery, neighbours) { return wrong }
         }
         return checkRepeats(neighbours) ?? checkOutcome()
+    }
+
+    /// A dead letter that a redrive has deleted must be accepted later, or become a dead letter again.
+    func checkRedriven() -> Violation? {
+        guard end == .max, !isDeleted, let last = letters.last,
+            last.position.offset < history.deadLetterStarts[last.position.topic] ?? 0,
+            !acks.contains(where: { $0.type == .accept && $0.answer?.isValid != false })
+        else { return nil }
+        return (1, "is lost after a redrive")
     }
 
     /// Number of things that may have settled the message before `time`.

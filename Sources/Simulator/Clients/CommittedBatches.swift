@@ -54,3 +54,11 @@ extension KafkaClient {
         }
     }
 }
+
+extension Record {
+    /// Value of the first header with this name.
+    func header(_ name: String) -> String? { headers.first { $0.name == name }?.value?.text }
+
+    /// Topic for which a parked half message was meant; nil for other records.
+    var parkedTarget: String? { header("hf.target.topic") }
+}

@@ -1,3 +1,8 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastQueues
 import HoldfastSimulatedIO
 
 /// Topic of the workload. Producers write to the newest topic. Older topics are audited and deleted, so that the log
@@ -30,18 +35,24 @@ final class Workload {
     private(set) var rocketMQ: SimulatedRocketMQ?
     private(set) var dedup: DedupWorkload?
     private(set) var subscriptions: SubscriptionWorkload?
-    private unowned var simulation: Simulation?
-    let plan: SimulationPlan
+    private(set) var mixed: MixedWorkload?
+    private(set) var upgrade: RollingUpgrade?
+    let sessions: SessionWorkload
+    private unowned let simulation: Simulation
     private var random: SimulationRandom
     /// True at the end of the run: clients send no new values, and complete what they have sent.
     private(set) var isClosing = false
 
-    init(plan: SimulationPlan, random: SimulationRandom) {
-        self.plan = plan
+    init(simulation: Simulation, random: SimulationRandom) {
+        self.simulation = simulation
         self.random = random
+        sessions = SessionWorkload(simulation: simulation, plan: simulation.plan.sessions)
     }
 
-    func begin(in simulation: Simulation) {
+    private var plan: SimulationPlan { simulation.plan }
+
+    func begin() {
+        sessions.begin()
         let topicAdmin = TopicAdminClient(name: "director", simulation: simulation, random: random.fork())
         self.topicAdmin = topicAdmin
         for number in 0..<plan.producers {
@@ -56,11 +67,10 @@ final class Workload {
                 ConsumerClient(name: "consumer\(number)", simulation: simulation, random: random.fork()))
         }
         if plan.transactionalProducers > 0 {
-            self.simulation = simulation
             transactionReader = TransactionReader(
                 name: "reader of transactions", simulation: simulation, random: random.fork())
         }
-        if let groups = plan.groups { addGroups(groups, to: simulation) }
+        if let groups = plan.groups { addGroups(groups) }
         compaction = plan.compaction.map { SimulatedCompaction(simulation: simulation, plan: $0) }
         topicWatcher = TopicWatcher(name: "topic watcher", simulation: simulation, random: random.fork())
         topicAdmin.begin()
@@ -76,11 +86,22 @@ final class Workload {
         rocketMQ?.begin()
         dedup = plan.dedup.map { DedupWorkload(simulation: simulation, plan: $0) }
         dedup?.begin()
-        subscriptions = plan.subscriptions.map { SubscriptionWorkload(simulation: simulation, plan: $0) }
+        if !plan.mixed.features.isEmpty { mixed = MixedWorkload(simulation: simulation, plan: plan.mixed) }
+        if let mixed, let plan = plan.subscriptions { subscriptions = SubscriptionWorkload(mixed, plan: plan) }
+        mixed?.begin()
         subscriptions?.admin.begin()
+        upgrade = plan.upgradeTime.map { RollingUpgrade(simulation: simulation, at: $0) }
     }
 
-    private func addGroups(_ plan: GroupPlan, to simulation: Simulation) {
+    /// Called after each turn of a machine's event loop.
+    func observe(_ machine: Machine) {
+        rocketMQ?.observe(machine)
+        subscriptions?.observe(machine)
+        sessions.observe(machine)
+        mixed?.observeElections()
+    }
+
+    private func addGroups(_ plan: GroupPlan) {
         var random = SimulationRandom(seed: plan.seed)
         for _ in 0..<plan.groups {
             groups.append(SimulatedGroup(simulation: simulation, plan: plan, random: random.fork()))
@@ -91,13 +112,13 @@ final class Workload {
 
     /// Starts the transactional producers. Called when their topic exists.
     func beginTransactions() {
-        guard let simulation, transactionalProducers.isEmpty else { return }
+        guard transactionalProducers.isEmpty else { return }
         for _ in 0..<plan.transactionalProducers { addIncarnation(of: simulation.transactionHistory.addProducer()) }
     }
 
     /// Starts another process with the transactional id of `producer`. The previous process keeps running.
     func addIncarnation(of producer: Int) {
-        guard let simulation, transactionalProducers.count < 200, !isClosing else { return }
+        guard transactionalProducers.count < 200, !isClosing else { return }
         let client = TransactionClient(
             name: "transactor\(transactionalProducers.count)", simulation: simulation, random: random.fork(),
             producer: producer)
@@ -147,6 +168,33 @@ final class Workload {
     func acknowledgements(since time: UInt64) -> Bool {
         producers.allSatisfy { !$0.isAcknowledged || $0.lastAcknowledgement >= time }
             && queues?.hasConfirms(since: time) ?? true && rocketMQ?.hasAcknowledgements(since: time) ?? true
+    }
+
+    /// Empties the queues and checks the histories of all but the Kafka clients.
+    func auditOtherProtocols() {
+        let steps = [
+            mixed?.audit, subscriptions?.audit, deleteSharedQueues, rocketMQ?.audit, dedup?.audit, queues?.audit,
+            { [unowned self] in _ = simulation.wait(for: sessions.audit) },
+        ]
+        for step in steps where simulation.violation == nil { step?() }
+    }
+
+    /// Deletes the topic and the queues of the `MixedWorkload`, and the queues of a blocking client. Later checks
+    /// expect that no message and no window for deduplication is left.
+    private func deleteSharedQueues() {
+        _ = simulation.wait {
+            guard let machine = simulation.machines.first(where: \.isLeader), let replica = machine.node?.replica,
+                let manager = replica.leader?.queues
+            else { return "I17: no node leads" }
+            let names = manager.reports(host: "/", from: "", limit: 500).map(\.declaration.name).filter { name in
+                MixedWorkload.owns(name) || name.belongsToSpool || name.name == ByteString(Simulation.guestQueue)
+            }
+            for name in names { manager.delete(queue: name, ifUnused: false, ifEmpty: false, by: 0) { _ in } }
+            let topic = replica.broker.topicNumber(named: MixedStore.topic.rawValue)
+            if let topic { machine.gateways?.propose([.topics(.delete(topic))]) { _ in } }
+            simulation.finishTurn(machine)
+            return names.isEmpty && topic == nil ? nil : "I17: a topic or the queues \(names) cannot be deleted"
+        }
     }
 
     /// Starts the final checks: clients read all topics to the end, and compare the contents with what was sent.

@@ -154,7 +154,12 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case subscriptionReset = "subscription-reset"
     case deadLettersDeleted = "dead-letters-deleted"
     case recordsDeleted = "records-deleted"
-    // All further cases are events of RocketMQ clients.
+    // Events of the `MixedWorkload`. A forbidden send is a half or delayed message for a queue.
+    case imported
+    case queueRedriven = "queue-redriven"
+    case groupRedriven = "group-redriven"
+    case forbiddenRefused = "forbidden-refused"
+    // Events of RocketMQ clients.
     case sendRetried = "send-retried"
     // A send has got SEND_OK although a new leader was elected while it waited.
     case sendOutlivedLeader = "send-outlived-leader"
@@ -164,7 +169,6 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case pulledAhead = "pulled-ahead"
     // A group's offset has gone back, because two consumers have committed at the same time.
     case offsetRewound = "offset-rewound"
-    case levelRefused = "level-refused"
     case levelRaised = "level-raised"
     case halfChecked = "half-checked"
     case halfParked = "half-parked"

@@ -25,7 +25,8 @@ extension Nemesis {
 
     /// Chooses a client for the fault `cutAtRequest`. Those with exact checks are chosen more often.
     func armCut(in simulation: Simulation) {
-        guard let all = simulation.workload.queues?.sessions.connected, !all.isEmpty else { return }
+        let all = simulation.workload.sessions.connected
+        guard !all.isEmpty else { return }
         let exact = all.filter { $0 is SteppingClient }
         armedClients.insert(random.pick(!exact.isEmpty && random.chance(perMille: 500) ? exact : all).name)
     }

@@ -519,7 +519,7 @@ extension Nemesis {
         if fault == .clockJump {
             // Clocks jump on a minority of the voters. In runs with membership changes, that is limited to one machine.
             let most = plan.spares == 0 ? (plan.machines - 1) / 2 : 1
-            let isAhead = plan.rocketMQ?.hasOnlyFastClocks == true || plan.subscriptions?.hasOnlyFastClocks == true
+            let isAhead = plan.hasOnlyFastClocks
             if clockJumpMachines.count < most {
                 let leader = isAhead ? simulation.machines.first(where: \.isLeader) : nil
                 clockJumpMachines.append(leader ?? random.pick(simulation.machines))
@@ -548,7 +548,7 @@ extension Nemesis {
         let target = random.pick(others)
         if replica.transferLeadership(to: NodeID(target)) == .started {
             recordFault(.transferToMember, in: simulation, "from node \(leader.id) to \(target)")
-            if plan.rocketMQ?.hasOnlyTransfers == true, let late = others.first(where: { $0 != target }) {
+            if plan.hasOnlyTransfers, let late = others.first(where: { $0 != target }) {
                 simulation.workload.rocketMQ?.weather.delayFrames(from: Int(late) - 1, to: Int(target) - 1)
             }
         }

@@ -48,14 +48,6 @@ final class RollingUpgrade {
         }
     }
 
-    /// Checks a response to a RocketMQ client: before the upgrade, it must be a refusal that names the level.
-    func check(_ response: RemotingCommand) -> String? {
-        guard restarted == 0 else { return nil }
-        simulation.coverage[.levelRefused] += 1
-        if response.responseCode != .success, response.remark.split(separator: " ").contains("level") { return nil }
-        return "the cluster level is too low, but a request gets code \(response.code): \(response.remark)"
-    }
-
     /// Starts all nodes, and waits for the end of the upgrade. Returns false after a violation.
     func finish() -> Bool {
         for machine in simulation.machines where !machine.isUp { simulation.start(machine) }

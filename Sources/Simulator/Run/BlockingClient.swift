@@ -12,19 +12,10 @@ package protocol BlockingClient: AnyObject {
     func finish()
 }
 
-extension SimulationPlan {
-    /// Creates a plan in which a blocking client replaces most other clients.
-    package init(forBlockingClient seed: UInt64) {
-        self.init(seed: seed)
-        (queues, rocketMQ, subscriptions, groups, compaction, transactionalProducers) = (nil, nil, nil, nil, nil, 0)
-        faults.removeAll { [.crashAtAnswer, .leaderFrozen, .cutAtRequest].contains($0) }
-        (producers, consumers, maximumValueBytes) = (1, 0, 16)
-        produceInterval = max(produceInterval, 100_000)
-        settings.levels = SimulationPlan(seed: Self.firstSeedWithQueues).settings.levels
-    }
-}
-
 extension Simulation {
+    /// Name of the only queue that a blocking client may declare. The run deletes it after `finish`.
+    package static let guestQueue = "jobs"
+
     /// Runs until `isDone` returns true. Returns false if a violation occurs or `microseconds` pass first.
     package func wait(microseconds: UInt64, until isDone: () -> Bool) -> Bool {
         run(until: now + microseconds, isDone)

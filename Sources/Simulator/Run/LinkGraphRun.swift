@@ -21,17 +21,13 @@ package struct LinkGraphRun: Sendable {
     private var canServe: Bool { [0, 2, 4].contains { isOpen($0) && isOpen($0 + 1) } }
 
     private var plan: SimulationPlan {
-        var plan = SimulationPlan(seed: UInt64(number))
-        plan.machines = 3
-        plan.faults = []
-        plan.hasReliableLinks = false
+        var plan = SimulationPlan(
+            seed: UInt64(number),
+            fixing: SimulationPlan.quiet
+                + "; reliable-links = no; producers = 1; consumers = 1; produce-interval = 80000")
         plan.timesOutLinks = false
         plan.latency = 100...500
         plan.diskLatency = 100...1000
-        plan.producers = 1
-        plan.transactionalProducers = 0
-        plan.consumers = 1
-        plan.produceInterval = 80_000
         plan.settings.maximumFollowerLagEntries = 10_000
         return plan
     }
@@ -65,6 +61,7 @@ package struct LinkGraphRun: Sendable {
         if !serves(since: simulation.now) {
             return simulation.violation ?? "does not serve after healing: \(description)"
         }
+        simulation.workload.close()
         simulation.finish()
         return simulation.violation
     }

@@ -6,12 +6,11 @@ import HoldfastSimulatedIO
 
 package struct SimulationResult: Sendable {
     package let seed: UInt64
-    package let hasQueues: Bool
-    package let hasRocketMQ: Bool
-    package let hasSubscriptions: Bool
     /// First violation; nil if the run has passed.
     package let violation: String?
     package let coverage: Coverage
+    /// Pairs of features that have met on one message.
+    package let pairs: Set<FeaturePair>
     package let eventHash: UInt64
     package let events: Int
     /// Simulated time, in microseconds.
@@ -45,6 +44,7 @@ extension Simulation {
             _ = run(until: plan.safetyPhase) { false }
         }
         if violation == nil { recovery = converge() }
+        workload.close()
         if violation == nil { blockingClient?.finish() }
         if violation == nil { finish() }
         coverage[.committedUnflushed] += observer.unflushedCommits
@@ -52,11 +52,10 @@ extension Simulation {
         for machine in machines { machine.gateways?.abandon() }
         dropTimers()
         return SimulationResult(
-            seed: plan.seed, hasQueues: plan.queues != nil, hasRocketMQ: plan.rocketMQ != nil,
-            hasSubscriptions: plan.subscriptions != nil, violation: violation,
-            coverage: coverage, eventHash: eventHash, events: eventCount, simulated: now,
+            seed: plan.seed, violation: violation, coverage: coverage, pairs: workload.mixed?.history.pairs ?? [],
+            eventHash: eventHash, events: eventCount, simulated: now,
             acknowledged: history.acknowledgedCount + (workload.queues?.history.confirmedCount ?? 0)
-                + (workload.rocketMQ?.history.acknowledgedCount ?? 0),
+                + (workload.rocketMQ?.history.acknowledgedCount ?? 0) + (workload.mixed?.history.confirmedCount ?? 0),
             elections: observer.elections, recovery: recovery, lostNodes: machines.count(where: \.health.isKeptDown))
     }
 
@@ -76,7 +75,7 @@ extension Simulation {
     private func converge() -> UInt64 {
         logEvent("phase", "liveness", "faults end")
         nemesis.stop(in: self)
-        guard endChanges(), workload.rocketMQ?.upgrade?.finish() ?? true else { return 0 }
+        guard endChanges(), workload.upgrade?.finish() ?? true else { return 0 }
         let voters = machines.filter { clusterOperator.membership.voters.contains($0.id.rawValue) }
         let majority = voters.count / 2 + 1
         var core = voters.filter { !$0.health.isKeptDown && !$0.health.isDamaged }
@@ -100,7 +99,7 @@ extension Simulation {
             return 0
         }
         let recovery = now - start
-        return wait(for: { self.workload.queues?.sessions.stuckClient(since: start) }) ? recovery : 0
+        return wait(for: { self.workload.sessions.stuckClient(since: start) }) ? recovery : 0
     }
 
     /// Waits for the current membership change to finish. If it takes long, slows the writers so that the new member
@@ -128,14 +127,10 @@ extension Simulation {
     func finish() {
         logEvent("phase", "convergence", "all nodes start")
         for machine in machines where !machine.isUp { start(machine) }
-        workload.close()
         guard run(until: now + Self.livenessBound, { self.workload.isDrained }) else {
             return fail("I17: values are still unacknowledged long after all faults ended")
         }
-        workload.rocketMQ?.audit()
-        if violation == nil { workload.subscriptions?.audit() }
-        if violation == nil { workload.dedup?.audit() }
-        if violation == nil { workload.queues?.audit() }
+        workload.auditOtherProtocols()
         guard violation == nil else { return }
         workload.beginFinalAudit()
         guard run(until: now + Self.livenessBound, { self.workload.isAudited }) else {

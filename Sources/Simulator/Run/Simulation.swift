@@ -33,7 +33,8 @@ package final class Simulation {
     var networkRandom: SimulationRandom
     var diskRandom: SimulationRandom
     var nemesis: Nemesis
-    private(set) var workload: Workload
+    private(set) lazy var workload = Workload(simulation: self, random: workloadRandom)
+    private let workloadRandom: SimulationRandom
     private(set) lazy var clusterOperator = ClusterOperator(simulation: self)
     /// Closures that `after` has scheduled, by token; nil for an unused token.
     private var timers: [(() -> Void)?] = []
@@ -64,7 +65,7 @@ package final class Simulation {
         self.machines = machines
         clientBlocks = Array(repeating: 0, count: count)
         pairs = (0..<count).flatMap { low in (low + 1..<max(count, low + 1)).map { LinkPair(low: low, high: $0) } }
-        workload = Workload(plan: plan, random: random.fork())
+        workloadRandom = random.fork()
     }
 
     package var now: UInt64 { time.microseconds }
@@ -170,9 +171,7 @@ package final class Simulation {
     /// Ends a turn of the machine's event loop, and checks the invariants. Call it after each event on the machine.
     func finishTurn(_ machine: Machine) {
         let work = machine.endTurn()
-        workload.rocketMQ?.observe(machine)
-        workload.subscriptions?.observe(machine)
-        workload.queues?.sessions.observe(machine)
+        workload.observe(machine)
         let budget = plan.settings.stepsPerTurn
         if let wrong = MessageLedger.checkTurn(steps: work.steps, budget: budget) { fail(wrong) }
         if work.isCutShort { takeAnotherTurn(machine) }
@@ -202,7 +201,7 @@ package final class Simulation {
         for pair in pairs.indices where [pairs[pair].low, pairs[pair].high].allSatisfy({ machines[$0].data == .own }) {
             schedule(.connect(pair: pair), after: 1000)
         }
-        workload.begin(in: self)
+        workload.begin()
     }
 
     func start(_ machine: Machine) {
@@ -248,18 +247,10 @@ package final class Simulation {
     }
 
     private func install(_ node: Node, on machine: Machine) {
-        let usesQueues = plan.queues != nil || blockingClient != nil
-        var gateways = plan.rocketMQ?.gateways ?? GatewaySettings()
-        if let queues = plan.queues { gateways.sessionTimeouts = queues.sessions.timeouts }
-        // A node holds the frames that came during a transfer until it stops waiting for a leader. As with the real
-        // timeouts, that must come before it nacks and blocks.
-        let block = Int(gateways.sessionTimeouts.block.wholeMilliseconds)
-        if block <= gateways.leaderWaitMilliseconds { gateways.leaderWaitMilliseconds = block / 2 }
-        let rocketMQ = plan.rocketMQ?.settings
         plan.subscriptions?.configure(&node.replica.queueEnvironment.subscriptionLimits)
         machine.serve(
-            gateways, kafka: plan.kafka, amqp: usesQueues ? AMQPSettings() : nil,
-            rocketMQ: plan.subscriptions?.adapting(rocketMQ) ?? rocketMQ, ticksPerGatewayTick: 3)
+            plan.gateways, kafka: plan.kafka, amqp: AMQPSettings(), rocketMQ: plan.rocketMQSettings,
+            ticksPerGatewayTick: 3)
         machine.runtime?.onRoleChange = { [unowned self, unowned machine] change in
             self.trace.mix(change.term)
             self.logEvent("node \(machine.id)", "\(change.role)", "term \(change.term)")

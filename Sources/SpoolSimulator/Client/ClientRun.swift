@@ -55,9 +55,9 @@ package final class ClientRun: BlockingClient {
     /// Last offsets of each group that the auditor has seen.
     private var committed: [String: [Int64]] = [:]
 
-    package init(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)? = nil) {
-        var plan = SimulationPlan(forBlockingClient: seed)
-        random = SimulationRandom(seed: seed ^ 0x636c_6965_6e74)
+    package init(plan: SimulationPlan, trace: ((UInt64, String, String, String) -> Void)? = nil) {
+        var plan = plan
+        random = SimulationRandom(seed: plan.seed ^ 0x636c_6965_6e74)
         plan.kafka.groups.consumerSessionMilliseconds = random.pick([1_000, 3_000])
         plan.kafka.groups.consumerHeartbeatMilliseconds = 250
         simulation = Simulation(plan: plan, trace: trace)

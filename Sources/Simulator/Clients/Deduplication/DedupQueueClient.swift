@@ -18,9 +18,9 @@ final class DedupQueueClient: AMQPClient {
     private var unconfirmed: [(tag: UInt64, attempt: Int)] = []
     private var lastTag: UInt64 = 0
 
-    init(_ workload: DedupWorkload, _ queues: SimulatedQueues, _ random: SimulationRandom, _ role: Role) {
+    init(_ workload: DedupWorkload, _ random: SimulationRandom, _ role: Role) {
         (self.workload, self.role) = (workload, role)
-        super.init(name: "dedup \(role)", queues: queues, random: random)
+        super.init(name: "dedup \(role)", simulation: workload.simulation, random: random)
     }
 
     override var keepsChannel: Bool { role == .consumer && !workload.maySend }

@@ -3,15 +3,15 @@ import HoldfastRocketMQWire
 import HoldfastSimulatedIO
 
 /// RocketMQ producer of the `DedupWorkload`. It sends to any node, and some messages with a delay.
-final class DedupRocketMQProducer: RocketMQClient {
+final class DedupRocketMQProducer: RemotingClient {
     private unowned let dedup: DedupWorkload
 
-    init(_ dedup: DedupWorkload, _ workload: SimulatedRocketMQ, _ random: SimulationRandom) {
+    init(_ dedup: DedupWorkload, _ random: SimulationRandom) {
         self.dedup = dedup
-        super.init(name: "dedup-rocketmq", workload: workload, random: random)
+        super.init(name: "dedup-rocketmq", simulation: dedup.simulation, random: random)
     }
 
-    override func begin() {
+    func begin() {
         guard dedup.maySend else { return }
         let (target, machine) = (random.pick(dedup.targets), random.below(connections.count))
         for _ in 0...random.below(3) { send(to: target, at: machine) }

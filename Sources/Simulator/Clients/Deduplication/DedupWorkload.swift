@@ -5,23 +5,6 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Random parameters of a run's clients that repeat messages.
-struct DedupPlan: Sendable {
-    let seed: UInt64
-    /// Mean time between two steps of a client, in microseconds.
-    let interval: UInt64
-    /// Value for `NodeSettings.dedupBytes`; nil for the default.
-    let memoryLimit: Int?
-
-    /// Draws the plan; nil if the run has no such clients.
-    init?(seed: UInt64) {
-        var random = SimulationRandom(seed: seed ^ 0x64_6564_7570)
-        guard random.chance(perMille: 250) else { return nil }
-        (self.seed, interval) = (random.next(), random.between(150_000...500_000))
-        memoryLimit = random.chance(perMille: 150) ? 3_000 : nil
-    }
-}
-
 /// Clients of all protocols that send the same ids again and again. They have topics and queues of their own. The body
 /// of a message is the number of its attempt.
 final class DedupWorkload {
@@ -38,7 +21,7 @@ final class DedupWorkload {
     private var random: SimulationRandom
     private var newestIDs: [Target: Int] = [:]
     private lazy var reader = DedupReader(self, random.fork())
-    private var writers: [DedupWriter] = []
+    private var writers: [BatchProducer] = []
     private var queueClients: [DedupQueueClient] = []
     private var rocketMQ: DedupRocketMQProducer?
     private var sameTurn: SameTurnSender?
@@ -51,15 +34,15 @@ final class DedupWorkload {
     func begin() { reader.create([.topic, .brief]) { [unowned self] in startClients() } }
 
     private func startClients() {
-        for style in [DedupWriter.Style.transactional, random.pick([.plain, .idempotent, .transactional])] {
-            writers.append(DedupWriter(self, random.fork(), style, number: writers.count))
+        for style in [BatchProducer.Style.transactional, random.pick([.plain, .idempotent, .transactional])] {
+            let name = "dedup-\(style)-\(writers.count)"
+            writers.append(BatchProducer(name: name, source: self, style: style, random: random.fork()))
             writers.last?.begin()
         }
-        rocketMQ = simulation.workload.rocketMQ.map { DedupRocketMQProducer(self, $0, random.fork()) }
+        rocketMQ = DedupRocketMQProducer(self, random.fork())
         rocketMQ?.begin()
-        guard let queues = simulation.workload.queues else { return }
         for role in [DedupQueueClient.Role.consumer, .publisher] {
-            queueClients.append(DedupQueueClient(self, queues, random.fork(), role))
+            queueClients.append(DedupQueueClient(self, random.fork(), role))
             queueClients.last?.connect()
         }
         sameTurn = SameTurnSender(self, random.fork())
@@ -142,7 +125,7 @@ final class DedupWorkload {
     private var leader: Replica? { simulation.machines.first(where: \.isLeader)?.node?.replica }
 
     private func backlog() -> String? {
-        guard let broker = leader?.broker, queueClients.isEmpty || targets == Target.allCases else {
+        guard let broker = leader?.broker, targets == Target.allCases else {
             return "I17: the queues with deduplication are not served"
         }
         for target in targets {
@@ -153,4 +136,21 @@ final class DedupWorkload {
         return DedupHistory.checkMemory(
             bytes: broker.dedup.bytes, limit: simulation.plan.settings.dedupBytes, briefIDs: brief ?? 0)
     }
+}
+
+extension DedupWorkload: BatchSource {
+    func chooseTarget() -> (topic: String, partition: Int32) {
+        let target = random.pick(targets.filter { $0 != .small })
+        return (target.rawValue, target.isQueue ? 0 : Int32(random.below(2)))
+    }
+
+    func add(to builder: inout RecordBatchBuilder, topic: String, partition: Int32, by producer: BatchProducer) -> Int {
+        let message = message(to: Target(rawValue: topic) ?? .topic)
+        let attempt = send(message, by: producer.name, isTransactional: producer.style == .transactional)
+        append(attempt, to: &builder)
+        return attempt
+    }
+
+    func willCommit(_ attempts: [Int]) { history.willCommit(attempts) }
+    func onAcknowledged(_ attempts: [Int]) { for attempt in attempts { acknowledge(attempt) } }
 }

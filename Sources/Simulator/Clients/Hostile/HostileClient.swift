@@ -32,7 +32,7 @@ final class HostileClient: AMQPClient {
         self.workload = workload
         self.role = role
         let limit = role == .narrowWorker ? AMQPFrame.minimumLimit : 128 << 10
-        super.init(name: "hostile \(role)", queues: workload.queues, random: random, maximumFrame: limit)
+        super.init(name: "hostile \(role)", simulation: workload.queues.simulation, random: random, maximumFrame: limit)
     }
 
     override var keepsChannel: Bool { role == .declarer }
@@ -68,7 +68,7 @@ final class HostileClient: AMQPClient {
     }
 
     private func pause() {
-        schedule(random.between(0...queues.plan.publishInterval * simulation.slowdown)) { [unowned self] in
+        schedule(random.between(0...workload.queues.plan.publishInterval * simulation.slowdown)) { [unowned self] in
             switch self.role {
             case .publisher: self.publishNext()
             case .janitor: self.renewBrief()

@@ -5,7 +5,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 
 /// Client that takes messages from one queue.
-final class QueueConsumer: AMQPClient {
+final class QueueConsumer: QueueWorkloadClient {
     enum Style {
         /// Consumes, and then acks, requeues, rejects or ignores each message.
         case worker
@@ -198,15 +198,14 @@ final class QueueConsumer: AMQPClient {
     }
 
     private func process(_ delivery: UnackedDelivery) {
-        let sessions = queues.sessions.history
-        sessions.take(.message(delivery.copy), on: channel, of: connection)
+        sessions.history.take(.message(delivery.copy), on: channel, of: connection)
         if style == .alone || style != .getter && rules?.hasSingleActiveConsumer == true {
-            sessions.take(.consumer(queue: delivery.copy.queue), on: channel, of: connection)
+            sessions.history.take(.consumer(queue: delivery.copy.queue), on: channel, of: connection)
         }
         unacked.append(delivery)
         switch style {
         case .holder: break
-        case .listener: sessions.settle(delivery.copy, on: channel, isAck: true)
+        case .listener: sessions.history.settle(delivery.copy, on: channel, isAck: true)
         case .mover: move()
         case .sleeper: settle(delivery, .requeue)
         case .collector: settle(delivery, isPoison(delivery.copy) ? .fail : .ack)
@@ -249,7 +248,7 @@ final class QueueConsumer: AMQPClient {
         for other in unacked where isMeant(other) {
             simulation.logEvent(name, "says \(disposition)", "message \(other.copy.message)")
             history.settled(other.copy, disposition, on: channel)
-            queues.sessions.history.settle(other.copy, on: channel, isAck: disposition == .ack)
+            sessions.history.settle(other.copy, on: channel, isAck: disposition == .ack)
             if disposition == .reject { rejected.append(other.copy) }
             if disposition == .ack { acked.append(other.copy) }
             if disposition == .fail { failed.append(other.copy) }
@@ -272,7 +271,7 @@ final class QueueConsumer: AMQPClient {
         }
         end(transaction) { [unowned self] isCommitted in
             for delivery in self.unacked.prefix(count) where isCommitted {
-                self.queues.sessions.history.settle(delivery.copy, on: self.channel, isAck: true)
+                self.sessions.history.settle(delivery.copy, on: self.channel, isAck: true)
             }
             if isCommitted { self.unacked.removeFirst(count) }
             self.isInTransaction = false

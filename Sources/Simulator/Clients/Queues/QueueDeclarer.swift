@@ -2,7 +2,7 @@ import HoldfastAMQPWire
 import HoldfastBytes
 
 /// Client that declares the queues, exchanges and bindings of a run. After a lost connection it starts over.
-final class QueueDeclarer: AMQPClient {
+final class QueueDeclarer: QueueWorkloadClient {
     override var keepsChannel: Bool { true }
 
     override func channelOpened() {
@@ -17,13 +17,5 @@ final class QueueDeclarer: AMQPClient {
             self.stop()
             self.queues.onDeclared()
         }
-    }
-}
-
-extension AMQPClient {
-    func declareDeadQueue(then: @escaping (AMQPMethod) -> Void = { _ in }) {
-        let rules = QueueRules(name: QueuePlan.deadQueue)
-        call(.queueDeclare(name: ByteString(rules.name), options: .durable, arguments: rules.arguments))
-        call(.queueBind(queue: ByteString(rules.name), exchange: QueuePlan.deadExchange, key: ""), then: then)
     }
 }

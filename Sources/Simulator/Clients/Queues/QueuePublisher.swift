@@ -4,7 +4,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 
 /// Client that publishes bursts of messages. It never sends a message twice.
-final class QueuePublisher: AMQPClient {
+final class QueuePublisher: QueueWorkloadClient {
     enum Style {
         case confirming, transactional
         /// Publishes without confirms. Its messages count as confirmed when it gets `close-ok`.

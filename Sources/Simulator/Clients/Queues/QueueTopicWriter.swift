@@ -15,7 +15,7 @@ final class QueueTopicWriter: KafkaClient {
 
     init(queues: SimulatedQueues, random: SimulationRandom) {
         self.queues = queues
-        channel = queues.history.addChannel()
+        channel = queues.simulation.workload.sessions.history.addChannel()
         super.init(name: "Kafka writer to work", simulation: queues.simulation, random: random)
     }
 

@@ -18,7 +18,6 @@ final class SimulatedQueues {
     unowned let simulation: Simulation
     let plan: QueuePlan
     let history: QueueHistory
-    let sessions: SessionWorkload
     private var random: SimulationRandom
     private var declarers: [QueueDeclarer] = []
     private var isDeclaring = false
@@ -39,14 +38,15 @@ final class SimulatedQueues {
         self.plan = plan
         history = QueueHistory(queues: plan.queues)
         random = SimulationRandom(seed: plan.seed)
-        sessions = SessionWorkload(simulation: simulation, plan: plan.sessions)
     }
+
+    private var sessions: SessionWorkload { simulation.workload.sessions }
 
     func begin() {
         declare()
         if plan.hasHostileClients { hostile = HostileWorkload(queues: self, random: random.fork()) }
         hostile?.begin()
-        sessions.begin(with: self)
+        sessions.startClients()
     }
 
     private func declare() {
@@ -64,7 +64,7 @@ final class SimulatedQueues {
                 QueuePublisher(name: "\(style) publisher \(number)", queues: self, random: random.fork(), style: style))
             publishers[number].connect()
         }
-        for (style, queue) in plan.receivers { addReceiver(style, of: queue) }
+        for receiver in plan.receivers { addReceiver(receiver.style, of: receiver.queue) }
         if plan.hasKafkaReader { reader = QueueTopicReader(queues: self, random: random.fork()) }
         if plan.hasKafkaWriter { writer = QueueTopicWriter(queues: self, random: random.fork()) }
         reader?.step()
@@ -163,13 +163,12 @@ final class SimulatedQueues {
         else { return }
         hostile?.stop()
         for receiver in receivers where receiver.style == .collector { receiver.stop() }
-        _ = simulation.wait(for: sessions.audit)
     }
 
     /// Damages the leader's copy of a shared batch that `archive` still needs. Then either its consumer meets the
     /// damage, or the repair must come first. Once the queue is drained, deleting the log would hide a failed repair.
     private func damageSharedBatch() {
-        guard plan.fanOut.contains(.archive), !plan.sessions.hasOnlyMildFaults,
+        guard plan.fanOut.contains(.archive),
             let machine = simulation.machines.first(where: \.isLeader), let replica = machine.node?.replica,
             let key = replica.broker.topicNumber(named: plan[.archive].name).map({ PartitionKey(queue: $0) }),
             let partition = replica.broker.partition(key)

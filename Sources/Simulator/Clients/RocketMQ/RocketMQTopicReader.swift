@@ -55,13 +55,15 @@ final class RocketMQTopicReader: KafkaClient {
                 guard record.offset == positions[partition] ?? 0 else {
                     throw ViolationError("skipped to offset \(record.offset) of \(partition)")
                 }
+                positions[partition] = record.offset + 1
+                // The `MixedWorkload` has parked messages, too.
+                if record.parkedTarget == MixedStore.topic.rawValue { continue }
                 let tag = record.headers.first { $0.name == "TAGS" }?.value
                 let id = try workload.identify(body: record.value ?? .empty, key: record.key, tag: tag)
                 if let wrong = workload.history.read(id, at: record.offset, in: partition, time: simulation.now) {
                     throw ViolationError(wrong)
                 }
                 if partition.topic == RocketMQPlan.parkedTopic { workload.onParked(id) }
-                positions[partition] = record.offset + 1
             }
         }
     }

@@ -16,14 +16,11 @@ final class SimulatedRocketMQ {
     let plan: RocketMQPlan
     let history = RocketMQHistory()
     private(set) var groupHistories: [RocketMQGroupHistory] = []
-    let upgrade: RollingUpgrade?
     let weather: Weather
     private var random: SimulationRandom
     private var producers: [RocketMQProducer] = []
     /// All consumers so far, including those that have stopped.
     private var consumers: [RocketMQConsumer] = []
-    /// All connections so far. A node may still read from one that its client has closed.
-    private var connections: [RocketMQClient.Connection] = []
     private var readers: [RocketMQTopicReader] = []
     private(set) var intruder: RocketMQIntruder?
     private var kafkaIntruder: KafkaIntruder?
@@ -40,10 +37,9 @@ final class SimulatedRocketMQ {
     init(simulation: Simulation, plan: RocketMQPlan) {
         (self.simulation, self.plan) = (simulation, plan)
         random = SimulationRandom(seed: plan.seed)
-        upgrade = plan.upgradeTime.map { RollingUpgrade(simulation: simulation, at: $0) }
         weather = Weather(simulation: simulation, history: history)
         // A node's clock may be slow by a tenth.
-        let lifetime = UInt64(plan.settings.consumers.offsetLifetime.wholeMilliseconds) * 1_200
+        let lifetime = UInt64(simulation.plan.rocketMQSettings.consumers.offsetLifetime.wholeMilliseconds) * 1_200
         groupHistories = plan.groups.map { RocketMQGroupHistory($0, messages: history, offsetLifetime: lifetime) }
     }
 
@@ -104,8 +100,6 @@ final class SimulatedRocketMQ {
         for consumer in consumers { if let wake = consumer.suspendIfLocking(renewingAt: machine) { return wake } }
         return nil
     }
-
-    func keep(_ connection: RocketMQClient.Connection) { connections.append(connection) }
 
     func onRead(_ sendBack: RocketMQHistory.SendBack, by machine: Machine) {
         sendBacks.append((sendBack, machine, machine.incarnation))
@@ -210,17 +204,6 @@ final class SimulatedRocketMQ {
 
     func close() { isClosing = true }
 
-    /// Sets slow clocks right if a node is lost, or if removals have left half of the voters slow. Otherwise the clocks
-    /// of a majority could not reach a due time.
-    private func correctClocks() {
-        let voters = simulation.clusterOperator.membership.voters
-        let slow = simulation.machines.count { voters.contains($0.id.rawValue) && $0.clock.wallOffsetMilliseconds < 0 }
-        guard 2 * slow >= voters.count || simulation.machines.contains(where: \.health.isKeptDown) else { return }
-        for clock in simulation.machines.map(\.clock) where clock.wallOffsetMilliseconds < 0 {
-            clock.wallOffsetMilliseconds = 0
-        }
-    }
-
     /// Waits until the groups have consumed everything. Then reads all topics again, and checks the histories.
     func audit() {
         guard simulation.wait(for: backlog) else { return }
@@ -231,7 +214,10 @@ final class SimulatedRocketMQ {
         }
         let reader = addReader()
         // A send-back may still be on its way, so the history gets time to become right.
-        guard simulation.wait(for: { waitingWork() ?? unread(by: reader) ?? history.audit(ends: reader.positions) })
+        guard
+            simulation.wait(for: {
+                simulation.waitingWork() ?? unread(by: reader) ?? history.audit(ends: reader.positions)
+            })
         else { return }
         reader.isStopped = true
         if let wrong = groupHistories.compactMap({ $0.audit() }).first { simulation.fail(wrong) }
@@ -259,29 +245,13 @@ final class SimulatedRocketMQ {
 
     /// Describes work that the cluster or the consumers have not finished; nil if there is none.
     private func backlog() -> String? {
-        correctClocks()
+        simulation.correctClocks()
         for (group, history) in zip(plan.groups, groupHistories) {
             for partition in partitions where group.topics.contains(partition.topic) {
                 if history.storedOffset(in: partition) ?? 0 == leaderEnd(of: partition) { continue }
                 return "I17: \(group.name) does not reach the end of \(partition)"
             }
         }
-        return waitingWork()
-    }
-
-    /// Describes a message that waits in an internal queue; nil if there is none.
-    private func waitingWork() -> String? {
-        guard let broker = simulation.machines.first(where: \.isLeader)?.node?.replica.broker else {
-            return "I17: no node leads"
-        }
-        for number in broker.internalQueues {
-            guard let queue = broker.queue(ofTopic: number),
-                let partition = broker.partition(PartitionKey(queue: number)),
-                case let name = queue.declaration.name.name, name != "parked",
-                let first = queue.settled.complement(in: partition.logStartOffset..<partition.endOffset).first
-            else { continue }
-            return "\(name == "half" ? "T4" : "T5"): the message at offset \(first) stays in the queue \(name)"
-        }
-        return nil
+        return simulation.waitingWork()
     }
 }

@@ -11,9 +11,9 @@ final class DeletionClient: SteppingClient {
     /// The client that fills the queue; nil for that client itself.
     private let filler: DeletionClient?
 
-    init(queues: SimulatedQueues, random: SimulationRandom, filler: DeletionClient?) {
+    init(simulation: Simulation, random: SimulationRandom, filler: DeletionClient?) {
         self.filler = filler
-        super.init(name: filler == nil ? "filling client" : "deleting client", queues: queues, random: random)
+        super.init(name: filler == nil ? "filling client" : "deleting client", simulation: simulation, random: random)
     }
 
     override func channelOpened() { step() }
@@ -24,9 +24,9 @@ final class DeletionClient: SteppingClient {
         if simulation.plan.faults.contains(.cutAtRequest), random.chance(perMille: 300) {
             simulation.nemesis.armedClients.insert(name)
         }
-        let number = queues.sessions.deletions.beginDeletion()
+        let number = sessions.deletions.beginDeletion()
         call(.queueDelete(name: Self.queue, ifUnused: false, ifEmpty: false)) { [unowned self] _ in
-            queues.sessions.deletions.endDeletion(number, at: simulation.now)
+            sessions.deletions.endDeletion(number, at: simulation.now)
             finishStep()
         }
         filler.schedule(random.between(0...30_000)) { [unowned filler] in filler.fill() }
@@ -41,7 +41,7 @@ final class DeletionClient: SteppingClient {
     private func count(then: @escaping () -> Void = {}) {
         call(.queueDeclare(name: Self.queue, options: .durable)) { [unowned self, time = simulation.now] reply in
             guard case .queueDeclareOk(_, let count, _) = reply else { return onNotification(reply) }
-            check(queues.sessions.deletions.observe(count: Int(count), askedAt: time))
+            check(sessions.deletions.observe(count: Int(count), askedAt: time))
             then()
         }
     }

@@ -31,18 +31,21 @@ final class SessionWorkload {
         contacts = simulation.machines.map { _ in LeaderContact() }
     }
 
-    func begin(with queues: SimulatedQueues) {
+    func begin() { look() }
+
+    func startClients() {
         var random = SimulationRandom(seed: plan.seed)
-        if plan.hasEchoClient { clients.append(EchoClient(name: "echo client", queues: queues, random: random.fork())) }
+        if plan.hasEchoClient {
+            clients.append(EchoClient(name: "echo client", simulation: simulation, random: random.fork()))
+        }
         if plan.hasOutcomeClient {
-            clients.append(OutcomeClient(name: "outcome client", queues: queues, random: random.fork()))
+            clients.append(OutcomeClient(name: "outcome client", simulation: simulation, random: random.fork()))
         }
         if plan.hasDeletionClients {
-            let filler = DeletionClient(queues: queues, random: random.fork(), filler: nil)
-            clients += [filler, DeletionClient(queues: queues, random: random.fork(), filler: filler)]
+            let filler = DeletionClient(simulation: simulation, random: random.fork(), filler: nil)
+            clients += [filler, DeletionClient(simulation: simulation, random: random.fork(), filler: filler)]
         }
         for client in clients { client.connect() }
-        look()
     }
 
     func stop() { for client in clients { client.stop() } }

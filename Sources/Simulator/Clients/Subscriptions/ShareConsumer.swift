@@ -110,8 +110,9 @@ final class ShareConsumer: KafkaClient, Subscriber {
         for range in part.acquiredRecords {
             for offset in range.firstOffset...range.lastOffset {
                 let place = SubscriptionHistory.Place(partition: part.index, offset: offset)
-                let value = records.first { $0.offset == offset }?.value.flatMap { Int($0.text) }
-                answer.append(group.receive(place, value: value, count: Int(range.deliveryCount), take, by: name))
+                let (body, count) = (records.first { $0.offset == offset }?.value, Int(range.deliveryCount))
+                answer.append(
+                    group.receive(place, body: body, count: count, take, by: name, meeting: [.kafka, .shareGroup]))
                 held[place] = take.token
                 unsent.removeAll { $0.delivery.place == place }
             }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastQueues
 import HoldfastSimulatedIO
 
@@ -31,6 +32,7 @@ final class SubscribedGroup {
     }
 
     var simulation: Simulation { workload.simulation }
+    var hasConsumers: Bool { !consumers.isEmpty }
     /// Id of the newest subscription; 0 before the first.
     var subscription: UInt64 { history.subscriptions.last?.id ?? 0 }
 
@@ -43,8 +45,14 @@ final class SubscribedGroup {
     /// Starts a consumer. After a while it dies, and a new one takes its place.
     func addConsumer() {
         let (name, lifetime) = ("\(plan.name)-\(consumers.count)", workload.plan.consumerLifetime)
+        let available: [Feature] =
+            plan.kind == .kafka ? [.shareGroup] : [.pop, .grpc].filter { workload.mixed.plan.has($0) }
         let consumer: any Subscriber =
-            plan.kind == .kafka ? ShareConsumer(name, self, random.fork()) : GRPCConsumer(name, self, random.fork())
+            switch random.pick(available) {
+            case .pop: PopConsumer(name, self, random.fork())
+            case .grpc: GRPCConsumer(name, self, random.fork())
+            default: ShareConsumer(name, self, random.fork())
+            }
         consumers.append(consumer)
         consumer.begin()
         simulation.after(random.between(lifetime / 2...lifetime * 3 / 2)) { [unowned self] in
@@ -65,10 +73,16 @@ final class SubscribedGroup {
             elections: (simulation.observer.elections, 0))
     }
 
-    /// Records a message of the answer to `take`.
+    /// Records a message of the answer to `take`. `features` are those of the consumer.
     func receive(
-        _ place: SubscriptionHistory.Place, value: Int?, count: Int, _ take: Take, by name: String
+        _ place: SubscriptionHistory.Place, body: ByteSlice?, count: Int, _ take: Take, by name: String,
+        meeting features: [Feature]
     ) -> Delivery {
+        let value = body.flatMap(workload.mixed.number)
+        if let value {
+            let isRedriven = history.isRedriven(place)
+            workload.mixed.history.meet(value, features + (isRedriven ? [.redrive] : []))
+        }
         var take = take
         take.isUncertain = take.subscription != subscription && history.subscriptions.count > 1
         (take.received, take.elections.received) = (simulation.now, simulation.observer.elections)

@@ -1,9 +1,11 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
+import HoldfastRocketMQGateway
 import HoldfastSimulatedIO
 
 /// Operator of the `SubscriptionWorkload`. It reads the topic and the dead letters, and deletes only what it has read.
@@ -15,6 +17,8 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
     /// Term of the running reset. The workload must observe each subscription, so two resets never overlap.
     private var runningReset: UInt64?
     private var resetCount = 0
+    /// Process that runs a redrive; nil if none is under way.
+    private var runningRedrive: (machine: Machine, incarnation: Int)?
 
     init(_ workload: SubscriptionWorkload, _ random: SimulationRandom) {
         self.workload = workload
@@ -23,11 +27,11 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
 
     private var topics: [String] { workload.plan.groups.map(\.deadLetterTopic) + [SubscriptionPlan.topic] }
 
-    func begin() {
-        createTopic(SubscriptionPlan.topic, partitions: workload.plan.partitions, configs: [("retention.ms", "-1")]) {
-            [unowned self] in step()
-        }
+    var isRedriving: Bool {
+        runningRedrive.map { $0.machine.isUp && $0.machine.incarnation == $0.incarnation } ?? false
     }
+
+    func begin() { step() }
 
     private func step() {
         simulation.after(random.between(50_000...200_000)) { [unowned self] in step() }
@@ -42,9 +46,11 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         workload.startClients()
         if !isReading { read(unread(broker), at: machine) }
         if wants(.recordsDeleted, perMille: 20) {
-            deleteRecords(PartitionKey(topic: topic, partition: UInt32(random.below(workload.plan.partitions))))
+            deleteRecords(PartitionKey(topic: topic, partition: UInt32(random.below(workload.mixed.plan.partitions))))
         } else if wants(.subscriptionReset, perMille: 40) {
             reset(random.pick(workload.groups), topic: topic, at: machine)
+        } else if workload.mixed.plan.has(.redrive), !workload.isClosing, random.chance(perMille: 150) {
+            redrive(random.pick(workload.groups), at: machine, broker)
         }
     }
 
@@ -77,8 +83,25 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         simulation.finishTurn(machine)
     }
 
+    /// Returns dead letters to a group. The operator must have read all of them, because the redrive deletes them.
+    private func redrive(_ group: SubscribedGroup, at machine: Machine, _ broker: Broker) {
+        guard !isRedriving, let topic = broker.topicNumber(named: group.plan.deadLetterTopic),
+            case let key = PartitionKey(topic: topic, partition: 0), let state = broker.partition(key),
+            state.endOffset > state.logStartOffset, positions[key] == state.endOffset
+        else { return }
+        simulation.logEvent(name, "redrives", group.plan.name)
+        runningRedrive = (machine, machine.incarnation)
+        group.history.onRedrive()
+        machine.rocketMQ?.redrive(group: group.plan.name, limit: random.pick([1, 100])) { [weak self] result in
+            self?.runningRedrive = nil
+            if case .success(let counts) = result { self?.simulation.coverage[.groupRedriven] += Int(counts.moved) }
+        }
+        simulation.finishTurn(machine)
+    }
+
     private func deleteRecords(_ key: PartitionKey) {
-        guard let end = positions[key] else { return }
+        guard let read = positions[key] else { return }
+        let end = min(read, workload.mixed.reader.position(in: .topic, partition: Int32(key.partition)))
         for group in workload.groups { group.history.logStarts[Int32(key.partition)] = end }
         simulation.coverage[.recordsDeleted] += 1
         propose([.records(.delete(key, before: end))])
@@ -127,7 +150,7 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
                         // A response may begin before the wanted offset.
                         if header.lastOffset < positions[key] ?? 0 { return }
                         for record in header.isControl ? [] : try RecordBatch.decompressed(batch, header) {
-                            add(record, of: topic, partition: fetched.index, isAborted: !isVisible)
+                            add(record, of: topic, key, isAborted: !isVisible)
                         }
                         positions[key] = header.lastOffset + 1
                     }
@@ -138,12 +161,12 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         }
     }
 
-    private func add(_ record: Record, of topic: String, partition: Int32, isAborted: Bool) {
-        func text(_ name: String) -> String { record.headers.first { $0.name == name }?.value?.text ?? "" }
+    private func add(_ record: Record, of topic: String, _ key: PartitionKey, isAborted: Bool) {
+        func text(_ name: String) -> String { record.header(name) ?? "" }
         func number(_ name: String) -> Int { Int(text(name)) ?? -1 }
-        let value = Int(record.value?.text ?? "") ?? -1
+        let value = record.value.flatMap(workload.mixed.number) ?? -1
         for group in workload.groups where topic == SubscriptionPlan.topic {
-            let place = SubscriptionHistory.Place(partition: partition, offset: record.offset)
+            let place = SubscriptionHistory.Place(partition: Int32(key.partition), offset: record.offset)
             group.history.messages.append(.init(place: place, value: value, isAborted: isAborted))
         }
         for group in workload.groups where topic == group.plan.deadLetterTopic {
@@ -155,7 +178,7 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
             group.history.deadLetters.append(
                 .init(
                     place: place, value: value, count: number(DeadLetterHeader.deliveryCount), isRejected: isRejected,
-                    read: simulation.now))
+                    read: simulation.now, position: (key.topic, record.offset)))
         }
     }
 }

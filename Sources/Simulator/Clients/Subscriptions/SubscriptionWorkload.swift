@@ -2,44 +2,33 @@ import HoldfastBroker
 import HoldfastNode
 import HoldfastSimulatedIO
 
-/// Kafka share consumers and RocketMQ gRPC consumers of one topic, with their producers and their operator.
+/// Kafka's share consumers and RocketMQ's gRPC and POP consumers on the topic of the `MixedWorkload`, with their operator.
 final class SubscriptionWorkload {
-    /// Maximum number of messages in a run, so that the run does not get much longer.
-    private static let maximumMessages = 120
-
-    unowned let simulation: Simulation
+    unowned let mixed: MixedWorkload
     let plan: SubscriptionPlan
     private(set) var groups: [SubscribedGroup] = []
     private(set) lazy var admin = SubscriptionAdmin(self, random.fork())
     private var random: SimulationRandom
-    private var writers: [SubscriptionWriter] = []
-    private var messageCount = 0
     /// Log index of the newest replicated state that any node has had.
     private var observedIndex: UInt64 = 0
     /// Whether the history is complete. The operator then deletes the topics.
     private(set) var isAudited = false
 
-    init(simulation: Simulation, plan: SubscriptionPlan) {
-        (self.simulation, self.plan, random) = (simulation, plan, SimulationRandom(seed: plan.seed))
+    init(_ mixed: MixedWorkload, plan: SubscriptionPlan) {
+        self.mixed = mixed
+        self.plan = plan
+        random = SimulationRandom(seed: plan.seed)
         groups = plan.groups.map { SubscribedGroup(self, $0, random.fork()) }
     }
 
-    /// Starts producers and consumers. Called when the topic and the groups' settings exist.
+    var simulation: Simulation { mixed.simulation }
+    var isClosing: Bool { simulation.workload.isClosing }
+
+    /// Starts the consumers. Called when the topic and the groups' settings exist.
     func startClients() {
-        guard writers.isEmpty else { return }
-        writers = [false, true].map { SubscriptionWriter(self, random.fork(), isTransactional: $0) }
-        for writer in writers { writer.begin() }
-        for group in groups {
+        for group in groups where !group.hasConsumers {
             for _ in 0..<2 + random.below(2) { group.addConsumer() }
         }
-    }
-
-    var isClosing: Bool { simulation.workload.isClosing }
-    var maySend: Bool { !isClosing && messageCount < Self.maximumMessages }
-
-    func nextValue() -> Int {
-        messageCount += 1
-        return messageCount
     }
 
     /// The machine that leads, runs, and has the newest state.
@@ -54,6 +43,10 @@ final class SubscriptionWorkload {
         let clockError = simulation.machines.map { simulation.error(of: $0.clock) }.max() ?? 0
         for group in groups {
             group.history.clockError = max(group.history.clockError, clockError)
+            if let topic = replica.broker.topicNumber(named: group.plan.deadLetterTopic) {
+                group.history.deadLetterStarts[topic] =
+                    replica.broker.partition(.init(topic: topic, partition: 0))?.logStartOffset
+            }
             let stored = replica.broker.subscriptions.all(ofGroup: group.plan.name).first
             guard let id = stored?.id, id != group.subscription else { continue }
             simulation.logEvent(group.plan.name, "has subscription", "\(id)")
@@ -77,9 +70,8 @@ final class SubscriptionWorkload {
     }
 
     private func backlog() -> String? {
-        guard let broker = leader?.node?.replica.broker, writers.allSatisfy(\.isIdle) else {
-            return "I17: the producers for the subscriptions are not served"
-        }
+        guard let broker = leader?.node?.replica.broker else { return "I17: no node leads" }
+        if admin.isRedriving { return "I17: a redrive does not end" }
         for name in groups.map(\.plan.name) {
             guard let stored = broker.subscriptions.all(ofGroup: name).first else { return "C1: \(name) cannot begin" }
             for position in stored.positions {

@@ -18,9 +18,9 @@ class AMQPClient {
     }
 
     let name: String
-    unowned let queues: SimulatedQueues
+    unowned let simulation: Simulation
     var random: SimulationRandom
-    /// Id of the current or last channel in `QueueHistory`. The AMQP channel number is always 1.
+    /// Id of the current or last channel in the histories. The AMQP channel number is always 1.
     private(set) var channel = 0
     /// Whether the client may send methods on its channel.
     private(set) var isOpen = false
@@ -44,18 +44,17 @@ class AMQPClient {
     /// Whether the connection is blocked, or is about to be. A nack then means that the outcome is unknown.
     private(set) var mayLackLeader = false
 
-    init(name: String, queues: SimulatedQueues, random: SimulationRandom, maximumFrame: Int = AMQPFrame.minimumLimit) {
+    init(name: String, simulation: Simulation, random: SimulationRandom, maximumFrame: Int = AMQPFrame.minimumLimit) {
         self.maximumFrame = maximumFrame
         (splitter, writer) = (FrameSplitter(maximumFrame: maximumFrame), FrameWriter(maximumFrame: maximumFrame))
         self.name = name
-        self.queues = queues
+        self.simulation = simulation
         self.random = random
         timeout = self.random.between(500_000...2_500_000)
-        drewPatience = self.random.chance(perMille: queues.sessions.plan.patientPerMille)
+        drewPatience = self.random.chance(perMille: simulation.plan.sessions.patientPerMille)
     }
 
-    var simulation: Simulation { queues.simulation }
-    var history: QueueHistory { queues.history }
+    var sessions: SessionWorkload { simulation.workload.sessions }
     /// Number of the current connection in the run.
     var connection: Int { socket?.number ?? 0 }
     /// Machine of the current connection.
@@ -115,7 +114,7 @@ class AMQPClient {
                 self.send(.connectionTuneOk(channelMax: 1, frameMax: limit, heartbeat: 0), on: 0)
                 self.call(.connectionOpen(host: "/"), on: 0) { [unowned self] _ in
                     self.session = Session(resumedCount: self.resumedCount)
-                    self.queues.sessions.connected.append(self)
+                    self.sessions.connected.append(self)
                 }
                 self.openChannel()
             }
@@ -138,7 +137,7 @@ class AMQPClient {
     private func disconnected() {
         simulation.logEvent(name, "disconnected", "connection \(socket?.number ?? 0)")
         leaveChannel()
-        queues.sessions.connected.removeAll { $0 === self }
+        sessions.connected.removeAll { $0 === self }
         (socket, session, calls, content) = (nil, nil, [], nil)
         (splitter, writer) = (FrameSplitter(maximumFrame: maximumFrame), FrameWriter(maximumFrame: maximumFrame))
         simulation.after(random.between(5_000...150_000)) { [unowned self] in self.connect() }
@@ -146,11 +145,11 @@ class AMQPClient {
 
     private func openChannel() {
         call(.channelOpen) { [unowned self] _ in
-            self.channel = self.history.addChannel()
+            self.channel = self.sessions.history.addChannel()
             self.isOpen = true
             self.simulation.logEvent(
                 self.name, "opens", "channel \(self.channel), node \(self.machine + 1)")
-            self.schedule(self.random.between(1_000...2 * self.queues.plan.channelLifetime)) { [unowned self] in
+            self.schedule(self.random.between(1_000...2 * self.sessions.plan.channelLifetime)) { [unowned self] in
                 guard !self.keepsChannel else { return }
                 switch self.random.below(20) {
                 case 0..<3: self.disconnect()
@@ -164,7 +163,7 @@ class AMQPClient {
 
     private func leaveChannel() {
         isOpen = false
-        queues.sessions.history.close(channel)
+        sessions.history.close(channel)
     }
 
     /// Closes the connection with the closing handshake.
@@ -215,8 +214,8 @@ class AMQPClient {
 
     // MARK: The node's contact with the leader
 
-    private var contact: LeaderContact { queues.sessions.contacts[machine] }
-    private var timeouts: SessionTimeouts { queues.sessions.plan.timeouts }
+    private var contact: LeaderContact { sessions.contacts[machine] }
+    private var timeouts: SessionTimeouts { sessions.plan.timeouts }
 
     /// `QueueConnections.resumedCount` of the connection's process; nil if that has ended.
     private var resumedCount: Int? {
@@ -249,9 +248,6 @@ class AMQPClient {
 
     private func onConnectionError(_ reply: CloseReply) {
         defer { disconnect() }
-        // AMQP needs a higher cluster level than the one with which such a run begins.
-        let awaitsUpgrade = simulation.plan.rocketMQ?.upgradeTime != nil && session == nil
-        if awaitsUpgrade, reply.code == ReplyCode.notImplemented.rawValue { return }
         guard reply.code == ReplyCode.connectionForced.rawValue else {
             return check("closed with \(reply.code) \(reply.text)")
         }
@@ -280,10 +276,10 @@ class AMQPClient {
 
     func call(_ method: AMQPMethod, on number: UInt16 = 1, then: @escaping (AMQPMethod) -> Void = { _ in }) {
         send(method, on: number)
-        expect { [unowned self, time = queues.sessions.history.nextTimestamp()] reply in
+        expect { [unowned self, time = sessions.history.nextTimestamp()] reply in
             switch reply {
             case .channelCloseOk, .connectionCloseOk, .txCommitOk, .consumeOk, .getOk, .getEmpty:
-                self.check(self.queues.sessions.history.onAnswer(to: self.connection, sentAt: time))
+                self.check(self.sessions.history.onAnswer(to: self.connection, sentAt: time))
             default: break
             }
             then(reply)
@@ -293,38 +289,6 @@ class AMQPClient {
     private func expect(_ then: @escaping (AMQPMethod) -> Void) {
         calls.append(then)
         closeOnTimeout { [unowned self, due = replies + calls.count] in self.replies < due }
-    }
-
-    /// Publishes a new message with the flag `mandatory`, and returns its id. `targets` are the queues it should reach.
-    @discardableResult func publish(
-        exchange: ByteString = "", key: ByteString, to targets: [QueuePlan.Queue], in transaction: Int? = nil,
-        expirationMilliseconds: Int? = nil
-    ) -> Int {
-        let message = history.publish(
-            on: channel, to: targets.map(\.rawValue), in: transaction, expirationMilliseconds: expirationMilliseconds,
-            at: simulation.now)
-        simulation.logEvent(name, "publishes", "message \(message) to \(targets.map { "\($0)" })")
-        var properties = MessageProperties()
-        properties.priority = QueueHistory.priority(of: message)
-        properties.expiration = expirationMilliseconds.map { ByteString("\($0)") }
-        send(.publish(exchange: exchange, key: key, isMandatory: true))
-        send(properties, body: queues.body(of: message))
-        return message
-    }
-
-    /// Commits or rolls back a transaction, at random, and calls `then` when the node has replied.
-    func end(_ transaction: Int, then: @escaping (_ isCommitted: Bool) -> Void) {
-        let commits = random.chance(perMille: 800)
-        if commits {
-            history.willCommit(transaction)
-            notifyNemesis(.storing)
-        }
-        call(commits ? .txCommit : .txRollback) { [unowned self] _ in
-            self.simulation.logEvent(self.name, commits ? "has committed" : "has rolled back")
-            self.check(self.history.ended(transaction, commits: commits))
-            if commits { self.simulation.coverage[.queueTransaction] += 1 }
-            then(commits)
-        }
     }
 
     /// Sends the buffered output. Sometimes splits it at a random byte, so that frames arrive in pieces.

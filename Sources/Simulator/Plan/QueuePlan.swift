@@ -67,21 +67,27 @@ struct QueuePlan: Sendable {
     /// A time to live that is longer than any run.
     static let longLifetimeMilliseconds = 600_000
 
-    private static let moreReceivers: [(QueueConsumer.Style, String)] = [
+    /// A consumer, and the queue that it takes from.
+    struct Receiver: Equatable, Sendable, CustomStringConvertible {
+        let style: QueueConsumer.Style
+        let queue: String
+
+        var description: String { "\(style)-of-\(queue)" }
+    }
+
+    private static let moreReceivers = [
         (.worker, "work"), (.getter, "work"), (.mover, "work"), (.holder, "work"), (.worker, "more"), (.getter, "more"),
         (.alone, "line"), (.listener, "passing"), (.listener, "own"), (.renewer, deadQueue),
-    ]
+    ].map(Receiver.init)
 
     let seed: UInt64
     var queues: [QueueRules] = []
     /// Queues that are bound to `amq.fanout`. `passing` and `own` exist only while they have a consumer.
     var fanOut: [Queue] = [.work, .more, .passing, .own]
     var publishers: [QueuePublisher.Style] = [.confirming]
-    var receivers: [(style: QueueConsumer.Style, queue: String)] = [(.worker, "work")]
+    var receivers = [Receiver(style: .worker, queue: "work")]
     /// Mean time between two bursts of a publisher.
     var publishInterval: UInt64
-    /// Mean time for which a channel stays open.
-    var channelLifetime: UInt64
     /// Maximum time in which a consumer processes a message.
     var processingTime: UInt64
     var maximumBodyBytes: Int
@@ -89,68 +95,56 @@ struct QueuePlan: Sendable {
     var refusalPerMille: Int
     var hasKafkaReader: Bool
     var hasKafkaWriter: Bool
-    var hasHostileClients = false
-    var hasPolicies = false
-    /// Value for `NodeSettings.stepsPerTurn`. A small value makes the queue manager yield often.
-    var stepsPerTurn = 0
-    /// Value for `NodeSettings.maximumRoutingSteps`.
-    var routingSteps = 0
-    /// Fault that is aimed at queues. It makes up a third of the run's faults.
-    var fault: FaultClass?
-    var sessions: SessionPlan
+    var hasHostileClients: Bool
+    var hasPolicies: Bool
 
-    init(seed: UInt64) {
-        var random = SimulationRandom(seed: seed ^ 0x7175_6575_6573)
-        self.seed = random.next()
-        sessions = SessionPlan(seed: seed)
-        for style in [QueuePublisher.Style.confirming, .transactional, .binding] where random.chance(perMille: 350) {
-            publishers.append(style)
-        }
-        for receiver in Self.moreReceivers where random.chance(perMille: 300) { receivers.append(receiver) }
-        publishInterval = random.between(80_000...400_000)
-        channelLifetime = random.pick([200_000, 1_000_000, 4_000_000])
-        processingTime = random.pick([1_000, 30_000, 300_000])
-        maximumBodyBytes = random.pick([16, 600, 6_000])
-        refusalPerMille = random.pick([0, 100, 400])
-        hasKafkaReader = random.chance(perMille: 200)
-        hasKafkaWriter = random.chance(perMille: 250)
-        fault = random.pick([nil, nil, .crashAtAnswer, .crashAtAnswer, .leaderFrozen])
-        let refuses = random.chance(perMille: 300)
+    init(_ choices: PlanChoices) {
+        seed = choices.seed("queues")
+        publishers += choices.subset(
+            "queues.more-publishers", of: [.confirming, .transactional, .binding, .unconfirmed], perMille: 300)
+        receivers += choices.subset("queues.more-receivers", of: Self.moreReceivers, perMille: 300)
+        publishInterval = choices.number("queues.publish-interval", in: 80_000...400_000)
+        processingTime = choices.pick("queues.processing-time", [1_000, 30_000, 300_000])
+        maximumBodyBytes = choices.pick("queues.body-bytes", [16, 600, 6_000])
+        refusalPerMille = choices.pick("queues.refusals-per-mille", [0, 100, 400])
+        hasKafkaReader = choices.flag("queues.kafka-reader", perMille: 200)
+        hasKafkaWriter = choices.flag("queues.kafka-writer", perMille: 250)
+        hasHostileClients = choices.flag("queues.hostile-clients", perMille: 350)
+        hasPolicies = choices.flag("queues.policies", perMille: 400)
+        let length = choices.pickOptional("queues.line.max-length", [nil, nil, nil, nil, nil, nil, nil, 1, 2, 5])
         queues = [
-            Self.sharedQueue("work", &random), Self.sharedQueue("more", &random),
-            QueueRules(name: "line", maximumLength: refuses ? 1 + random.below(5) : nil, refusesPublishes: refuses),
+            Self.sharedQueue("work", choices), Self.sharedQueue("more", choices),
             QueueRules(
-                name: "wait", deadLetters: random.pick([.routed, .routed, .unrouted]),
-                lifetimeMilliseconds: random.pick([nil, nil, 100, 1_500])),
+                name: "line", maximumLength: length, refusesPublishes: length != nil,
+                hasPriorities: choices.flag("queues.line.priorities", perMille: 500)),
+            QueueRules(
+                name: "wait", deadLetters: choices.pick("queues.wait.dead-letters", [.routed, .routed, .unrouted]),
+                lifetimeMilliseconds: choices.pickOptional("queues.wait.ttl-ms", [nil, nil, 100, 1_500])),
             QueueRules(name: "passing", isLossless: false),
             QueueRules(name: "own", isLossless: false, isExclusive: true),
         ]
-        queues[Queue.more.rawValue].hasSingleActiveConsumer = random.chance(perMille: 300)
-        hasHostileClients = random.chance(perMille: 350)
-        stepsPerTurn = random.pick([100, 1_000, 5_000, 100_000])
-        routingSteps = random.pick([1_000, 250_000])
-        queues[Queue.line.rawValue].hasPriorities = random.chance(perMille: 500)
-        if publishers.count < 3, random.chance(perMille: 300) { publishers.append(.unconfirmed) }
-        if self[.more].hasSingleActiveConsumer, receivers.contains(where: { $0 == (.worker, "more") }) {
-            receivers.append((.worker, "more"))
+        if choices.flag("queues.more.single-active-consumer", perMille: 300) {
+            queues[Queue.more.rawValue].hasSingleActiveConsumer = true
+            receivers += receivers.filter { $0 == Receiver(style: .worker, queue: "more") }
         }
-        if random.chance(perMille: 500) {
+        if choices.flag("queues.archive", perMille: 500) {
             queues += [QueueRules(name: "archive"), QueueRules(name: "audit")]
             fanOut += [.archive, .audit]
         }
-        hasPolicies = random.chance(perMille: 400)
     }
 
-    private static func sharedQueue(_ name: String, _ random: inout SimulationRandom) -> QueueRules {
-        var rules = QueueRules(name: name, deadLetters: random.pick([.dropped, .routed, .routed, .unrouted]))
-        if random.chance(perMille: 500) { rules.deliveryLimit = 1 + random.below(3) }
-        rules.hasPriorities = random.chance(perMille: 200)
+    private static func sharedQueue(_ name: String, _ choices: PlanChoices) -> QueueRules {
+        let prefix = "queues.\(name)"
+        var rules = QueueRules(
+            name: name, deadLetters: choices.pick("\(prefix).dead-letters", [.dropped, .routed, .routed, .unrouted]))
+        rules.deliveryLimit = choices.pickOptional("\(prefix).delivery-limit", [nil, nil, nil, 1, 2, 3])
+        rules.hasPriorities = choices.flag("\(prefix).priorities", perMille: 200)
+        let lifetime = choices.pickOptional("\(prefix).ttl-ms", [nil, nil, 50, 500, longLifetimeMilliseconds])
+        let length = choices.pickOptional("\(prefix).max-length", Array(repeating: nil, count: 12) + [1, 2, 5, 10])
+        let bytes = choices.pickOptional("\(prefix).max-bytes", Array(repeating: nil, count: 16) + [50, 400, 6_400])
         // Without dead letters, messages that are dropped by a TTL or a length limit would look like lost ones.
-        guard rules.deadLetters != .dropped else { return rules }
-        rules.lifetimeMilliseconds = random.pick([nil, nil, 50, 500, longLifetimeMilliseconds])
-        if random.chance(perMille: 250) { rules.maximumLength = 1 + random.below(10) }
-        if random.chance(perMille: 150) { rules.maximumBytes = 50 << random.below(8) }
-        if rules.deadLetters == .unrouted { (rules.maximumLength, rules.maximumBytes) = (nil, nil) }
+        if rules.deadLetters != .dropped { rules.lifetimeMilliseconds = lifetime }
+        if rules.deadLetters == .routed { (rules.maximumLength, rules.maximumBytes) = (length, bytes) }
         return rules
     }
 

@@ -27,24 +27,22 @@ package struct CompactionPlan: Sendable {
 
     private static let longRetention = 8_640_000_000
 
-    /// Draws the plan for a seed. Returns nil if the seed's run has no compacted topic.
-    package init?(seed: UInt64) {
-        var random = SimulationRandom(seed: seed ^ 0x636f_6d70_6163_74)
-        guard random.chance(perMille: 350) else { return nil }
-        self.seed = random.next()
-        partitions = 1 + random.below(2)
-        keys = 2 + random.below(15)
-        writers = 1 + random.below(2)
-        tombstonesPerMille = random.pick([0, 150, 400])
-        transactionalPerMille = random.pick([0, 300, 700])
-        codec = random.pick([.none, .none, .gzip, .snappy, .lz4, .zstd])
-        writeInterval = random.between(20_000...150_000)
-        readInterval = random.between(100_000...800_000)
-        deletesRecords = random.chance(perMille: 300)
-        dirtyRatio = random.pick(["0", "0.2", "0.5"])
-        minimumLagMilliseconds = random.pick([0, 0, 400])
-        deleteRetentionMilliseconds = random.pick([0, 1_000, Self.longRetention])
-        cleaningKeyBytes = random.pick([64 << 20, 4_100 + random.below(300)])
+    init(_ choices: PlanChoices) {
+        seed = choices.seed("compaction")
+        partitions = choices.number("compaction.partitions", in: 1...2)
+        keys = choices.number("compaction.keys", in: 2...16)
+        writers = choices.number("compaction.writers", in: 1...2)
+        tombstonesPerMille = choices.pick("compaction.tombstones-per-mille", [0, 150, 400])
+        transactionalPerMille = choices.pick("compaction.transactional-per-mille", [0, 300, 700])
+        codec = choices.pick("compaction.codec", [.none, .none, .gzip, .snappy, .lz4, .zstd])
+        writeInterval = choices.number("compaction.write-interval", in: 20_000...150_000)
+        readInterval = choices.number("compaction.read-interval", in: 100_000...800_000)
+        deletesRecords = choices.flag("compaction.deletes-records", perMille: 300)
+        dirtyRatio = choices.pick("compaction.dirty-ratio", ["0", "0.2", "0.5"])
+        minimumLagMilliseconds = choices.pick("compaction.minimum-lag-ms", [0, 0, 400])
+        deleteRetentionMilliseconds = choices.pick("compaction.delete-retention-ms", [0, 1_000, Self.longRetention])
+        let lowLimit = choices.number("compaction.low-key-bytes", in: 4_100...4_400)
+        cleaningKeyBytes = choices.flag("compaction.has-low-key-bytes", perMille: 500) ? lowLimit : 64 << 20
     }
 
     package var keepsTombstones: Bool { deleteRetentionMilliseconds == Self.longRetention }

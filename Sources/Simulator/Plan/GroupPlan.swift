@@ -34,33 +34,30 @@ package struct GroupPlan: Sendable {
     /// Whether existing members keep the old protocol when new members use the other one.
     package var mixesProtocols: Bool
 
-    /// Draws the plan for a seed. Returns nil if the seed's run has no consumer groups.
-    package init?(seed: UInt64) {
-        var random = SimulationRandom(seed: seed ^ 0x6772_6f75_7073)
-        guard random.chance(perMille: 350) else { return nil }
-        self.seed = random.next()
-        groups = random.chance(perMille: 700) ? 1 : 2
-        partitions = 1 + random.below(6)
-        memberCount = 2 + random.below(3)
-        staticPerMille = random.pick([0, 300, 700])
-        beginsClassic = random.chance(perMille: 500)
-        sessionMilliseconds = 600 + random.below(1400)
-        rebalanceMilliseconds = 400 + random.below(2000)
-        initialDelayMilliseconds = random.pick([0, 0, 100, 300])
+    init(_ choices: PlanChoices) {
+        seed = choices.seed("groups")
+        groups = choices.pick("groups.count", [1, 1, 2])
+        partitions = choices.number("groups.partitions", in: 1...6)
+        memberCount = choices.number("groups.members", in: 2...4)
+        staticPerMille = choices.pick("groups.static-per-mille", [0, 300, 700])
+        beginsClassic = choices.flag("groups.begins-classic", perMille: 500)
+        sessionMilliseconds = choices.number("groups.session-ms", in: 600...2_000)
+        rebalanceMilliseconds = choices.number("groups.rebalance-ms", in: 400...2_400)
+        initialDelayMilliseconds = choices.pick("groups.initial-delay-ms", [0, 0, 100, 300])
         // Heartbeats must be frequent, because the coordinator removes members that learn of a rebalance too late.
         heartbeatInterval = min(
-            UInt64(sessionMilliseconds).converted(from: .milliseconds, to: .microseconds) / random.between(3...8),
+            UInt64(sessionMilliseconds).converted(from: .milliseconds, to: .microseconds)
+                / choices.number("groups.heartbeats-per-session", in: 3...8),
             UInt64(rebalanceMilliseconds).converted(from: .milliseconds, to: .microseconds) / 3)
-        changeInterval = random.between(150_000...1_500_000)
-        writeInterval = random.between(30_000...250_000)
-        processingTime = random.between(10_000...150_000)
-        transactionalPerMille = random.pick([0, 0, 400])
-        patternPerMille = random.pick([0, 0, 300])
-        // Draw new parameters last, so that existing seeds keep their values for the older parameters.
-        slowRevocationPerMille = random.pick([0, 700])
-        lingeringPerMille = random.pick([0, 300])
-        hasStandaloneCommitters = random.chance(perMille: 700)
-        mixesProtocols = random.chance(perMille: 500)
+        changeInterval = choices.number("groups.change-interval", in: 150_000...1_500_000)
+        writeInterval = choices.number("groups.write-interval", in: 30_000...250_000)
+        processingTime = choices.number("groups.processing-time", in: 10_000...150_000)
+        transactionalPerMille = choices.pick("groups.transactional-per-mille", [0, 0, 400])
+        patternPerMille = choices.pick("groups.pattern-per-mille", [0, 0, 300])
+        slowRevocationPerMille = choices.pick("groups.slow-revocation-per-mille", [0, 700])
+        lingeringPerMille = choices.pick("groups.lingering-per-mille", [0, 300])
+        hasStandaloneCommitters = choices.flag("groups.standalone-committers", perMille: 700)
+        mixesProtocols = choices.flag("groups.mixes-protocols", perMille: 500)
     }
 
     func configure(_ settings: inout GroupSettings) {

@@ -3,22 +3,40 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Kafka producer of the `DedupWorkload`. Some of its batches are compressed.
-final class DedupWriter: KafkaClient {
+/// Workload that gives a `BatchProducer` its records, and learns their outcome. Each record has a number.
+protocol BatchSource: AnyObject {
+    var simulation: Simulation { get }
+    var maySend: Bool { get }
+    /// Returns the time until the producer's next step, in microseconds.
+    func pause() -> UInt64
+    func chooseTarget() -> (topic: String, partition: Int32)
+    /// Adds a new record to a batch, and returns its number.
+    func add(to builder: inout RecordBatchBuilder, topic: String, partition: Int32, by producer: BatchProducer) -> Int
+    func willCommit(_ numbers: [Int])
+    func onAcknowledged(_ numbers: [Int])
+}
+
+/// Kafka producer that sends one batch at a time. Some of its batches are compressed.
+final class BatchProducer: KafkaClient {
     enum Style { case plain, idempotent, transactional }
 
-    private unowned let workload: DedupWorkload
-    private let style: Style
+    let style: Style
+    private unowned let source: any BatchSource
     private var producer: (id: Int64, epoch: Int16) = (-1, -1)
     /// Next sequence number, by topic and partition.
     private var sequences: [String: Int32] = [:]
+    /// Number of times that the producer has given up a request. Such a request may still take effect.
+    private(set) var restarts = 0
     private(set) var isIdle = false
 
-    init(_ workload: DedupWorkload, _ random: SimulationRandom, _ style: Style, number: Int) {
-        (self.workload, self.style) = (workload, style)
-        super.init(name: "dedup-\(style)-\(number)", simulation: workload.simulation, random: random)
+    init(name: String, source: any BatchSource, style: Style, random: SimulationRandom) {
+        self.source = source
+        self.style = style
+        super.init(name: name, simulation: source.simulation, random: random)
     }
 
+    /// Each transaction has its own epoch.
+    var epoch: Int16 { producer.epoch }
     private var transactionalID: String? { style == .transactional ? name : nil }
 
     func begin() {
@@ -40,58 +58,57 @@ final class DedupWriter: KafkaClient {
             // A deposed leader may lack the previous batch.
             let mayRestart = $1 == .outOfOrderSequenceNumber || KeyWriter.fencingErrors.contains($1)
             forgetLeader()
+            restarts += 1
             if mayRestart { begin() } else { simulation.fail("\(name): \(Response.apiKey) gets \($1.name)") }
         }
     }
 
-    /// Takes the next step after a pause. `open` has the attempts of the open transaction.
+    /// Takes the next step after a pause. `open` has the records of the open transaction.
     private func next(after open: [Int]) {
-        simulation.after(workload.pause()) { [unowned self] in
-            if !open.isEmpty, !workload.maySend || random.chance(perMille: 600) { return end(open) }
-            guard workload.maySend else {
+        simulation.after(source.pause()) { [unowned self] in
+            if !open.isEmpty, !source.maySend || random.chance(perMille: 600) { return end(open) }
+            guard source.maySend else {
                 isIdle = true
                 return
             }
-            let target = random.pick(workload.targets.filter { $0 != .small })
-            let partition = target.isQueue ? 0 : Int32(random.below(2))
-            guard style == .transactional else { return produce(to: target, partition, after: []) }
+            let (topic, partition) = source.chooseTarget()
+            guard style == .transactional else { return produce(to: topic, partition, after: []) }
             let request = AddPartitionsToTxnRequest(
                 transactionalId: name, producerId: producer.id, producerEpoch: producer.epoch,
-                topics: [.init(name: target.rawValue, partitions: [partition])])
+                topics: [.init(name: topic, partitions: [partition])])
             send(request, \AddPartitionsToTxnResponse.topics.first?.partitions.first?.errorCode) { [unowned self] _ in
-                produce(to: target, partition, after: open)
+                produce(to: topic, partition, after: open)
             }
         }
     }
 
-    private func produce(to target: DedupWorkload.Target, _ partition: Int32, after open: [Int]) {
-        let (place, isTransactional) = ("\(target) \(partition)", style == .transactional)
-        let attempts = (0...random.below(4)).map { _ in
-            workload.send(workload.message(to: target), by: name, isTransactional: isTransactional)
-        }
+    private func produce(to topic: String, _ partition: Int32, after open: [Int]) {
+        let (place, isTransactional) = ("\(topic) \(partition)", style == .transactional)
         var builder = RecordBatchBuilder(
             producerId: producer.id, producerEpoch: producer.epoch,
             baseSequence: style == .plain ? -1 : sequences[place] ?? 0,
             attributes: isTransactional ? RecordBatch.transactionalBit : 0)
-        for attempt in attempts { workload.append(attempt, to: &builder) }
+        let records = (0...random.below(4)).map { _ in
+            source.add(to: &builder, topic: topic, partition: partition, by: self)
+        }
         var request = ProduceRequest(transactionalId: transactionalID, acks: -1, timeoutMs: timeoutMs)
         let batch = compressed(builder.finish(), random.pick([.none, .none, .snappy]))
-        request.append(topic: ByteSlice(utf8: target.rawValue), partitions: [.init(index: partition, records: batch)])
+        request.append(topic: ByteSlice(utf8: topic), partitions: [.init(index: partition, records: batch)])
         send(request, \ProduceResponse.partitions.first?.errorCode) { [unowned self] _ in
-            sequences[place, default: 0] += Int32(attempts.count)
-            for attempt in attempts where !isTransactional { workload.acknowledge(attempt) }
-            next(after: isTransactional ? open + attempts : [])
+            sequences[place, default: 0] += Int32(records.count)
+            if !isTransactional { source.onAcknowledged(records) }
+            next(after: isTransactional ? open + records : [])
         }
     }
 
     /// Ends the transaction. The next one gets a new epoch, so that no late request of this one can end it.
-    private func end(_ attempts: [Int]) {
+    private func end(_ records: [Int]) {
         let commits = random.chance(perMille: 600)
-        if commits { workload.history.willCommit(attempts) }
+        if commits { source.willCommit(records) }
         let request = EndTxnRequest(
             transactionalId: name, producerId: producer.id, producerEpoch: producer.epoch, committed: commits)
         send(request, \EndTxnResponse.errorCode) { [unowned self] _ in
-            for attempt in attempts where commits { workload.acknowledge(attempt) }
+            if commits { source.onAcknowledged(records) }
             begin()
         }
     }

@@ -1,0 +1,332 @@
+/// Records the messages of the `MixedWorkload`, and checks the rules M1 to M7 of `Check/Simulator.md`.
+///
+/// Each send is a message with a number of its own. A repeat has the `id` of an earlier message. Methods that return a
+/// `String?` return the violation, or nil.
+final class MixedHistory {
+    /// A message as its producer has sent it.
+    struct Message {
+        var id = 0
+        /// Stores that must get the message once it is confirmed.
+        var targets: [MixedStore]
+        /// Stores that may get it, because their binding was being made.
+        var possibleTargets: [MixedStore] = []
+        /// Name of a sequence of messages that must stay in order; nil if the message may be overtaken.
+        var lane: String?
+        var priority: UInt8 = 0
+        /// Whether the message has a short time to live of its own.
+        var expires = false
+        /// Time before which no client may see the message, in microseconds.
+        var due: UInt64 = 0
+        /// Name of the message's transaction; nil without one.
+        var transaction: String?
+        /// False until somebody asks to commit the message's transaction, and after a refusal.
+        var mayBeStored = true
+        var features: Set<Feature> = []
+    }
+
+    /// A message in one of its targets, or on its way from there through dead letters and redrives.
+    struct Copy: Hashable, CustomStringConvertible {
+        let message: Int
+        let home: MixedStore
+        /// Number of moves so far. An odd number means that the copy is a dead letter.
+        var moves = 0
+
+        var description: String { "message \(message) of \(home)" + (moves > 0 ? " after \(moves) moves" : "") }
+
+        fileprivate var original: Copy { Copy(message: message, home: home) }
+    }
+
+    /// A partition of a store.
+    struct Log: Hashable {
+        let store: MixedStore
+        var partition: Int32 = 0
+    }
+
+    /// An AMQP consumer's `basic.consume` or `basic.get`.
+    struct Subscription {
+        let channel: Int
+        /// Logical time of the request.
+        let since: Int
+    }
+
+    private struct Outcome {
+        /// Logical time of the send.
+        let sentAt: Int
+        var isConfirmed = false
+        var isSeen = false
+        var isParked = false
+    }
+
+    /// The way of a message from one of its queues. The numbers are values of `Copy.moves`.
+    private struct Journey {
+        /// Highest number of moves that a client has seen, and the logical time at which it first did.
+        var moves = (count: 0, since: 0)
+        var unflagged: Set<Int> = []
+        var acked: Set<Int> = []
+        var rejected: Set<Int> = []
+        /// The ack that is known to be committed, and the logical time at which that became known.
+        var finalAck: (moves: Int, since: Int)?
+    }
+
+    private struct Path: Hashable {
+        let lane: String
+        let queue: MixedStore
+        let priority: UInt8
+        let channel: Int
+    }
+
+    private let plan: MixedPlan
+    private(set) var messages: [Message] = []
+    private var outcomes: [Outcome] = []
+    private var contents: [Log: [Int64: Copy]] = [:]
+    /// Position of each copy in each store from which a client has read it by offset.
+    private var positions: [MixedStore: [Copy: (partition: Int32, offset: Int64)]] = [:]
+    /// The message with each id that a store has got first.
+    private var originals: [MixedStore: [Int: Int]] = [:]
+    private var journeys: [Copy: Journey] = [:]
+    /// Last message that was delivered in order on each path.
+    private var latest: [Path: Int] = [:]
+    /// Logical time of the last policy, import and election.
+    private var events: [Feature: Int] = [:]
+    private var clock = 0
+    /// Whether the memory limit is so low that windows for deduplication may be shortened.
+    private let mayForgetIDs: Bool
+    /// Time by which wrong clocks may have brought a due time forward, in microseconds.
+    var clockError: UInt64 = 0
+
+    init(plan: MixedPlan, mayForgetIDs: Bool = false) {
+        self.plan = plan
+        self.mayForgetIDs = mayForgetIDs
+    }
+
+    var confirmedCount: Int { outcomes.count(where: \.isConfirmed) }
+
+    func nextTimestamp() -> Int {
+        clock += 1
+        return clock
+    }
+
+    // MARK: Features
+
+    func meet(_ number: Int, _ features: [Feature]) {
+        if messages.indices.contains(number) { messages[number].features.formUnion(features) }
+    }
+
+    /// Records a policy, an import, a redrive of a queue or an election.
+    func record(_ event: Feature) { events[event] = nextTimestamp() }
+
+    /// Pairs of features that have met on a message that a client has seen.
+    var pairs: Set<FeaturePair> {
+        let sets = Set(zip(messages, outcomes).filter(\.1.isSeen).map(\.0.features))
+        return Set(
+            FeaturePair.all.filter { pair in sets.contains { $0.contains(pair.first) && $0.contains(pair.second) } })
+    }
+
+    // MARK: Sending
+
+    /// Registers a message, and returns its number.
+    func send(_ message: Message) -> Int {
+        messages.append(message)
+        outcomes.append(Outcome(sentAt: nextTimestamp()))
+        return messages.count - 1
+    }
+
+    func willCommit(_ numbers: [Int]) { for number in numbers { messages[number].mayBeStored = true } }
+
+    /// Records that the broker owes these messages to all their targets.
+    func confirm(_ numbers: [Int]) { for number in numbers { outcomes[number].isConfirmed = true } }
+
+    /// Records that a full queue has refused a message. Its other targets may have it, unless it was in a transaction.
+    func refuse(_ number: Int) -> String? {
+        guard mayBeFull(.queue), (messages[number].targets + messages[number].possibleTargets).contains(.queue) else {
+            return "M1: message \(number) is refused, but none of its queues can be full"
+        }
+        if journeys[Copy(message: number, home: .queue)] != nil {
+            return "M2: message \(number) is refused, but stored"
+        }
+        messages[number].possibleTargets += messages[number].targets.filter { $0 != .queue }
+        messages[number].targets = []
+        return nil
+    }
+
+    /// Records that a spool keeps a message as a dead letter, because a full queue has refused it.
+    func keepInSpool(_ number: Int) -> String? {
+        guard mayBeFull(.queue), messages[number].targets.contains(.queue) else {
+            return "M1: message \(number) is a dead letter of the spool, but none of its queues can be full"
+        }
+        outcomes[number].isConfirmed = false
+        return nil
+    }
+
+    /// Records that a half message has had all its checks, and waits for an operator.
+    func park(_ number: Int) { outcomes[number].isParked = true }
+
+    private func mayBeFull(_ store: MixedStore) -> Bool { plan.limits[store]?.refusesPublishes == true }
+
+    // MARK: Receiving
+
+    /// Checks a copy that a client has seen at `time`, in microseconds. `reasons` are those of its header `x-death`.
+    func see(_ copy: Copy, reasons: [String] = [], at time: UInt64) -> String? {
+        let (number, message) = (copy.message, messages[copy.message])
+        guard (message.targets + message.possibleTargets).contains(copy.home) else {
+            return "M2: \(copy) was not sent there, or was refused"
+        }
+        guard message.mayBeStored else { return "M2: \(copy) is visible, but was not committed" }
+        if time + clockError < message.due { return "M5: \(copy) arrives \(message.due - time) µs early" }
+        outcomes[number].isSeen = true
+        let during =
+            copy.home == .topic
+            ? [.fault] : [Feature.fault, .definitionImport] + (copy.home == .stream ? [] : [.policy])
+        meet(number, plan.features(of: copy.home) + during.filter { events[$0] ?? 0 > outcomes[number].sentAt })
+        if plan.deduplicated.contains(copy.home) {
+            let original = originals[copy.home]?[message.id] ?? number
+            originals[copy.home, default: [:]][message.id] = original
+            if original != number, !mayForgetIDs { return "M3: \(copy) repeats message \(original)" }
+        }
+        return plan.limits[copy.home] == nil ? nil : follow(copy, reasons)
+    }
+
+    /// Checks that a copy has left each queue for a reason that a client has given.
+    private func follow(_ copy: Copy, _ reasons: [String]) -> String? {
+        var journey = journeys[copy.original] ?? Journey()
+        if let ack = journey.finalAck, copy.moves > ack.moves { return "M3: \(copy) exists, but was acked before" }
+        if copy.moves > 1, events[.redrive] == nil { return "M6: \(copy) has come back without a redrive" }
+        for reason in reasons where !isJustified(reason, for: copy, journey) {
+            return "M6: \(copy) has the false reason '\(reason)'"
+        }
+        if copy.moves > journey.moves.count { journey.moves = (copy.moves, nextTimestamp()) }
+        journeys[copy.original] = journey
+        meet(copy.message, (copy.moves > 0 ? [.deadLetters] : []) + (copy.moves > 1 ? [.redrive] : []))
+        return nil
+    }
+
+    private func isJustified(_ reason: String, for copy: Copy, _ journey: Journey) -> Bool {
+        let limits = plan.limits[copy.home] ?? MixedPlan.Limits()
+        return switch reason {
+        case "rejected": !journey.rejected.isEmpty
+        case "delivery_limit": limits.deliveryLimit != nil
+        case "expired":
+            messages[copy.message].expires || events[.policy] != nil
+                || limits.lifetimeMilliseconds ?? .max < QueuePlan.longLifetimeMilliseconds
+        case "maxlen": !limits.refusesPublishes && (limits.maximumLength != nil || events[.policy] != nil)
+        default: false
+        }
+    }
+
+    /// Records that a client has read a copy at an offset.
+    func read(_ copy: Copy, at offset: Int64, in log: Log) -> String? {
+        if let other = contents[log, default: [:]].updateValue(copy, forKey: offset), other != copy {
+            return "M3: offset \(offset) of \(log.store) had \(other), and now has \(copy)"
+        }
+        guard let known = positions[log.store, default: [:]].updateValue((log.partition, offset), forKey: copy),
+            known != (log.partition, offset)
+        else { return nil }
+        return "M3: \(log.store) has \(copy) at \(known.offset) and at \(offset)"
+    }
+
+    /// Copies that clients have read from a partition, by offset.
+    func copies(in log: Log) -> [(offset: Int64, copy: Copy)] {
+        contents[log, default: [:]].map { ($0.key, $0.value) }.sorted { $0.offset < $1.offset }
+    }
+
+    // MARK: Consuming from queues
+
+    /// Checks a delivery. It uses only events from before the subscription, because a deposed leader's delivery may
+    /// arrive late.
+    func deliver(_ copy: Copy, to subscription: Subscription, isRedelivered: Bool) -> String? {
+        guard let journey = journeys[copy.original] else { return "M2: \(copy) comes from a queue" }
+        if journey.finalAck?.since ?? .max < subscription.since { return "M3: \(copy) comes after its committed ack" }
+        if copy.moves < journey.moves.count, journey.moves.since < subscription.since {
+            return "M3: \(copy) is still in its queue, but has moved on, too"
+        }
+        if isRedelivered { return nil }
+        guard journeys[copy.original]?.unflagged.insert(copy.moves).inserted == true else {
+            return "M3: \(copy) comes twice without the flag redelivered"
+        }
+        guard copy.moves == 0, let lane = messages[copy.message].lane else { return nil }
+        let priority = plan.limits[copy.home]?.hasPriorities == true ? messages[copy.message].priority : 0
+        let path = Path(lane: lane, queue: copy.home, priority: priority, channel: subscription.channel)
+        guard let before = latest.updateValue(copy.message, forKey: path), before > copy.message else { return nil }
+        return "M4: \(copy) comes after message \(before), which was sent later"
+    }
+
+    func ack(_ copy: Copy) { journeys[copy.original]?.acked.insert(copy.moves) }
+    func reject(_ copy: Copy) { journeys[copy.original]?.rejected.insert(copy.moves) }
+
+    /// Records that the ack of a copy is known to be committed.
+    func commitAck(of copy: Copy) -> String? {
+        guard let journey = journeys[copy.original] else { return nil }
+        if journey.moves.count > copy.moves { return "M3: \(copy) was acked, but has moved on, too" }
+        if journey.finalAck == nil { journeys[copy.original]?.finalAck = (copy.moves, nextTimestamp()) }
+        return nil
+    }
+
+    // MARK: Final audit
+
+    /// Checks all messages. Call it when the queues are empty, and clients have read the topic and the stream.
+    func audit() -> String? {
+        let sameID = Dictionary(grouping: messages.indices) { messages[$0].id }
+        let committed = Set(messages.indices.filter { outcomes[$0].isSeen }.compactMap { messages[$0].transaction })
+        for (number, message) in messages.enumerated() {
+            let (outcome, repeats) = (outcomes[number], sameID[message.id] ?? [])
+            // A message reaches all its targets in one step, and so does a transaction.
+            let isWhole = outcome.isConfirmed || message.transaction.map(committed.contains) == true
+            for store in message.targets where !outcome.isParked && (isWhole || outcome.isSeen && !mayBeFull(store)) {
+                let candidates = plan.deduplicated.contains(store) ? repeats : [number]
+                if candidates.contains(where: { mayHaveArrived($0, in: store) }) { continue }
+                let proof = outcome.isConfirmed ? "was confirmed" : "belongs to a publish or transaction that is stored"
+                return "M1: message \(number) \(proof), but never arrives in \(store)"
+            }
+            for store in plan.workQueues {
+                if let wrong = checkEnd(of: Copy(message: number, home: store)) { return wrong }
+            }
+            if repeats.count > 1, message.targets.contains(where: plan.deduplicated.contains) {
+                meet(number, [.deduplication])
+            }
+        }
+        let logs = (0..<Int32(plan.partitions)).map { Log(store: .topic, partition: $0) }
+        return (logs + plan.boundStores.map { Log(store: $0) }).lazy.compactMap(checkOrder).first
+    }
+
+    /// Whether a client has seen the message in `store`, or a limit without dead letters may have removed it there.
+    private func mayHaveArrived(_ number: Int, in store: MixedStore) -> Bool {
+        let (copy, message) = (Copy(message: number, home: store), messages[number])
+        guard plan.limits[store] != nil else {
+            return positions[store]?[copy] != nil || store == .stream && plan.streamBytes != nil
+        }
+        let isSent = message.mayBeStored && (message.targets + message.possibleTargets).contains(store)
+        return journeys[copy] != nil || isSent && mayBeDropped(copy)
+    }
+
+    private func mayBeDropped(_ copy: Copy) -> Bool {
+        !plan.has(.deadLetters) && ["expired", "maxlen"].contains { isJustified($0, for: copy, Journey()) }
+    }
+
+    /// Checks that a message that was in a queue has ended by a consumer's word or by a limit.
+    private func checkEnd(of original: Copy) -> String? {
+        guard let journey = journeys[original] else { return nil }
+        var last = original
+        for moves in stride(from: 1, through: journey.moves.count, by: 2)
+        where plan.streamsDeadLetters && plan.streamBytes == nil {
+            last.moves = moves
+            if positions[.stream]?[last] == nil { return "M1: \(last) is a dead letter, but not in the stream" }
+        }
+        last.moves = journey.moves.count
+        if journey.acked.contains(last.moves) { return nil }
+        // A dead letter may have been redriven, and then dropped in its own queue.
+        if last.moves % 2 == 0 || events[.redrive] != nil, mayBeDropped(last) { return nil }
+        if journey.rejected.contains(last.moves), !plan.has(.deadLetters) { return nil }
+        return "M1: \(last) was not acked, and does not come again"
+    }
+
+    private func checkOrder(in log: Log) -> String? {
+        var last: [String: Int] = [:]
+        for (_, copy) in copies(in: log) where copy.moves == 0 {
+            guard let lane = messages[copy.message].lane, let before = last.updateValue(copy.message, forKey: lane),
+                before > copy.message
+            else { continue }
+            return "M4: \(copy) is stored after message \(before), which was sent later"
+        }
+        return nil
+    }
+}

@@ -1,0 +1,142 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastRocketMQGateway
+import HoldfastSimulatedIO
+
+/// Operator of the `MixedWorkload`. It sets policies, imports definitions and redrives dead letters. It calls the leader
+/// as the admin API does.
+final class MixedOperator {
+    private static let name = "mixed operator"
+    private static let policyName: ByteString = "mixed"
+
+    private unowned let workload: MixedWorkload
+    private var random: SimulationRandom
+    /// Number of the last import that is known to be committed, until it is complete.
+    private var runningImport: (number: UInt64, withCopies: Bool)?
+    private var completeImports = 0
+
+    init(_ workload: MixedWorkload, _ random: SimulationRandom) {
+        self.workload = workload
+        self.random = random
+    }
+
+    private var simulation: Simulation { workload.simulation }
+    private var plan: MixedPlan { workload.plan }
+
+    /// Describes an import that is not complete; nil if there is none.
+    var unfinishedWork: String? {
+        runningImport != nil || workload.leader?.node?.replica.broker.lastImport.isRunning == true
+            ? "M7: an import does not end" : nil
+    }
+
+    func step() {
+        simulation.after(random.between(50_000...300_000)) { [unowned self] in step() }
+        guard let machine = workload.leader, let replica = machine.node?.replica, let manager = replica.leader?.queues
+        else { return }
+        let hasPolicy = replica.broker.virtualHosts["/"]?.policies.contains { $0.name == Self.policyName } == true
+        if hasPolicy { workload.history.record(.policy) }
+        finishImport(replica.broker, manager)
+        if plan.beginsWithImport, completeImports == 0 {
+            beginImport(withCopies: !plan.importsCopiesLate, replica.broker, manager)
+        } else if workload.maySend {
+            if wants(.definitionImport) { beginImport(withCopies: true, replica.broker, manager) }
+            if wants(.policy) { changePolicy(hasPolicy ? .delete(Self.policyName) : .set(drawPolicy()), manager) }
+            if wants(.redrive) { redriveQueue(manager) }
+            if wants(.redrive), plan.has(.retry) { redriveGroup(at: machine) }
+        }
+        simulation.finishTurn(machine)
+    }
+
+    private func wants(_ feature: Feature) -> Bool { plan.has(feature) && random.chance(perMille: 150) }
+
+    // MARK: Policies
+
+    private func drawPolicy() -> Policy {
+        let definition: FieldTable = random.pick([
+            ["max-length": .int64(random.pick([2, 10]))], ["max-length-bytes": .int64(random.pick([200, 5_000]))],
+            ["message-ttl": .int64(random.pick([0, 50, 1_000]))],
+        ])
+        workload.history.record(.policy)
+        return Policy(
+            name: Self.policyName, pattern: "^mixed-(queue|copies)$", priority: 0, target: .queues,
+            definition: definition)
+    }
+
+    private func changePolicy(_ change: PolicyChange, _ manager: QueueManager) {
+        simulation.logEvent(Self.name, "changes the policy", "\(change)")
+        manager.change(change, in: "/") { _ in }
+    }
+
+    // MARK: Imports
+
+    /// Imports all definitions. Most of them exist already, and must keep their messages.
+    private func beginImport(withCopies: Bool, _ broker: Broker, _ manager: QueueManager) {
+        guard runningImport == nil, !broker.lastImport.isRunning else { return }
+        let steps = ImportPlan(manager, queueCount: MixedStore.allCases.count)
+        do {
+            for step in plan.definitions(withCopies: withCopies) { _ = try add(step, to: steps) }
+            if workload.maySend, wants(.policy) { _ = try steps.add([drawPolicy()], in: "/") }
+            // Each import has something new, because an empty one is not stored.
+            _ = try steps.add(host: ByteString("imported-\(steps.number)"), nil)
+        } catch {
+            return workload.check("M7: an import is refused: \(error)", by: Self.name)
+        }
+        simulation.logEvent(Self.name, "imports", "number \(steps.number)")
+        workload.history.record(.definitionImport)
+        steps.commit { [weak self, number = steps.number] in
+            if case .success = $0 { self?.runningImport = (number, withCopies) }
+        }
+    }
+
+    /// Returns whether the cluster lacks the definition.
+    private func add(_ step: ImportStep, to steps: ImportPlan) throws(QueueError) -> Bool {
+        switch step {
+        case .exchange(let exchange): try steps.add(exchange)
+        case .queue(let queue): try steps.add(queue)
+        case .binding(let binding): try steps.add(binding)
+        case .command: false
+        }
+    }
+
+    /// Checks that a committed import has made all its definitions, whichever leader has completed it.
+    private func finishImport(_ broker: Broker, _ manager: QueueManager) {
+        guard let (number, withCopies) = runningImport, broker.lastImport.number >= number, !broker.lastImport.isRunning
+        else { return }
+        runningImport = nil
+        do {
+            let again = ImportPlan(manager, queueCount: MixedStore.allCases.count)
+            for step in plan.definitions(withCopies: withCopies) where try add(step, to: again) {
+                throw ViolationError("\(step) is missing")
+            }
+            if let failure = broker.lastImport.failure { throw ViolationError(failure) }
+        } catch {
+            return workload.check("M7: import \(number) is not whole: \(error)", by: Self.name)
+        }
+        completeImports += 1
+        simulation.coverage[.imported] += 1
+        workload.onDefined(withCopies: withCopies)
+    }
+
+    // MARK: Redrives
+
+    private func redriveQueue(_ manager: QueueManager) {
+        let usesFallback = !plan.has(.deadLetters) || plan.maximumDeadLetters != nil && random.chance(perMille: 500)
+        let name = usesFallback ? QueueName(host: "/", name: "dlq.mixed-queue") : MixedStore.dead.queueName
+        simulation.logEvent(Self.name, "redrives", "\(name.name)")
+        workload.history.record(.redrive)
+        manager.redrive(name, limit: random.pick([1, 100])) { [weak self] in
+            if case .success(let counts) = $0 { self?.simulation.coverage[.queueRedriven] += counts.moved }
+        }
+    }
+
+    private func redriveGroup(at machine: Machine) {
+        simulation.logEvent(Self.name, "redrives", MixedPlan.retryGroup)
+        machine.rocketMQ?.redrive(group: MixedPlan.retryGroup, limit: random.pick([1, 100])) { [weak self] in
+            if case .success(let counts) = $0 { self?.simulation.coverage[.groupRedriven] += Int(counts.moved) }
+        }
+    }
+}

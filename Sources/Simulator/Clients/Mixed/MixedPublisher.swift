@@ -1,0 +1,115 @@
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastSimulatedIO
+
+/// Client that declares the queues, exchanges and bindings of the `MixedWorkload`. After a lost connection it starts over.
+final class MixedDeclarer: AMQPClient {
+    private unowned let workload: MixedWorkload
+
+    init(_ workload: MixedWorkload, _ random: SimulationRandom) {
+        self.workload = workload
+        super.init(name: "mixed declarer", simulation: workload.simulation, random: random)
+    }
+
+    override var keepsChannel: Bool { true }
+
+    override func channelOpened() {
+        let withCopies = !workload.plan.importsCopiesLate
+        let methods = workload.plan.definitions(withCopies: withCopies).compactMap { step -> AMQPMethod? in
+            switch step {
+            case .exchange(let exchange):
+                let type = ByteString(exchange.type.name)
+                return .exchangeDeclare(
+                    name: exchange.name.name, type: type, options: .durable, arguments: exchange.arguments)
+            case .queue(let queue):
+                return .queueDeclare(name: queue.name.name, options: .durable, arguments: queue.arguments)
+            case .binding(let binding):
+                return .queueBind(queue: binding.destination, exchange: binding.source.name, key: "")
+            case .command: return nil
+            }
+        }
+        for method in methods.dropLast() { call(method) }
+        call(methods[methods.count - 1]) { [unowned self] _ in
+            stop()
+            workload.onDefined(withCopies: withCopies)
+        }
+    }
+}
+
+/// AMQP publisher of the `MixedWorkload`, with confirms or with transactions.
+final class MixedPublisher: AMQPClient {
+    private unowned let workload: MixedWorkload
+    private let isTransactional: Bool
+    /// Messages that wait for their confirm, in order.
+    private var unconfirmed: [(tag: UInt64, number: Int)] = []
+    private var lastTag: UInt64 = 0
+
+    init(_ workload: MixedWorkload, _ random: SimulationRandom, isTransactional: Bool) {
+        self.workload = workload
+        self.isTransactional = isTransactional
+        super.init(
+            name: "mixed \(isTransactional ? "tx " : "")publisher", simulation: workload.simulation, random: random)
+    }
+
+    override func channelOpened() {
+        unconfirmed = []
+        lastTag = 0
+        call(isTransactional ? .txSelect : .confirmSelect(noWait: false))
+        publishLater()
+    }
+
+    /// A full queue fails the commit of a transaction.
+    override func tolerates(_ code: UInt16) -> Bool {
+        isTransactional && workload.plan.has(.rejectPublish) && code == ReplyCode.preconditionFailed.rawValue
+    }
+
+    private func publishLater() {
+        // A channel may end sooner than the usual pause.
+        schedule(min(workload.pause(), 2 * sessions.plan.channelLifetime * simulation.slowdown)) { [unowned self] in
+            guard workload.maySend else { return }
+            let transaction = isTransactional ? "\(name) \(channel) \(lastTag)" : nil
+            let numbers = (0...random.below(3)).map { _ in publish(in: transaction) }
+            notifyNemesis(.storing)
+            guard isTransactional else {
+                closeOnTimeout { [unowned self] in unconfirmed.contains { $0.number == numbers.last } }
+                return publishLater()
+            }
+            guard random.chance(perMille: 750) else { return call(.txRollback) { [unowned self] _ in publishLater() } }
+            workload.willCommit(numbers)
+            call(.txCommit) { [unowned self] _ in
+                workload.onAcknowledged(numbers)
+                publishLater()
+            }
+        }
+    }
+
+    private func publish(in transaction: String?) -> Int {
+        let publication = workload.publish(
+            by: name, lane: "channel \(channel)", transaction: transaction,
+            features: isTransactional ? [.amqp, .amqpTransaction] : [.amqp])
+        send(.publish(exchange: publication.exchange, key: publication.key, isMandatory: random.chance(perMille: 500)))
+        send(publication.properties, body: publication.message.body)
+        lastTag += 1
+        if !isTransactional { unconfirmed.append((lastTag, publication.message.number)) }
+        return publication.message.number
+    }
+
+    override func onNotification(_ method: AMQPMethod) {
+        switch method {
+        case .ack(let tag, let multiple): workload.onAcknowledged(take(tag, multiple))
+        case .nack(let tag, let multiple, _):
+            // Without a leader, a nack means that the outcome is unknown.
+            for number in take(tag, multiple) where !mayLackLeader { check(workload.history.refuse(number)) }
+        default: super.onNotification(method)
+        }
+    }
+
+    private func take(_ tag: UInt64, _ multiple: Bool) -> [Int] {
+        let tags = (multiple ? 0 : tag)...tag
+        defer { unconfirmed.removeAll { tags.contains($0.tag) } }
+        return unconfirmed.filter { tags.contains($0.tag) }.map(\.number)
+    }
+}

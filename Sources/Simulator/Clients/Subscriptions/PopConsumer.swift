@@ -1,0 +1,81 @@
+import HoldfastBytes
+import HoldfastQueues
+import HoldfastRocketMQWire
+import HoldfastSimulatedIO
+
+/// Consumer that uses the POP requests of RocketMQ's remoting protocol. It changes its node after each failure.
+final class PopConsumer: RemotingClient, Subscriber {
+    /// Time for which a request may wait for messages, in microseconds.
+    private static let wait: UInt64 = 300_000
+
+    private unowned let group: SubscribedGroup
+    private lazy var machine = random.below(connections.count)
+    private let receipts = Receipts()
+
+    init(_ name: String, _ group: SubscribedGroup, _ random: SimulationRandom) {
+        self.group = group
+        super.init(name: name + "-pop", simulation: group.simulation, random: random)
+    }
+
+    func begin() {
+        let take = group.beginTake(token: group.nextNumber(), holdTime: group.plan.holdTime)
+        var header = PopRequest()
+        header.group = group.plan.name
+        header.topic = SubscriptionPlan.topic
+        header.maxMessages = random.pick([1, 2, 4, 32])
+        header.invisibleMilliseconds = Duration.microseconds(take.holdTime).wholeMilliseconds
+        header.waitMilliseconds = Duration.microseconds(Self.wait).wholeMilliseconds
+        header.expressionType = group.plan.filter == .sql ? "SQL92" : "TAG"
+        header.expression = group.plan.filter.expression
+        let request = RemotingCommand(.popMessage, fields: header.fields)
+        call(
+            request, at: machine, timeout: Self.wait + timeout, completion: { [unowned self] in try onPopped($0, take) }
+        )
+    }
+
+    private func onPopped(_ response: RemotingCommand?, _ take: SubscribedGroup.Take) throws {
+        guard let response, [.success, .pollingTimeout].contains(response.responseCode) else {
+            try requireRetriable(response)
+            closeAll()
+            machine = random.below(connections.count)
+            return after(about: 50_000) { [unowned self] in begin() }
+        }
+        let answer = try StoredMessage.list(from: response.body).map { message in
+            let place = SubscriptionHistory.Place(partition: message.partition, offset: message.offset)
+            receipts.add(message.properties["POP_CK"]?.text ?? "", of: place, token: take.token)
+            let count = Int(message.reconsumeTimes) + 1
+            return group.receive(place, body: message.body, count: count, take, by: name, meeting: [.rocketmq, .pop])
+        }
+        group.process(answer, by: self, mayForget: true)
+        after(about: 10_000) { [unowned self] in begin() }
+    }
+
+    /// POP has no request for a rejection, so the consumer releases such a message.
+    func acknowledge(_ delivery: SubscriptionHistory.Delivery, _ type: AckType, delay: UInt64) {
+        guard !isStopped else { return }
+        receipts.use(of: delivery) { [unowned self] in
+            send(type == .reject ? .release : type, of: delivery, $0, delay: delay)
+        }
+    }
+
+    /// Sends an acknowledgement until it has an answer, often through another node than the message came from.
+    private func send(_ type: AckType, of delivery: SubscribedGroup.Delivery, _ receipt: String, delay: UInt64) {
+        var header = PopAckRequest()
+        header.group = group.plan.name
+        header.topic = SubscriptionPlan.topic
+        header.partition = delivery.place.partition
+        header.offset = delivery.place.offset
+        header.receipt = ByteSlice(utf8: receipt)
+        if type != .accept { header.invisibleMilliseconds = Duration.microseconds(delay).wholeMilliseconds }
+        let record = group.send(type, of: delivery, delay: delay, by: name)
+        let request = RemotingCommand(type == .accept ? .ackMessage : .changeInvisibleTime, fields: header.fields)
+        call(request, at: random.chance(perMille: 300) ? random.below(connections.count) : machine) { [unowned self] in
+            guard let code = $0?.responseCode, code == .success || code == .noMessage else {
+                try requireRetriable($0)
+                return after(about: 100_000) { [unowned self] in send(type, of: delivery, receipt, delay: delay) }
+            }
+            record(code == .success)
+            receipts.onAnswer(for: receipt)
+        }
+    }
+}

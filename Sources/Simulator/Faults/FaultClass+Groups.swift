@@ -1,0 +1,39 @@
+extension FaultClass: CustomStringConvertible {
+    package var description: String { rawValue }
+
+    /// Faults that the nemesis can inject. The other cases are their effects, or events of clients.
+    static let injected: [FaultClass] =
+        [
+            .isolateLeader, .isolateFollower, .isolateLeaderAndClients, .clientsCutOff, .cutLink, .cutOneWay, .flapping,
+            .loss, .duplication, .reordering, .delay, .clog, .leaderRelay, .killOne, .killSeveral, .killAll, .pause,
+            .pauseAndKill, .noSpace, .lowSpace, .stall, .slowDisk, .helix, .clockJump, .clockDrift, .transfer,
+            .transferToMember, .clientKilled, .clientStalled, .overload, .leaderFrozen, .cutAtRequest,
+        ] + powerFaults + dataLossFaults + membershipFaults.filter { !dataLossFaults.contains($0) }
+
+    /// Chance that a run has this fault among others.
+    var perMille: Int {
+        switch self {
+        case .helix, .crashAtAnswer, .leaderFrozen, .cutAtRequest: 120
+        case .lostBlock, .truncatedFile: 200
+        default: 300
+        }
+    }
+
+    /// Changes of the members. A run with one of these has extra machines.
+    static let membershipFaults: [FaultClass] = [
+        .memberAdded, .memberRemoved, .leaderRemoved, .lostDisk, .lostDiskAsFounder, .twoChanges,
+    ]
+
+    /// Faults that can destroy stored data. They hit only a fixed minority of the machines.
+    static let dataLossFaults: [FaultClass] = [
+        .syncError, .writeError, .readError, .damagedLog, .damagedSegmentIndex, .damagedSnapshot, .damagedVoteSlot,
+        .staleSector, .misdirectedWrite, .lostDisk, .lostDiskAsFounder, .lostBlock, .truncatedFile, .bitRot, .oldCopy,
+        .oldImage,
+    ]
+
+    /// Power failures. In runs with `holdfast.flush=async`, they can destroy data, and so hit only a fixed minority.
+    static let powerFaults: [FaultClass] = [
+        .powerOne, .powerAll, .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection,
+        .crashInSegmentRoll, .forgetfulMinority, .crashAtAnswer,
+    ]
+}

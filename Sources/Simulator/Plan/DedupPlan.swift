@@ -1,0 +1,14 @@
+/// Random parameters of a run's `DedupWorkload`.
+struct DedupPlan: Sendable {
+    let seed: UInt64
+    /// Mean time between two steps of a client, in microseconds.
+    let interval: UInt64
+    /// Value for `NodeSettings.dedupBytes`; nil for the default.
+    let memoryLimit: Int?
+
+    init(_ choices: PlanChoices) {
+        seed = choices.seed("dedup")
+        interval = choices.number("dedup.interval", in: 150_000...500_000)
+        memoryLimit = choices.pickOptional("dedup.memory-bytes", [nil, nil, nil, nil, nil, nil, 3_000])
+    }
+}
