@@ -21,7 +21,7 @@ extension Broker {
     package func preview(_ command: Command) -> ApplyResult {
         // Topic commands are previewed without a copy of the state. One request may check thousands of topics, and each
         // copy of a large directory takes many milliseconds.
-        if case .topics(let command) = command { return directory.preview(command, level: level) }
+        if case .topics(let command) = command { return directory.preview(command) }
         var copy = state
         var changes = BrokerChanges()
         return copy.perform(command, &changes)
@@ -63,7 +63,13 @@ extension BrokerState {
         case .virtualHosts(let command): apply(command)
         case .routing(.declare(let exchange)) where exchange.type == .delayed: declare(delayed: exchange)
         case .routing(let command): routing.apply(command, directory, index: appliedIndex)
+        case .testMark: setTestMark()
         }
+    }
+
+    private mutating func setTestMark() -> ApplyResult {
+        testMark = testMark ?? appliedIndex
+        return .done
     }
 
     private mutating func apply(_ command: TopicCommand, _ changes: inout BrokerChanges) -> ApplyResult {
@@ -71,7 +77,7 @@ extension BrokerState {
             routing.remove(queue: QueueID(topic), index: appliedIndex)
             changes.insert(PartitionKey(queue: topic))
         }
-        let result = directory.apply(command, index: appliedIndex, defaults: configs.topicDefaults, level: level)
+        let result = directory.apply(command, index: appliedIndex, defaults: configs.topicDefaults)
         if case .delete(let topic) = command, directory.slot(topic) == nil {
             forgetOffsets(ofTopic: topic)
             locks.remove(topic: topic)

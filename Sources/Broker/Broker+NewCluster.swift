@@ -22,8 +22,7 @@ extension Broker {
         let change = ConfigChange(name: "retention.ms", value: "-1")
         for topic in topicNumbers {
             _ = state.directory.apply(
-                .configure(topic: topic, changes: [change], replacesAll: false), index: index, defaults: defaults,
-                level: level)
+                .configure(topic: topic, changes: [change], replacesAll: false), index: index, defaults: defaults)
         }
     }
 }

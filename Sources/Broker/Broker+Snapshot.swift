@@ -27,7 +27,7 @@ extension Broker {
 }
 
 extension BrokerState {
-    static let snapshotVersion: UInt16 = 16
+    static let snapshotVersion: UInt16 = 17
 
     fileprivate func encode(hasIndex: Bool) -> [ByteSlice] {
         var snapshot = SnapshotWriter(hasIndex: hasIndex)
@@ -39,33 +39,20 @@ extension BrokerState {
         offsets.encode(into: &snapshot)
         groups.encode(into: &snapshot)
         configs.encode(into: &snapshot)
-        if level >= .quotas { quotas.encode(into: &snapshot) }
+        quotas.encode(into: &snapshot)
         transactions.encode(into: &snapshot)
         access.acls.encode(into: &snapshot)
         access.users.encode(into: &snapshot)
-        if level >= .policies {
-            access.accounts.encode(into: &snapshot)
-            snapshot.writer.write(lastImport)
-        }
-        if level >= .queues {
-            directory.encodeQueues(into: &snapshot)
-            routing.encode(into: &snapshot)
-        }
-        if level >= .transactionsV2 {
-            transactions.encodePreviousIDs(into: &snapshot)
-            groups.encodeAssignmentEpochs(into: &snapshot)
-        }
-        if level >= .sessions { encodeDeduplication(into: &snapshot) }
-        if level >= .delayedMessages {
-            locks.groups.encode(into: &snapshot)
-            access.keys.encode(into: &snapshot)
-        }
-        if level >= .sessions {
-            sessions.encode(into: &snapshot)
-            snapshot.writer.write(directory.exclusiveQueues.declarations)
-        }
-        if level >= .policies { virtualHosts.encode(into: &snapshot) }
-        if level >= .subscriptions { subscriptions.encode(into: &snapshot) }
+        access.accounts.encode(into: &snapshot)
+        access.keys.encode(into: &snapshot)
+        routing.encode(into: &snapshot)
+        dedup.encode(into: &snapshot)
+        locks.groups.encode(into: &snapshot)
+        sessions.encode(into: &snapshot)
+        virtualHosts.encode(into: &snapshot)
+        subscriptions.encode(into: &snapshot)
+        snapshot.writer.write(lastImport)
+        if level >= .test { snapshot.writer.write(testMark) }
         return snapshot.finish()
     }
 
@@ -82,7 +69,7 @@ extension BrokerState {
         unconfirmedSince = try reader.read()
         storageTimes = try reader.read()
         level = ClusterLevel(rawValue: try reader.uint16())
-        guard ClusterLevel.supported.contains(level) else {
+        guard ClusterLevel.supportedInTests.contains(level) else {
             throw .badValue("cluster level, for this program,", Int64(level.rawValue))
         }
         producers = try ProducerRegistry(from: &reader)
@@ -91,30 +78,20 @@ extension BrokerState {
         topicsWithOffsets = Set(offsets.elements.lazy.flatMap(\.offsets).map(\.key.topic))
         groups = try NameTable(from: &reader)
         configs = try ConfigTable(from: &reader)
-        if level >= .quotas { quotas = try QuotaTable(from: &reader) }
+        quotas = try QuotaTable(from: &reader)
         transactions = try TransactionDirectory(from: &reader)
         access.acls = try AclTable(from: &reader)
         access.users = try ScramUsers(from: &reader)
-        if level >= .policies { (access.accounts, lastImport) = (try AccountTable(from: &reader), try reader.read()) }
-        if level >= .queues {
-            try directory.restoreQueues(from: &reader)
-            routing = try RoutingTable(from: &reader, directory)
-        }
-        if level >= .transactionsV2 {
-            try transactions.restorePreviousIDs(from: &reader)
-            try groups.restoreAssignmentEpochs(from: &reader)
-        }
-        if level >= .sessions { try restoreDeduplication(from: &reader) }
-        if level >= .delayedMessages {
-            locks = try LockTable(from: &reader)
-            access.keys = try NameTable(from: &reader)
-        }
-        if level >= .sessions {
-            sessions = try SessionTable(from: &reader)
-            directory.exclusiveQueues.declarations = try reader.read()
-        }
-        if level >= .policies { virtualHosts = try VirtualHostTable(from: &reader) }
-        if level >= .subscriptions { subscriptions = try SubscriptionTable(from: &reader) }
+        access.accounts = try AccountTable(from: &reader)
+        access.keys = try NameTable(from: &reader)
+        routing = try RoutingTable(from: &reader, directory)
+        dedup = try DedupWindows(from: &reader, directory)
+        locks = try LockTable(from: &reader)
+        sessions = try SessionTable(from: &reader)
+        virtualHosts = try VirtualHostTable(from: &reader)
+        subscriptions = try SubscriptionTable(from: &reader)
+        lastImport = try reader.read()
+        if level >= .test { testMark = try reader.read() }
         try reader.requireEnd()
         directory.resolveSettings(defaults: configs.topicDefaults)
         for topic in directory.topics {

@@ -18,11 +18,10 @@ extension Broker {
     /// entries.
     package var level: ClusterLevel {
         get { state.level }
-        set {
-            if state.level < .policies, newValue >= .policies { state.addUsedVirtualHosts() }
-            state.level = newValue
-        }
+        set { state.level = newValue }
     }
+    /// Log index of the first `Command.testMark`; nil if there was none. Only `ClusterLevel.test` has it.
+    package var testMark: UInt64? { state.testMark }
     /// Log index of the last entry applied; 0 before the first.
     package var appliedIndex: UInt64 { state.appliedIndex }
     package var appliedTerm: UInt64 { state.appliedTerm }

@@ -24,4 +24,6 @@ struct BrokerState: Sendable {
     var lastImport = DefinitionImport()
     var sessions = SessionTable()
     var subscriptions = SubscriptionTable()
+    /// See `Broker.testMark`.
+    var testMark: UInt64?
 }

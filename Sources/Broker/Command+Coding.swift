@@ -1,10 +1,13 @@
 import HoldfastBytes
 
-/// Layout of a command: kind (u8), version (u8), fields (`BinaryCodable`). Each command has its own kind. Kind 8 is
-/// reserved: a removed command used it.
+/// Layout of a command: kind (u8), version (u8), fields (`BinaryCodable`). Each command has its own kind.
 extension Command {
     /// Version of the layout. All kinds of commands have this version.
     static let version: UInt8 = 1
+
+    private enum Kind: UInt8 {
+        case testMark = 255
+    }
 
     /// Encodes the command, without the batches that may follow it in the log entry.
     package func encode() -> ByteSlice {
@@ -26,6 +29,7 @@ extension Command {
         case .virtualHosts(let command): command.encode(into: &writer)
         case .subscriptions(let command): command.encode(into: &writer)
         case .routing(let command): command.encode(into: &writer)
+        case .testMark: writer.command(Kind.testMark)
         }
         return writer.finish()
     }
@@ -77,6 +81,8 @@ extension Command {
             command = .virtualHosts(try VirtualHostCommand(kind, from: &reader))
         } else if let kind = SubscriptionCommand.Kind(rawValue: kind) {
             command = .subscriptions(try SubscriptionCommand(kind, from: &reader))
+        } else if Kind(rawValue: kind) == .testMark {
+            command = .testMark
         } else {
             throw .badValue("command kind", Int64(kind))
         }

@@ -16,4 +16,6 @@ package enum Command: Equatable, Sendable {
     case routing(RoutingCommand)
     case virtualHosts(VirtualHostCommand)
     case subscriptions(SubscriptionCommand)
+    /// Sets `Broker.testMark`, unless it is set already. It needs `ClusterLevel.test`.
+    case testMark
 }

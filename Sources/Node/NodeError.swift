@@ -88,7 +88,7 @@ extension NodeError: CustomStringConvertible {
                 + Self.rejoinAdvice
         case .unsupportedLevel(let level, let supported):
             "the cluster is at level \(level), but this node supports only \(supported.words). Start it with a build "
-                + "that supports level \(level) ('holdfast version'), and without a lower max-cluster-level"
+                + "that supports level \(level) ('holdfast version')"
         case .wrongDataDirectory(let node):
             """
             the cluster knows node \(node) with another data directory than this one, and entries that it has \

@@ -6,8 +6,7 @@ import HoldfastRaft
 /// Settings of one node. Sizes are in bytes, times in the unit of their names.
 package struct NodeSettings: Sendable {
     package var advertisement = Advertisement()
-    /// Cluster levels (feature versions) that this node supports. A narrower range makes the node behave like an older
-    /// build.
+    /// Cluster levels that this node supports. Only tests of upgrades set another range.
     package var levels = ClusterLevel.supported
     package var raft = RaftSettings()
     package var log = LogStoreSettings()

@@ -28,7 +28,7 @@ enum PeerFrame {
     /// The sender's clock, milliseconds since 1970.
     case clock(milliseconds: Int64)
     case space(SpaceReport)
-    /// The leader's view of the voters. Only builds that support `ClusterLevel.transactionsV2` get this frame.
+    /// The leader's view of the voters.
     case voters(VoterStatus)
     /// The first frame on a link. It has the id of the sender's data directory, and its addresses for clients.
     case hello(Hello)

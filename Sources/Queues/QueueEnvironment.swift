@@ -46,7 +46,6 @@ extension Replica {
 }
 
 extension Leader {
-    /// The manager of the queues. Nil if the cluster level does not allow queues yet (`ClusterLevel.queues`), and until
-    /// the leader has read the clocks of a majority.
+    /// The manager of the queues. Nil until the leader has read the clocks of a majority.
     package var queues: QueueManager? { queueService as? QueueManager }
 }

@@ -11,7 +11,6 @@ extension QueueManager {
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             if name.name.isEmpty { throw .defaultExchange }
             try requireVirtualHost(name.host)
-            if let error = Command.routing(.declare(new)).refusal(at: context.broker.level) { throw .broker(error) }
             var new = new
             new.arguments = try validated(new.arguments, of: .exchange(name))
             let existing = context.broker.routing[name]

@@ -117,7 +117,7 @@ package final class QueueManager: QueueService {
         guard !isInEndTurn else { return }
         isInEndTurn = true
         defer { (isInEndTurn, context.budget.account) = (false, .requests) }
-        if !hasAdoptedHosts, context.replica.storesVirtualHosts {
+        if !hasAdoptedHosts, !context.settings.isSpool {
             hasAdoptedHosts = true
             adoptVirtualHosts()
         }

@@ -83,9 +83,9 @@ package struct ConsumerOptions: Equatable, Sendable {
     package var priority: Int64 = 0
     /// Maximum size of a message's properties that the client can receive, in bytes.
     package var maximumPropertyBytes = Int.max
-    /// The consumer's own `QueueSettings.consumerTimeout`. It needs `ClusterLevel.policies`.
+    /// The consumer's own `QueueSettings.consumerTimeout`.
     package var timeout: Int64?
-    /// Position in a stream; nil for its end, and for other queues. It needs `ClusterLevel.policies`.
+    /// Position in a stream; nil for its end, and for other queues.
     package var streamStart: StreamStart?
 
     package init() {}
@@ -147,8 +147,6 @@ package struct Publication: Sendable {
     /// The message's own time to live, in milliseconds.
     let lifetime: Int64?
     let priority: UInt8?
-    /// Whether the cluster level allows the queues to share one stored copy.
-    var mayShare = false
     var delayed: DelayedCopies?
 
     init(_ message: QueueMessage, _ attributes: MessageAttributes, key: ByteSlice?, to queues: [QueueID]) {
@@ -177,7 +175,7 @@ package struct Publication: Sendable {
     /// Size that counts for quotas, in bytes. Each queue counts in full: it reads and delivers the message by itself.
     package var chargedBytes: Int { size * queues.count + delayedBytes }
 
-    var isShared: Bool { mayShare && queues.count > 1 }
+    var isShared: Bool { queues.count > 1 }
     /// Whether the message may be copied even if `isShared`, to keep the batches of its queues whole.
     var isSmall: Bool { size < Self.smallBytes }
 

@@ -65,7 +65,7 @@ package final class RocketMQGateway: Gateway {
 
     func openSession(_ link: ClientLink) -> RocketMQSession {
         // Routes need the node's lag, which only a connected proxy measures.
-        if hasLevel { hub.proxy.connect() }
+        hub.proxy.connect()
         openedSessions += 1
         return RocketMQSession(self, link, number: openedSessions)
     }
@@ -114,7 +114,4 @@ package final class RocketMQGateway: Gateway {
         grpc.consumers.abandon()
         consumers.abandon()
     }
-
-    /// Whether the cluster level allows RocketMQ clients.
-    var hasLevel: Bool { hub.replica.level >= .delayedMessages }
 }

@@ -1,8 +1,8 @@
 import HoldfastBroker
 
-/// Version of this build. `Handbook/Changelog.md` lists all versions.
+/// Version of this build. It is not released yet.
 package enum Version {
     package static let text = "0.1.0"
-    /// Cluster levels (format versions) that this build supports, as text such as "levels 1 to 2".
+    /// Cluster levels (format versions) that this build supports, as text such as "level 1".
     package static let levels = ClusterLevel.supported.words
 }

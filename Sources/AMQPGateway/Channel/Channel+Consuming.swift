@@ -29,7 +29,7 @@ extension Channel {
         let queue = named(try queueName(name))
         try require(.read, .queue, queue.name)
         consumerOptions.streamStart = try streamStart(in: arguments)
-        if gateway.hub.broker.level >= .policies { consumerOptions.timeout = arguments.consumerTimeout }
+        consumerOptions.timeout = arguments.consumerTimeout
         if let value = arguments["x-priority"] {
             guard let priority = value.integer else {
                 throw AMQPError(.preconditionFailed, "invalid arg 'x-priority' for queue '\(queue.name)'")

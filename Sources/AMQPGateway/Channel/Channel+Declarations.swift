@@ -62,7 +62,6 @@ extension Channel {
         guard let type = ExchangeType.allCases.first(where: { ByteString($0.name) == type }) else {
             throw AMQPError(.preconditionFailed, "unknown exchange type '\(type)'")
         }
-        try require(type.level)
         try require(.declare, .exchange, name)
         if let alternate = arguments["alternate-exchange"]?.text,
             !session.link.rights.allowRepeating(alternate: alternate, of: named(name))
@@ -169,12 +168,6 @@ extension Channel {
         guard given.isEmpty else { return given }
         guard let lastQueue else { throw AMQPError(.notFound, "no previously declared queue") }
         return lastQueue
-    }
-
-    /// Throws if the cluster level is below `level`. The leader may then be unable to decode the request.
-    func require(_ level: ClusterLevel) throws(AMQPError) {
-        guard case let current = gateway.hub.broker.level, current < level else { return }
-        throw AMQPError(.preconditionFailed, "\(BrokerError.levelTooLow(needed: level, current: current))")
     }
 
     /// Throws unless the client may perform `action` on the queue or exchange. Access rules treat both as topics,

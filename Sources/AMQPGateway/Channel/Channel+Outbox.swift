@@ -41,7 +41,7 @@ package enum Outbox {
         return result
     }
 
-    /// Returns whether each publish was unroutable, as `outcomeHeader` tells. Empty if an older build stored nothing.
+    /// Returns whether each publish was unroutable, as `outcomeHeader` tells. Empty without that header.
     package static func outcome(in properties: MessageProperties) -> [Bool] {
         properties.headers?[outcomeHeader]?.text?.bytes.map { $0 == UInt8(ascii: "1") } ?? []
     }

@@ -10,7 +10,6 @@ extension Channel {
 
     func streamStart(in arguments: FieldTable) throws(AMQPError) -> StreamStart? {
         guard let value = arguments.withTexts[Self.streamOffset] else { return nil }
-        try require(.policies)
         switch value {
         case .text("first"): return .offset(0)
         case .text("last"): return .last

@@ -184,21 +184,13 @@ extension AMQPSession {
         throw AMQPError(.notAllowed, "negotiated \(name) = \(value) is \(violation)")
     }
 
-    /// The refusal of all connections while the cluster's level is too low; nil otherwise.
-    var levelError: AMQPError? {
-        guard gateway.replica.level < .sessions else { return nil }
-        let levels = "AMQP needs cluster level \(ClusterLevel.sessions), not \(gateway.replica.level)"
-        return AMQPError(.notImplemented, levels + "; upgrade all nodes, and run `holdfast cluster upgrade`")
-    }
-
     private func error(opening host: ByteString) -> AMQPError? {
-        let replica = gateway.replica
-        if replica.hasVirtualHost(host) {
+        if gateway.replica.hasVirtualHost(host) {
             if link.rights.allowOpening(host) { return nil }
             link.rights.auditRefusal("open", "vhost '\(host.escaped)'")
             return AMQPError(.notAllowed, "access to vhost '\(host)' refused for user '\(link.client.user)'")
         }
-        let advice = replica.storesVirtualHosts ? "create it with 'holdfast vhost set'" : "add it to amqp-vhosts"
+        let advice = gateway.settings.isSpool ? "add it to amqp-vhosts" : "create it with 'holdfast vhost set'"
         return AMQPError(.notAllowed, "vhost \(host) not found; \(advice)")
     }
 
@@ -214,7 +206,6 @@ extension AMQPSession {
     private func open(_ host: ByteString, _ frame: AMQPFrame) throws(AMQPError) {
         // Other nodes check the name in `onOpened`, when they know the newest virtual hosts.
         if gateway.settings.isSpool, let error = error(opening: host) { throw error }
-        if let levelError { throw levelError }
         let outbox = gateway.settings.isSpool ? Outbox.name(of: host) : nil
         // A spool that has just started may not have created its outbox yet. Try again later.
         if let outbox, gateway.hub.broker.number(ofQueue: outbox) == nil { return postpone(frame) }

@@ -21,8 +21,6 @@ extension AMQPSession {
     /// time since the last call.
     func tick(milliseconds: Int) {
         guard link.isOpen else { return }
-        // A node with an empty log learns the cluster's level only from the leader.
-        if phase == .awaitsOpen, connection != nil, let levelError { fail(levelError) }
         if let left = timeLeft {
             timeLeft = left - milliseconds
             if left > 0 { return }

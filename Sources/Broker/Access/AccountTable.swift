@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Accounts and permissions, from `ClusterLevel.policies` on.
+/// Accounts and permissions.
 package struct AccountTable: Sendable {
     package static let maximumPermissions = 20_000
 

@@ -21,7 +21,6 @@ extension Broker {
         guard let value = changes.first(where: { $0.name == DedupSettings.windowName })?.value, Int64(value) != 0 else {
             return nil
         }
-        if level < .sessions { return .levelTooLow(needed: .sessions, current: level) }
         guard TopicName.groupPrefixes.contains(where: name.hasPrefix) else { return nil }
         return .invalidConfig(
             name: DedupSettings.windowName, value: value, expected: "0, because retries and dead letters keep their id")
@@ -44,7 +43,7 @@ extension BrokerState {
 
     /// Makes a topic's window agree with its settings, after the topic was created, changed or deleted.
     mutating func configureWindow(ofTopic number: UInt32) {
-        if level >= .sessions { dedup.configure(number, as: directory.slot(number).map { directory.topics[$0] }) }
+        dedup.configure(number, as: directory.slot(number).map { directory.topics[$0] })
     }
 
     /// Remembers the ids of an entry whose batches were just appended.
@@ -66,39 +65,12 @@ extension BrokerState {
         }
     }
 
-    /// Encodes the windows, after the settings of the queues. The section of the queues has no settings.
-    func encodeDeduplication(into snapshot: inout SnapshotWriter) {
-        directory.slots.forEach { slot in
-            let overrides = directory.topics[slot].overrides
-            guard directory.topics[slot].settings.isQueue, overrides.count > Topic.queueOverrides.count else { return }
-            let own = overrides.filter { DedupSettings.names.contains($0.name) }
-            snapshot.writer.write(true, directory.topics[slot].number, own)
-            snapshot.endChunkIfFull()
-        }
-        snapshot.writer.write(false)
-        dedup.encode(into: &snapshot)
-    }
-
-    mutating func restoreDeduplication(from reader: inout ByteReader) throws(DecodeError) {
-        while try reader.read() as Bool {
-            let (number, own): (UInt32, [ConfigEntry]) = (try reader.read(), try reader.read())
-            let result = configure(queue: number, own.map { ConfigChange(name: $0.name, value: $0.value) })
-            guard result == .done else { throw .badValue("settings of a queue", Int64(number)) }
-        }
-        dedup = try DedupWindows(from: &reader, directory)
-    }
-
     /// Turns the arguments of a new queue into settings of its topic. Returns `result`.
     mutating func onDeclared(_ declaration: QueueDeclaration, _ result: ApplyResult) -> ApplyResult {
         guard case .topicCreated(let number) = result, declaration.argumentBytes > 0 else { return result }
         let changes = QueueSettings(declaration.arguments).topicSettings
-        if configure(queue: number, changes) == .done { configureWindow(ofTopic: number) }
+        let command = TopicCommand.configure(topic: number, changes: changes, replacesAll: false)
+        if directory.apply(command, index: appliedIndex, defaults: []) == .done { configureWindow(ofTopic: number) }
         return result
-    }
-
-    private mutating func configure(queue: UInt32, _ changes: [ConfigChange]) -> ApplyResult {
-        directory.apply(
-            .configure(topic: queue, changes: changes, replacesAll: false), index: appliedIndex, defaults: [],
-            level: level)
     }
 }

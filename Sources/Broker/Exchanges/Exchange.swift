@@ -18,9 +18,6 @@ package enum ExchangeType: UInt8, CaseIterable, Sendable, BinaryCodable {
         case .delayed: "x-delayed-message"
         }
     }
-
-    /// Lowest cluster level that has this type.
-    package var level: ClusterLevel { rawValue > Self.headers.rawValue ? .policies : .queues }
 }
 
 /// An exchange as a client has declared it (AMQP 0-9-1, `exchange.declare`).

@@ -22,7 +22,7 @@ struct ExchangeTypeArguments: Equatable, Sendable {
 
     /// Parses the arguments; nil for a standard type.
     init?(_ type: ExchangeType, _ arguments: @autoclosure () -> FieldTable) {
-        guard type.level == .policies else { return nil }
+        guard type == .consistentHash || type == .delayed else { return nil }
         routingType = type
         do { try parse(arguments()) } catch { errors = [error] }
     }

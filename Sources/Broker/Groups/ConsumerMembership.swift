@@ -163,7 +163,7 @@ package struct ConsumerMembershipChange: Equatable, Sendable {
     package let epoch: Int32
     package let assignor: String
     /// New members, and members that have changed.
-    package internal(set) var changed: [ConsumerMember]
+    package let changed: [ConsumerMember]
     /// Ids of members that have left.
     package let removed: [String]
     /// True if `changed` has all members of the group, because the group used the classic protocol before.
@@ -179,17 +179,6 @@ package struct ConsumerMembershipChange: Equatable, Sendable {
         self.assignor = assignor
         self.changed = changed
         self.removed = removed
-    }
-
-    var hasAssignmentEpochs: Bool { changed.contains { !$0.assignmentEpochs.isEmpty } }
-
-    /// Returns the change without the fields that a cluster at `level` cannot store.
-    package func limited(to level: ClusterLevel) -> ConsumerMembershipChange {
-        var change = self
-        if level < .transactionsV2 {
-            for position in changed.indices { change.changed[position].assignmentEpochs = [] }
-        }
-        return change
     }
 
     package init(group: String, from old: ConsumerMembership, to new: ConsumerMembership) {

@@ -34,7 +34,7 @@ extension BrokerState {
     /// Removes expired offsets and groups; see `OffsetCommand.expire` (KIP-211).
     private mutating func expireOffsets(before time: Int64) {
         for slot in offsets.elements.indices.reversed() where isUnused(offsets[slot], since: time) {
-            offsets[slot].offsets.removeAll { [level] in $0.isExpired(before: time, at: level) }
+            offsets[slot].offsets.removeAll { $0.isExpired(before: time) }
             if offsets[slot].offsets.isEmpty { offsets.remove(slot) }
         }
         for slot in groups.elements.indices.reversed()
@@ -58,7 +58,7 @@ extension Broker {
         let time = state.confirmed(time)
         return state.offsets.elements.contains { group in
             state.isUnused(group, since: time)
-                && (group.offsets.isEmpty || group.offsets.contains { $0.isExpired(before: time, at: level) })
+                && (group.offsets.isEmpty || group.offsets.contains { $0.isExpired(before: time) })
         } || state.groups.elements.contains { $0.isUnused(since: time) && state.offsets.slot($0.name) == nil }
     }
 }

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// The next offset that a consumer group will read in a partition.
 package struct CommittedOffset: Equatable, Sendable {
-    /// Value of `metadata` with which an offset never expires, from `ClusterLevel.delayedMessages` on.
+    /// Value of `metadata` with which an offset never expires.
     package static let permanentMetadata = "hf.keep"
 
     package let key: PartitionKey
@@ -25,9 +25,7 @@ package struct CommittedOffset: Equatable, Sendable {
         self.committedAt = committedAt
     }
 
-    func isExpired(before time: Int64, at level: ClusterLevel) -> Bool {
-        committedAt < time && (level < .delayedMessages || metadata != Self.permanentMetadata)
-    }
+    func isExpired(before time: Int64) -> Bool { committedAt < time && metadata != Self.permanentMetadata }
 }
 
 /// Committed offsets, sorted by partition. Each partition has at most one.

@@ -21,7 +21,7 @@ extension BrokerState {
             var refusal: BrokerError?
             if item.isTransactional {
                 let producer = ProducerIdentity(id: item.producerId, epoch: item.producerEpoch)
-                if item.flags & ProduceItem.joinsTransactionFlag != 0, level >= .transactionsV2 {
+                if item.flags & ProduceItem.joinsTransactionFlag != 0 {
                     transactions.join(item.key, of: producer, index: appliedIndex, now: clock)
                 }
                 if directory.hasPartition(item.key) { refusal = transactions.refusal(of: producer, in: item.key) }

@@ -7,8 +7,6 @@ import HoldfastRecords
 /// The shared batches follow all other batches of the entry, in an order that agrees with each queue's offsets. Their
 /// base offset field has their position in the payload. Readers replace it by the base offset of the row.
 extension ProduceTable {
-    var hasSharedBatches: Bool { items.contains { $0.isShared } }
-
     /// Numbers of the rows of each shared batch, in the order of the batches' positions.
     var sharedRows: [ArraySlice<Int>] {
         let rows = items.indices.filter { items[$0].isShared }.sorted { items[$0].position < items[$1].position }

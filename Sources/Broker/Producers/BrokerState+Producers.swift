@@ -9,31 +9,25 @@ extension BrokerState {
         case .expire(let time):
             let index = lastIndex(storedBy: time.saturatingAdding(-1))
             producers.expire(through: index)
-            directory.expireProducers(through: index, at: level)
+            directory.expireProducers(through: index)
             return .done
         }
     }
 }
 
 extension TopicDirectory {
-    fileprivate mutating func expireProducers(through index: UInt64, at level: ClusterLevel) {
+    fileprivate mutating func expireProducers(through index: UInt64) {
         expireDeletedTopics(through: index)
         for slot in topics.indices {
             for partition in topics[slot].partitions.indices {
-                let open = topics[slot].partitions[partition].transactionsBlockingExpiry(at: level)
+                // The producers of open transactions stay: a batch that such a producer repeats would be stored twice.
+                let open = topics[slot].partitions[partition].transactions.open
                 guard topics[slot].partitions[partition].producers.hasExpired(through: index, keeping: open) else {
                     continue
                 }
                 topics[slot].partitions[partition].producers.expire(through: index, keeping: open)
             }
         }
-    }
-}
-
-extension PartitionState {
-    /// Open transactions, whose producers must not expire: a batch that such a producer repeats would be stored twice.
-    fileprivate func transactionsBlockingExpiry(at level: ClusterLevel) -> [PartitionTransactions.Open] {
-        level >= .transactionsV2 ? transactions.open : []
     }
 }
 
@@ -44,7 +38,7 @@ extension Broker {
         return state.producers.hasExpired(through: index) || state.directory.hasDeletedTopic(through: index)
             || state.directory.topics.contains { topic in
                 topic.partitions.contains {
-                    $0.producers.hasExpired(through: index, keeping: $0.transactionsBlockingExpiry(at: level))
+                    $0.producers.hasExpired(through: index, keeping: $0.transactions.open)
                 }
             }
     }

@@ -5,7 +5,7 @@ import HoldfastRecords
 /// exclusive queue has that name, the leader tries `dlq2.<queue>`, `dlq3.<queue>` and so on.
 package enum DeadLetterQueue {
     package static let attempts = 1...99
-    /// Queue argument that stores the source queue's name. Older builds set it only if they shortened the name.
+    /// Queue argument that stores the source queue's name.
     fileprivate static let sourceArgument: ByteString = "x-dlq-source"
     fileprivate static let marker = Array("dlq".utf8)
 
@@ -45,13 +45,11 @@ package enum DeadLetterQueue {
 }
 
 extension Broker {
-    /// Whether the leader has made this queue as a `DeadLetterQueue`. A queue from before `ClusterLevel.policies` has
-    /// no argument that tells, so its name decides.
+    /// Whether the leader has made this queue as a `DeadLetterQueue`.
     package func isFallbackQueue(_ name: QueueName, _ arguments: FieldTable) -> Bool {
         guard name.name.bytes.starts(with: DeadLetterQueue.marker), mayBeDeadLetterQueue(name.topicName)
         else { return false }
         return arguments[DeadLetterQueue.sourceArgument] != nil
-            || arguments.isEmpty && number(ofQueue: name) ?? .max < virtualHosts.firstNewTopic
     }
 
     package func mayBeDeadLetterQueue(_ topic: String) -> Bool {

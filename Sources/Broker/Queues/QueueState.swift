@@ -60,10 +60,9 @@ package struct QueueState: Equatable, Sendable {
     /// Settled offsets above the log start.
     package internal(set) var settled = OffsetRanges()
     package internal(set) var marks: Marks = []
-    /// A recent copy of the leader's priority index, so that the next leader need not read all messages. It is stored
-    /// only from `ClusterLevel.transactionsV2` on.
+    /// A recent copy of the leader's priority index, so that the next leader need not read all messages.
     package internal(set) var priorities: PriorityIndex?
-    /// Attempts of unsettled messages, from `ClusterLevel.delayedMessages` on.
+    /// Attempts of unsettled messages.
     package internal(set) var attempts = AttemptTable()
 
     init(_ declaration: QueueDeclaration) { self.declaration = declaration }

@@ -67,7 +67,7 @@ package struct ReadyMessages: Sendable {
     private var taken = OffsetRanges()
     /// Maximum `ready.spanCount` up to which priorities apply. Above it, the oldest message goes first. Delivery by
     /// priority leaves gaps in `ready` and in `QueueState.settled`, and this limit bounds their memory.
-    package var maximumSpans = Int.max
+    var maximumSpans = 1 << 18
 
     /// Makes the view of an empty queue without a `deliveredLimit`.
     package init() {}

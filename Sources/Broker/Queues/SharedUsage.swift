@@ -20,8 +20,3 @@ package struct SharedUsage<Owner: Hashable & Sendable>: Sendable {
     /// Number of bytes that `owner` may still add; negative if the owner exceeds its share.
     package func availableBytes(for owner: Owner, limit: Int) -> Int { (limit - total - self[owner]) / 2 }
 }
-
-extension SharedUsage where Owner: Comparable {
-    /// Owners that use anything, sorted.
-    var owners: [Owner] { bytesByOwner.keys.sorted() }
-}

@@ -42,7 +42,7 @@ package struct SessionChange: Equatable, Sendable {
     package init(_ client: QueueClient, _ kind: Kind) { (self.client, self.kind) = (client, kind) }
 }
 
-/// Sessions of all nodes, from `ClusterLevel.sessions` on.
+/// Sessions of all nodes.
 package struct SessionTable: Sendable {
     private var states: [QueueClient: SessionState] = [:]
     private var countByNode: [UInt32: Int] = [:]

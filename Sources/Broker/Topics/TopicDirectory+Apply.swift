@@ -1,30 +1,28 @@
 extension TopicDirectory {
     /// Applies a command. `defaults` has values for the settings that a topic does not set itself.
-    mutating func apply(
-        _ command: TopicCommand, index: UInt64, defaults: [ConfigEntry], level: ClusterLevel
-    ) -> ApplyResult {
+    mutating func apply(_ command: TopicCommand, index: UInt64, defaults: [ConfigEntry]) -> ApplyResult {
         switch command {
         case .create(let name, let id, let partitionCount, let configs):
-            validateCreate(name, id, partitionCount, configs, level).map { .refused($0) }
+            validateCreate(name, id, partitionCount, configs).map { .refused($0) }
                 ?? create(name, id, partitionCount, configs, index: index, defaults: defaults)
         case .delete(let topic): delete(topic, index: index)
         case .addPartitions(let topic, let total): addPartitions(topic, total: total)
         case .configure(let topic, let changes, let replacesAll):
-            validateConfigure(topic, changes, replacesAll, level).map { .refused($0) }
+            validateConfigure(topic, changes, replacesAll).map { .refused($0) }
                 ?? configure(topic, changes, replacesAll: replacesAll, defaults: defaults)
         }
     }
 
     /// Returns the result that `apply` would give, without changing anything.
-    func preview(_ command: TopicCommand, level: ClusterLevel) -> ApplyResult {
+    func preview(_ command: TopicCommand) -> ApplyResult {
         switch command {
         case .create(let name, let id, let partitionCount, let configs):
-            validateCreate(name, id, partitionCount, configs, level).map { .refused($0) }
+            validateCreate(name, id, partitionCount, configs).map { .refused($0) }
                 ?? .topicCreated(number: nextNumber)
         case .addPartitions(let topic, let total):
             validateAddPartitions(topic, total: total).map { .refused($0) } ?? .done
         case .configure(let topic, let changes, let replacesAll):
-            validateConfigure(topic, changes, replacesAll, level).map { .refused($0) } ?? .done
+            validateConfigure(topic, changes, replacesAll).map { .refused($0) } ?? .done
         case .delete(let topic): deletableSlot(topic) == nil ? .refused(.unknownTopic) : .done
         }
     }
@@ -48,21 +46,18 @@ extension TopicDirectory {
     }
 
     private func validateCreate(
-        _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], _ level: ClusterLevel
+        _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry]
     ) -> BrokerError? {
         if let fault = TopicName.invalidReason(of: name) { return .invalidTopicName(name, fault) }
         if number(named: name) != nil { return .topicExists(name: name) }
-        let isExempt = level >= .delayedMessages && TopicName.isExemptFromCollisions(name)
-        if !isExempt, let slot = number(collidingWith: name).flatMap(slot) {
+        if !TopicName.isExemptFromCollisions(name), let slot = number(collidingWith: name).flatMap(slot) {
             return .topicNameCollision(name: name, existing: topics[slot].name)
         }
         if id == .zero || id == .metadata || number(id: id) != nil { return .invalidTopicID }
         if topics.count - queueCount >= limits.topics || nextNumber >= Self.maximumNumbers {
             return .tooManyTopics(limit: limits.topics)
         }
-        if level >= .delayedMessages, TopicName.groupPrefixes.contains(where: name.hasPrefix),
-            groupTopicCount >= limits.groupTopics
-        {
+        if TopicName.groupPrefixes.contains(where: name.hasPrefix), groupTopicCount >= limits.groupTopics {
             return .tooManyTopics(limit: limits.groupTopics)
         }
         return validatePartitionCount(total: partitionCount, added: partitionCount)
@@ -109,13 +104,11 @@ extension TopicDirectory {
         return .done
     }
 
-    private func validateConfigure(
-        _ topic: UInt32, _ changes: [ConfigChange], _ replacesAll: Bool, _ level: ClusterLevel
-    ) -> BrokerError? {
+    private func validateConfigure(_ topic: UInt32, _ changes: [ConfigChange], _ replacesAll: Bool) -> BrokerError? {
         guard let slot = slot(topic) else { return .unknownTopic }
         let isInternal = topics[slot].queue?.marks.contains(.isInternal) == true
         let suitsQueue =
-            level >= .sessions && !replacesAll && !isInternal && !changes.isEmpty
+            !replacesAll && !isInternal && !changes.isEmpty
             && changes.allSatisfy { DedupSettings.names.contains($0.name) }
         return topics[slot].queue != nil && !suitsQueue ? .topicIsQueue : changes.map(\.name).duplicateNameError
     }

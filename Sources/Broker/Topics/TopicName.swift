@@ -18,8 +18,8 @@ package enum TopicName {
     /// Beginnings of the names of a RocketMQ group's topics. Consumers create these topics without a right to create.
     static let groupPrefixes = [".RETRY.", ".DLQ."]
 
-    /// Whether `name` collides with no other name, from `ClusterLevel.delayedMessages` on. Nobody can choose another
-    /// name for a topic that the cluster makes for RocketMQ, so no similar name may keep it from being created.
+    /// Whether `name` collides with no other name. Nobody can choose another name for a topic that the cluster makes
+    /// for RocketMQ, so no similar name may keep it from being created.
     static func isExemptFromCollisions(_ name: String) -> Bool {
         let name = metricName(of: name)
         return name == "TRANS_CHECK_MAX_TIME_TOPIC" || groupPrefixes.contains { name.hasPrefix(metricName(of: $0)) }

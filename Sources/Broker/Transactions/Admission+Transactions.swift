@@ -34,7 +34,7 @@ extension Admission {
         let refusal = broker.state.transactions.refusal(of: producer, in: key)
         if isEnding(producer.id) { throw refusal ?? .invalidTransactionState }
         guard let refusal else { return false }
-        guard mayJoin, broker.level >= .transactionsV2, refusal == .invalidTransactionState,
+        guard mayJoin, refusal == .invalidTransactionState,
             let transaction = broker.transaction(ofProducer: producer.id)
         else { throw refusal }
         // Check everything here. If `apply` refused the batch, all later batches of the partition would have wrong

@@ -59,10 +59,9 @@ extension BrokerState {
             ? producers.allocate(bumping: nil, index: appliedIndex)
             : ProducerIdentity(id: old.id, epoch: old.epoch + 1)
         producers.record(new)
-        let remembersOld = keepsProducer && (!isEpochExhausted || level >= .transactionsV2)
         transactions.update(slot) { transaction in
             transaction.producer = new
-            transaction.previous = remembersOld ? old : nil
+            transaction.previous = keepsProducer ? old : nil
         }
     }
 
@@ -86,7 +85,6 @@ extension BrokerState {
         transactions.update(slot) { [clock] in $0.clear(end.commits ? .committed : .aborted, at: clock) }
         switch end.next {
         case .keep: break
-        case .fence: bump(slot, keepsProducer: false)
         case .bump: bump(slot, keepsProducer: true)
         case .initialize(let timeout, let expected):
             renew(slot, timeoutMilliseconds: timeout, expected: expected)

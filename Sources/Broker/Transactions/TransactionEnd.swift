@@ -6,9 +6,6 @@ package struct TransactionEnd: Equatable, Sendable {
     package enum Next: Equatable, Sendable {
         /// The producer keeps the transactional id, with the same epoch.
         case keep
-        /// The producer loses the transactional id, because its transaction took too long. Its epoch becomes invalid.
-        /// Only clusters below `ClusterLevel.transactionsV2` write this.
-        case fence
         /// The producer keeps the transactional id, with the next epoch (KIP-890). It may retry with its old epoch. An
         /// abort of this kind needs no open transaction.
         case bump
@@ -54,18 +51,16 @@ extension TransactionEnd.Next: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .keep: writer.uint8(0)
-        case .fence: writer.uint8(1)
+        case .bump: writer.uint8(1)
         case .initialize(let timeout, let expected): writer.write(2 as UInt8, timeout, expected)
-        case .bump: writer.uint8(3)
         }
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         switch try reader.uint8() {
         case 0: self = .keep
-        case 1: self = .fence
+        case 1: self = .bump
         case 2: self = .initialize(timeoutMilliseconds: try reader.read(), expected: try reader.read())
-        case 3: self = .bump
         case let other: throw .badValue("next of a transaction", Int64(other))
         }
     }

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// The virtual hosts, from `ClusterLevel.policies` on. Every queue and exchange of a client is in one of them.
+/// The virtual hosts. Every queue and exchange of a client is in one of them.
 package struct VirtualHostTable: Sendable {
     package static let maximumHosts = 10_000
     package static let maximumPolicies = 10_000
@@ -16,8 +16,6 @@ package struct VirtualHostTable: Sendable {
     /// Log index at which the last deletion of a virtual host has begun.
     package private(set) var deletedAt: UInt64 = 0
     package private(set) var policyCount = 0
-    /// Number of the first topic or queue that was created at `ClusterLevel.policies`.
-    fileprivate(set) var firstNewTopic: UInt32 = 0
 
     init() { insert("/", index: 0) }
 
@@ -32,7 +30,7 @@ package struct VirtualHostTable: Sendable {
         name == "/" || adopted[adopted.lowerBound { $0 < name }...].first == name
     }
 
-    fileprivate mutating func insert(_ name: ByteString, index: UInt64) {
+    private mutating func insert(_ name: ByteString, index: UInt64) {
         if self[name] == nil { all.insert(VirtualHost(name: name, createdAt: index), at: position(of: name)) }
     }
 
@@ -114,7 +112,7 @@ package struct VirtualHostTable: Sendable {
     }
 
     func encode(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(adopted, policiesChangedAt, deletedAt, firstNewTopic)
+        snapshot.writer.write(adopted, policiesChangedAt, deletedAt)
         snapshot.list(Array(all))
     }
 
@@ -122,7 +120,6 @@ package struct VirtualHostTable: Sendable {
         adopted = try reader.read()
         policiesChangedAt = try reader.read()
         deletedAt = try reader.read()
-        firstNewTopic = try reader.read()
         for host in try reader.read() as [VirtualHost] {
             guard all.last.map({ $0.name < host.name }) ?? true else { throw .badValue("order of virtual hosts", 0) }
             all.insert(host, at: all.endIndex)
@@ -151,15 +148,7 @@ extension BrokerState {
         case .accounts(.setPermission(let permission)): name = QueueName(host: permission.host, name: "")
         default: return nil
         }
-        return level >= .policies ? virtualHosts.open(name.host, index: appliedIndex) : nil
-    }
-
-    /// Adds the virtual hosts of all queues and exchanges, when the cluster reaches `ClusterLevel.policies`.
-    mutating func addUsedVirtualHosts() {
-        virtualHosts.firstNewTopic = directory.nextNumber
-        for host in directory.queuesOfHost.owners + routing.exchanges.map(\.name.host) {
-            virtualHosts.insert(host, index: 0)
-        }
+        return virtualHosts.open(name.host, index: appliedIndex)
     }
 }
 

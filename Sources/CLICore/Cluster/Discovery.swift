@@ -14,7 +14,7 @@ struct Discovery: Sendable {
 
     private struct Greeting: Sendable {
         let port: NodePort
-        /// Nil for Apache Kafka, RabbitMQ and older builds.
+        /// Nil for Apache Kafka and RabbitMQ.
         var cluster: String?
         var others: [JSONValue] = []
         var failure: String?

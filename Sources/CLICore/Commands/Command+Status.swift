@@ -64,7 +64,7 @@ extension ClusterStatus {
             }
             let id = member["id"]?.int ?? 0
             guard member["connected"]?.flag == true else { return .silent(id, via: address) }
-            Console.error("node \(id) is connected, but sends no report; it is slow, or has an older build")
+            Console.error("node \(id) is connected, but sends no report; it is slow, or hangs")
             return nil
         }
     }

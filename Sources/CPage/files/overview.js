@@ -40,7 +40,7 @@ export function overviewView(overview, isStale) {
   const fullest = poll("queues", { sort: "messages", limit: TOP_ROWS }).data;
   const concerns = [...overview.incidents.map(incidentConcern), ...(lagging ? groupConcerns(lagging) : []),
     ...(fullest ? queueConcerns(fullest) : [])];
-  const { delayed, open, parked } = overview.waiting ?? {};
+  const { delayed, open, parked } = overview.waiting;
   return [
     !isStale && verdict(overview, concerns), charts(overview), nodes(overview),
     delayed + open + parked > 0 && waitingFigures(overview),

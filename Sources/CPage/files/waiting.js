@@ -5,7 +5,7 @@ import { poll } from "./api.js";
 import { h } from "./dom.js";
 import { age, count, printable } from "./format.js";
 import {
-  amount, button, empty, figures, heading, loaded, muted, notice, PAGE_ROWS, step, table, tabs,
+  amount, button, empty, figures, heading, loaded, muted, PAGE_ROWS, step, table, tabs,
 } from "./parts.js";
 import { changed, link, route } from "./route.js";
 
@@ -20,8 +20,7 @@ export function waitingView(overview) {
   const list = (state, label) => ({ id: state, label, tally: waiting[state], content: () => halfMessages(state) });
   return [
     heading({ title: "Waiting messages", below: "Delayed messages, retries, and half messages of RocketMQ producers" }),
-    waiting ? [waitingFigures(overview), tabs(list("parked", "Parked"), list("open", "Open"))]
-      : notice("warning", "The leader runs an older build."),
+    waitingFigures(overview), tabs(list("parked", "Parked"), list("open", "Open")),
   ];
 }
 

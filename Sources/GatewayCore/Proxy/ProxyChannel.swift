@@ -14,7 +14,7 @@ final class ProxyChannel {
     /// Appends have their own channel, so that calls do not wait behind large batches or a congested log.
     enum Lane: String {
         case calls, appends
-        /// Carries the `QueueConnections`, from `ClusterLevel.sessions` on.
+        /// Carries the `QueueConnections`.
         case queues
 
         /// Maximum number of bytes that one side may send before the other side has consumed them.

@@ -20,8 +20,8 @@ final class ProxyServer {
 
     /// Whether sessions may handle their input. False while a term begins, and while leadership is transferred.
     var isReady: Bool {
-        guard let leader = hub.replica.leader, leader.acceptsProposals else { return false }
-        return leader.queueService != nil || hub.broker.level < .queues
+        guard let leader = hub.replica.leader else { return false }
+        return leader.acceptsProposals && leader.queueService != nil
     }
 
     /// Accepts or refuses a stream from another node. A stream that arrives after a newer one is refused, because

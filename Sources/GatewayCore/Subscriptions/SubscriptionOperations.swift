@@ -18,8 +18,6 @@ package final class SubscriptionOperations {
 
     /// The manager of the subscriptions, on the leader.
     package func manager() throws(OperationError) -> SubscriptionManager {
-        let level = hub.broker.level
-        if level < .subscriptions { throw .refused(.levelTooLow(needed: .subscriptions, current: level)) }
         guard let manager = hub.replica.leader?.queues?.subscriptions else { throw .notLeader }
         return manager
     }

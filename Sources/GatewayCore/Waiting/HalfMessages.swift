@@ -159,9 +159,6 @@ package final class HalfMessages {
     private func serve(
         _ end: HalfMessageEnd, _ respond: @escaping (Result<EndHalfMessageCall.Response, OperationError>) -> Void
     ) {
-        if let error = Command.queues(.declareInternal("")).refusal(at: hub.broker.level) {
-            return respond(.failure(.refused(error)))
-        }
         guard let store = hub.replica.leader?.queues?.halfMessages else { return respond(.failure(.notLeader)) }
         store.end(end) { [unowned hub] result in
             let response = result.map { outcome, topic in

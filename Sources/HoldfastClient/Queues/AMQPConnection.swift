@@ -183,7 +183,7 @@ package final class AMQPConnection: StreamHandler {
         // Another cluster must not get the password.
         let cluster = server["cluster_name"]?.text?.description
         if let known = engine.clusterID, known != cluster {
-            throw .temporary("\(address) is no node of cluster \(known), or an older build")
+            throw .temporary("\(address) is no node of cluster \(known)")
         }
         if server["product"]?.text == "Holdfast" { engine.clusterID = cluster }
         let user = engine.settings.login?.user

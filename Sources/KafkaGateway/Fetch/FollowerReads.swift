@@ -29,7 +29,7 @@ enum FetchRoute: Equatable {
 /// only committed records. So the times here limit only how late a consumer sees a record.
 ///
 /// A follower with a rack keeps asking the leader for its applied index. Once the follower has applied that index, it
-/// has all that the leader had at the time of the call. An older build makes no such calls, so it gets no consumers.
+/// has all that the leader had at the time of the call.
 final class FollowerReads {
     /// Age of its state from which a follower sends consumers back. It exceeds twice `offerLimit`, so that the leader
     /// has stopped sending them by then.
@@ -69,10 +69,7 @@ final class FollowerReads {
     func onRoleChange() { lastLeader = replica.leaderID ?? lastLeader }
 
     func tick(now: Instant) {
-        // Below this level, the leader may be a build without `LeaderProxy`.
-        guard !rack.isEmpty, !replica.isLeader, replica.leaderID != nil, replica.appliedIndex > 0,
-            gateway.broker.level >= .delayedMessages
-        else { return }
+        guard !rack.isEmpty, !replica.isLeader, replica.leaderID != nil, replica.appliedIndex > 0 else { return }
         if let reached = goal, reached.index <= replica.appliedIndex { (currentAt, goal) = (reached.time, nil) }
         guard goal == nil, now >= nextCall else { return }
         nextCall = .distantFuture

@@ -67,7 +67,7 @@ final class GroupCoordinator {
             settings: { [unowned self] in settings.applying(gateway.broker.configs[.group(name)]) }, catalog: catalog,
             makeSuffix: { [unowned self] in makeSuffix() },
             store: { [unowned self] change, completion in
-                let command = Command.groups(.change(change.limited(to: gateway.broker.level)))
+                let command = Command.groups(.change(change))
                 gateway.hub.propose([command]) { completion($0[0].coordinatorCode) }
             })
     }

@@ -38,11 +38,10 @@ extension KafkaSession {
     }
 
     /// Runs a request about share groups on the leader. If that is not possible, `body` runs on this node, where
-    /// `shareCoordinator` throws. Below the level of subscriptions, the leader may not know the request.
+    /// `shareCoordinator` throws.
     func runOnShareCoordinator(
         _ header: KafkaRequestHeader, frame: ByteSlice, _ body: @escaping (ResponseQueue.Ticket) -> Void
     ) {
-        if gateway.broker.level < .subscriptions { return body(reserve(holding: 0)) }
         let run = { (call: LeaderCall) in body(call.ticket) }
         runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: run, refusal: run)
     }

@@ -94,7 +94,7 @@ extension KafkaSession {
         let ticket = reserve(holding: 0)
         let (name, coordinator) = (request.transactionalId, gateway.transactions)
         let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
-        let bumps = header.apiVersion >= EndTxnRequest.firstBumping && gateway.broker.level >= .transactionsV2
+        let bumps = header.apiVersion >= EndTxnRequest.firstBumping
         coordinator.end(name, producer, commits: request.committed, bumps: bumps) {
             [weak self, hub = gateway.hub] outcome in
             var response = EndTxnResponse(errorCode: outcome.transactionCode(fencedFrom: 2, header))

@@ -24,8 +24,7 @@ package final class Leader {
     package private(set) var isActive = true
     /// Assigns offsets to records, and tracks the changes that are not applied yet.
     package private(set) var admission: Admission
-    /// Service that runs the queues. Nil if the cluster level has no queues yet (`ClusterLevel.queues`), and until a
-    /// majority of the voters has reported its clocks.
+    /// Service that runs the queues. Nil until a majority of the voters has reported its clocks.
     package private(set) var queueService: (any QueueService)?
 
     let dedupClock: DedupClock

@@ -31,6 +31,10 @@ extension MembershipManager {
         return common
     }
 
+    /// Whether a leader that supports `ClusterLevel.test` has yet to write `Command.testMark`. It tries at every level,
+    /// so that a test of upgrades fails if a lower level does not refuse the command.
+    var owesTestMark: Bool { context.settings.levels.contains(.test) && machine.broker.testMark == nil }
+
     /// Sends the committed cluster level to a peer whose build does not support it, so that the peer stops with a clear
     /// error instead of failing to decode a snapshot.
     func sendLevel(to peer: NodeID, supporting levels: ClosedRange<ClusterLevel>) {

@@ -13,8 +13,6 @@ extension MembershipManager {
     /// The leader's view of the voters; nil if this node knows no leader.
     package var voterStatus: VoterStatus? {
         guard let leader = consensus.leaderID else { return nil }
-        // A leader with an older build sends no reports. Report an empty status, not an outdated one.
-        if leader != context.node, !exchangesVoterReports(with: leader) { return VoterStatus() }
         // The report may come from the previous leader. Correct it: neither the current leader nor this node is
         // offline.
         var status = voterMonitor.status
@@ -26,11 +24,6 @@ extension MembershipManager {
     /// Time in milliseconds since a voter last had all committed entries, as far as this leader knows; nil if unknown.
     package func millisecondsBehind(_ voter: NodeID) -> Int64? {
         voterMonitor.caughtUpAt(voter).map { monotonicMilliseconds - $0 }
-    }
-
-    private func exchangesVoterReports(with peer: NodeID) -> Bool {
-        context.settings.levels.contains(.transactionsV2)
-            && consensus.members.peerIdentities.hello(of: peer.rawValue)?.levels.contains(.transactionsV2) != false
     }
 
     private var monotonicMilliseconds: Int64 { context.clock.now.sinceStart.wholeMilliseconds }
@@ -71,13 +64,8 @@ extension MembershipManager {
         }
         let hasChanged = voterMonitor.update(
             voters, term: consensus.raft.term, commit: consensus.raft.cursors.committed, now: monotonicMilliseconds)
-        guard hasChanged || context.isDue(every: Self.voterReportMilliseconds),
-            context.settings.levels.contains(.transactionsV2)
-        else {
-            return
-        }
-        for member in consensus.otherMembers
-        where consensus.members.peerIdentities.hello(of: member.rawValue)?.levels.contains(.transactionsV2) == true {
+        guard hasChanged || context.isDue(every: Self.voterReportMilliseconds) else { return }
+        for member in consensus.otherMembers where consensus.members.peerIdentities.hello(of: member.rawValue) != nil {
             consensus.send(.voters(voterMonitor.status), to: member)
         }
     }

@@ -247,7 +247,7 @@ package final class Replica {
         transfer.onRoleChange()
         endLeadership(notifiesWaiters: true)
         // Report this node's clock at once: a new leader starts its queues only when it knows the clocks of a majority.
-        if level >= .queues { clusterClock.report() }
+        clusterClock.report()
         context.callbacks.onRoleChange?(change)
     }
 
@@ -260,7 +260,7 @@ package final class Replica {
             diskSpace.checkWrites()
             context.report(.admitting(term: new.term))
         }
-        guard let leader, leader.queueService == nil, machine.broker.level >= .queues else { return }
+        guard let leader, leader.queueService == nil else { return }
         // Messages expire by their timestamps, so queues need a time that does not depend on this node's clock alone.
         guard let time = clusterClock.plausibleMilliseconds else { return }
         leader.start(queueFactory.makeService(self, leader, time: time.upperBound))

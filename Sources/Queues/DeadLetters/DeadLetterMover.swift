@@ -198,9 +198,7 @@ final class DeadLetterMover {
     }
 
     private func address(_ letter: DeadLetter, to targets: [LeaderQueue]) -> Publication {
-        var publication = letter.publication(to: targets.map(\.id))
-        publication.mayShare = context.broker.level >= .sharedBatches
-        return publication
+        letter.publication(to: targets.map(\.id))
     }
 
     /// Checks a dead letter like a client's publish: its size, the free disk space and the quota.

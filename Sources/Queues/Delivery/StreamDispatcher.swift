@@ -47,8 +47,6 @@ final class StreamDispatcher {
     }
 
     func validate(_ stream: QueueDeclaration, isExclusive: Bool) throws(QueueError) {
-        let level = context.broker.level
-        if level < .policies { throw .broker(.levelTooLow(needed: .policies, current: level)) }
         guard isExclusive || stream.isAutoDelete || !stream.isDurable else { return }
         throw .notForStreams(stream.name, feature: "exclusive, auto-delete and non-durable")
     }

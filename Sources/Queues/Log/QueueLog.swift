@@ -144,9 +144,7 @@ final class QueueLog: CommitWaiter {
 
     /// Logs the number of a message's failed deliveries for the next leader, unless the attempt tables are full.
     func save(failures: Int32, of offset: Int64, in queue: LeaderQueue) {
-        guard context.broker.level >= .delayedMessages,
-            context.broker.attemptCount < context.environment.maximumAttemptRanges
-        else { return }
+        guard context.broker.attemptCount < context.environment.maximumAttemptRanges else { return }
         pending.save(Attempt(offset..<offset + 1, count: UInt32(clamping: failures)), of: queue)
     }
 

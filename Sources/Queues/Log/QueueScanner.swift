@@ -28,13 +28,6 @@ struct PriorityScan {
 
 /// Reads ready messages before their delivery, for queues that need their sizes or priorities.
 final class QueueScanner {
-    /// Values for `ReadyMessages.maximumSpans`, with and without a saved `PriorityIndex`. The index is saved from
-    /// `ClusterLevel.transactionsV2` on. Before that level, the limit is lower, because snapshots need 16 bytes for
-    /// each gap.
-    private static let maximumSpans = (saved: 1 << 18, unsaved: 1 << 14)
-    /// Number of messages whose priorities are read before a delivery, if the cluster level is too low to save a
-    /// `PriorityIndex`. Without this limit, a new leader would have to read the whole queue first.
-    private static let lookAhead: Int64 = 16_384
     /// Number of messages whose sizes are read before the next queue gets its turn.
     private static let sizesPerVisit = 4_096
 
@@ -46,8 +39,6 @@ final class QueueScanner {
     init(_ context: QueueContext, _ scheduler: QueueScheduler, _ reader: MessageReader, _ log: QueueLog) {
         (self.context, self.scheduler, self.reader, self.log) = (context, scheduler, reader, log)
     }
-
-    private var savesPriorities: Bool { context.broker.level >= .transactionsV2 }
 
     /// Reads the sizes of new messages, if the queue has a byte limit. Returns false if deliveries must wait for that.
     @discardableResult func scanSizes(of queue: LeaderQueue) -> Bool {
@@ -82,10 +73,8 @@ final class QueueScanner {
     /// deliveries for ever.
     func scanPriorities(of queue: LeaderQueue) -> Bool {
         guard queue.hasPriorities else { return true }
-        queue.messages.maximumSpans = savesPriorities ? Self.maximumSpans.saved : Self.maximumSpans.unsaved
         while let offset = queue.messages.nextToRank {
-            let goal =
-                queue.priorityScan.goal ?? min(queue.messages.end, savesPriorities ? .max : offset + Self.lookAhead)
+            let goal = queue.priorityScan.goal ?? queue.messages.end
             queue.priorityScan.goal = goal
             while queue.priorityScan.known.first?.offsets.upperBound ?? .max <= offset {
                 queue.priorityScan.known.removeFirst()
@@ -127,7 +116,7 @@ final class QueueScanner {
             if queue.messages.nextToRank != nil { scheduler.markDue(queue) }
         }
         // Save the index after enough work. The next leader repeats only the unsaved work, within a few turns.
-        guard savesPriorities, queue.priorityScan.unsavedWork > context.settings.stepsPerTurn / 8,
+        guard queue.priorityScan.unsavedWork > context.settings.stepsPerTurn / 8,
             !queue.messages.ready.isEmpty, let index = queue.messages.savedPriorities
         else { return }
         queue.priorityScan.unsavedWork = 0

@@ -33,7 +33,6 @@ final class MessageRouter {
                 found.delaying, delay: found.delay, isMandatory: isMandatory && found.queues.isEmpty, history, context)
             if publication.delayed == nil { throw .excessiveDelay }
         }
-        publication.mayShare = context.broker.level >= .sharedBatches
         let limit = context.settings.maximumQueueEntryBytes
         if publication.byteCount > limit { throw .copiesTooLarge(bytes: publication.byteCount, limit: limit) }
         if let error = excessiveWork(for: publication) { throw error }

@@ -72,7 +72,6 @@ final class SubscriptionStarter {
 
     private func refusal(of key: Key, isNew: Bool) -> BrokerError? {
         let (broker, limits) = (context.broker, context.environment.subscriptionLimits)
-        if broker.level < .subscriptions { return .levelTooLow(needed: .subscriptions, current: broker.level) }
         guard let count = broker.partitionCount(ofTopic: key.topic) else { return .unknownTopic }
         if broker.isQueue(topic: key.topic) == true { return .topicIsQueue }
         if key.group.utf8.count > Self.maximumGroupBytes {

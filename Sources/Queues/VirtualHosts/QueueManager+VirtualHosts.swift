@@ -5,14 +5,13 @@ import HoldfastNode
 import HoldfastRecords
 
 extension Replica {
-    /// Whether virtual hosts are in the log. Otherwise only `NodeSettings.virtualHosts` says which ones exist.
-    package var storesVirtualHosts: Bool { broker.level >= .policies && !settings.isSpool }
-
-    /// Whether clients may use this virtual host. A configured one counts even before the leader has created it.
+    /// Whether clients may use this virtual host. A configured one counts even before the leader has created it. A
+    /// spool has only the configured ones.
     package func hasVirtualHost(_ name: ByteString) -> Bool {
-        if storesVirtualHosts, let host = broker.virtualHosts[name] { return !host.isDeleting }
+        if settings.isSpool { return settings.virtualHosts?.contains(name) ?? true }
+        if let host = broker.virtualHosts[name] { return !host.isDeleting }
         guard let configured = settings.virtualHosts else { return true }
-        return configured.contains(name) && !(storesVirtualHosts && broker.virtualHosts.hasAdopted(name))
+        return configured.contains(name) && !broker.virtualHosts.hasAdopted(name)
     }
 }
 
@@ -24,9 +23,7 @@ extension QueueManager {
 
     /// Throws unless virtual hosts and policies can be changed.
     package func requireStoredVirtualHosts() throws(QueueError) {
-        if context.replica.storesVirtualHosts { return }
         if context.settings.isSpool { throw .spool }
-        throw .broker(.levelTooLow(needed: .policies, current: context.broker.level))
     }
 
     /// Creates the configured virtual hosts that no leader has created before.

@@ -132,7 +132,7 @@ final class DelayedExchanges {
         let (copies, count, limits) = (Int(history.copies), publication.queues.count, context.settings)
         let passingOn = publication.queues.count { registry.queue($0)?.settings.deadLetterExchange != nil }
         history.copies = UInt32(clamping: copies * max(passingOn, 1))
-        (publication.history, publication.mayShare) = (history == MessageHistory() ? nil : history.encode(), true)
+        publication.history = history == MessageHistory() ? nil : history.encode()
         if publication.byteCount > limits.maximumQueueEntryBytes { return .tooLarge }
         if count > 1 {
             let isExcessive = router.excessiveWork(for: publication, copies: copies) != nil

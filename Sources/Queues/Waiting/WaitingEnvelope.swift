@@ -58,7 +58,7 @@ package struct WaitingEnvelope: Equatable, Sendable {
     /// Partition that gets the record. With `exchange`, it is the record's first delay queue, which is never deleted.
     let target: PartitionKey
     var event: Event
-    /// Delayed exchange that routes the record, from `ClusterLevel.policies` on.
+    /// Delayed exchange that routes the record.
     var exchange: QueueName?
     /// `VirtualHost.createdAt` for `exchange`. A later virtual host with the same name must not get the record.
     var hostCreatedAt: UInt64 = 0

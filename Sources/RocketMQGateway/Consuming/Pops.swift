@@ -42,15 +42,10 @@ final class Pops {
 
     private var deadline: Instant { hub.now + gateway.settings.sendTimeout }
 
-    /// Checks the cluster level and the client's rights, and finds the partition.
+    /// Checks the client's rights, and finds the partition.
     private func open(
         _ topic: RocketMQTopic, _ partition: Int32 = 0, for group: String, _ responder: Responder
     ) throws(RocketMQError) -> PartitionKey {
-        guard hub.replica.level >= .subscriptions else {
-            throw RocketMQError(
-                .requestCodeNotSupported,
-                "POP needs cluster level \(ClusterLevel.subscriptions); run `holdfast cluster upgrade`")
-        }
         try responder.require(.read, group: try GroupName.parse(group))
         try responder.require(.read, topic)
         return try gateway.topics.readableKey(partition, of: topic)

@@ -64,12 +64,6 @@ final class GRPCSession: ClientSession {
         let request = Request(command: command, frame: frame, responder: Responder(base, command))
         let call = GRPCCall(self, method, request.responder, timeout: headers.timeout)
         calls.updateValue(call, forKey: input.stream)?.onCancel.take()?()
-        // A spool keeps the level of its first start, and has no subscriptions.
-        guard link.replica.level >= (gateway.spool == nil ? .subscriptions : .delayedMessages) else {
-            return request.fail(
-                .unavailable(
-                    "gRPC clients need cluster level \(ClusterLevel.subscriptions); run `holdfast cluster upgrade`"))
-        }
         guard base.needsNoSignature || gateway.authenticator.admit(request, headers: headers) else { return }
         if link.summary.name == nil { link.summary.setName(Array(headers[.clientID].utf8)) }
         link.beginQuotas(clientID: nil)

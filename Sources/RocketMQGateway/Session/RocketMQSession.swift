@@ -58,19 +58,13 @@ final class RocketMQSession: ClientSession {
         if command.isResponse { return }
         gateway.metrics.requests += 1
         let request = Request(command: command, frame: frame, responder: Responder(self, command))
-        // Below the level, there are no access keys, and `handle` refuses every request.
-        guard needsNoSignature || !gateway.hasLevel || gateway.authenticator.admit(request) else { return }
+        guard needsNoSignature || gateway.authenticator.admit(request) else { return }
         link.beginQuotas(clientID: nil)
         do { try handle(request) } catch { request.fail(error) }
         link.endQuotas()
     }
 
     private func handle(_ request: Request) throws(RocketMQError) {
-        guard gateway.hasLevel else {
-            throw .unavailable(
-                "RocketMQ clients need cluster level \(ClusterLevel.delayedMessages), and the cluster has level "
-                    + "\(link.replica.level); run `holdfast cluster upgrade`")
-        }
         guard try gateway.bodies.admit(request) else { return }
         if let spool = gateway.spool, try spool.handle(request) { return }
         switch request.command.requestCode {

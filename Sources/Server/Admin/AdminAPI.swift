@@ -93,8 +93,7 @@ final class AdminAPI: AdminHandler {
             guard let route = AdminRoute.all[own], route.target != .local, route.target != .allNodes else {
                 throw .unknownPath(path)
             }
-            // Older builds forward `/backup/index` without a body.
-            run(route, own, body.isEmpty ? ByteSlice(utf8: "{}") : body, caller, respond)
+            run(route, own, body, caller, respond)
         }
     }
 
@@ -113,26 +112,16 @@ final class AdminAPI: AdminHandler {
         _ path: String, _ body: ByteSlice, from caller: AdminCaller, timeout: Duration,
         _ completion: @escaping (HTTPResponse?) -> Void
     ) -> Bool {
-        let (named, channel, leader) = (caller.forwarding(path), context.channel, replica.leaderID)
-        return channel.send(named, body, to: leader, timeout: timeout) { response in
-            guard response?.body == AdminError.unknownPath(named).response.body else { return completion(response) }
-            guard caller.rights == nil else {
-                let message = "the leader has an older build, which cannot check a user's rights; use a token"
-                return completion(AdminError(409, "older-build", message).response)
-            }
-            if !channel.send(path, body, to: leader, timeout: timeout, completion) { completion(nil) }
-        }
+        context.channel.send(caller.forwarding(path), body, to: replica.leaderID, timeout: timeout, completion)
     }
 
-    /// Forwards a read. `fallback` runs if this node leads, if no leader responds, or if its build lacks the route.
+    /// Forwards a read. `fallback` runs if this node leads, or if no leader responds.
     private func readFromLeader(
         _ path: String, _ body: ByteSlice, _ fallback: @escaping (@escaping Responder) -> Void,
         _ respond: @escaping Responder
     ) {
         let isSent = context.channel.send(path, body, to: replica.leaderID, timeout: Self.readTimeout) { response in
-            guard let response, response.body != AdminError.unknownPath(path).response.body else {
-                return fallback(respond)
-            }
+            guard let response else { return fallback(respond) }
             respond(response)
         }
         if !isSent { fallback(respond) }

@@ -86,9 +86,7 @@ package struct Configuration: Sendable {
         minimumFreeBytes = try values.integer("min-free-bytes", in: 0...(1 << 60), default: 2 * segmentBytes)
         cacheBytes = try values.integer("cache-bytes", in: 0...(1 << 40))
         snapshotBytes = try values.integer("snapshot-bytes", in: (1 << 20)...(1 << 40))
-        let (lowest, highest) = (ClusterLevel.supported.lowerBound, ClusterLevel.supported.upperBound)
-        let limit = try values.integer("max-cluster-level", in: Int(lowest.rawValue)...Int(highest.rawValue))
-        levels = lowest...ClusterLevel(rawValue: UInt16(limit))
+        levels = try values.boolean("unsafe-test-level") ? ClusterLevel.supportedInTests : ClusterLevel.supported
         electionMilliseconds = try values.integer("election-ms", in: 50...60_000)
         heartbeatMilliseconds = try values.integer("heartbeat-ms", in: 10...10_000)
         let level = try values.text("log-level")

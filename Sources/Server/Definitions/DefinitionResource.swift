@@ -43,7 +43,7 @@ final class DefinitionResource: AdminHandler {
     func importOnce(_ file: ByteSlice) {
         guard broker.lastImport.number == 0 else { return }
         let retry = { [self] in _ = context.loop.schedule(after: .milliseconds(50)) { self.importOnce(file) } }
-        guard replica.leader != nil, replica.storesVirtualHosts else { return retry() }
+        guard replica.leader != nil else { return retry() }
         if context.startup?.owesFirstUser == true { return retry() }
         importDefinitions(file, ImportOptions()) { [logger = context.logger] result in
             do throws(AdminError) {
@@ -61,7 +61,7 @@ final class DefinitionResource: AdminHandler {
 extension AdminHandler {
     /// Response of `/health/ready` while the node waits for the import of `definitions-file`; otherwise nil.
     var missingDefinitions: HTTPResponse? {
-        guard context.configuration.access.definitionsFile != nil, replica.storesVirtualHosts,
+        guard context.configuration.access.definitionsFile != nil,
             broker.lastImport.number <= (broker.lastImport.isRunning ? 1 : 0)
         else { return nil }
         return .text("definitions-file is not imported yet; see the leader's log\n", status: 503)

@@ -50,10 +50,10 @@ struct FirstUser: Sendable {
             let resource = AclResource(type: $0, name: $0 == .cluster ? AclResource.clusterName : "*")
             return AclBinding(resource: resource, rule: rule)
         }
-        let account: [Command] = [
+        return [
             .accounts(.set(user: name, tags: ["administrator"], salt: nil, hash: nil)),
             .accounts(.setPermission(Permission(user: name, host: "/", configure: ".*", write: ".*", read: ".*"))),
+            .access(.add(bindings)),
         ]
-        return (hub.replica.storesVirtualHosts ? account : []) + [.access(.add(bindings))]
     }
 }

@@ -69,12 +69,7 @@ final class Startup {
         isAsking = hub.node.forward(.empty, to: leader, on: Self.indexRequest, deadline: hub.now + .seconds(5)) {
             [self] reply in
             isAsking = false
-            guard let reply else { return }
-            if reply.count >= 8 { return goal = reply.uint64(at: 0) }
-            // An older build does not know the request.
-            context.channel.gather("/entry", [:], from: [leader]) { [self] documents in
-                goal = UInt64(clamping: documents[0]?["applied"]?.int ?? 0)
-            }
+            if let reply, reply.count >= 8 { goal = reply.uint64(at: 0) }
         }
     }
 

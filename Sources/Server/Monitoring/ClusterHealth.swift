@@ -106,7 +106,7 @@ struct ClusterHealth {
                 ? " Only if its data is lost permanently, run 'holdfast cluster remove --node \(id)'." : ""
             let advice =
                 member.isConnected
-                ? "It is connected, so it hangs or runs an older build. Read its log."
+                ? "It is connected, so it hangs or is overloaded. Read its log."
                 : "Start it, or check the network." + removal
             return raise("yellow", "node-down", id, "Node \(id) does not answer.", advice)
         }

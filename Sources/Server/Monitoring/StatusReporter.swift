@@ -114,7 +114,8 @@ final class StatusReporter: AdminHandler {
             "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": groupCount,
             "queues": queuesDocument(queues), "waiting": waitingDocument, "spool": context.spool?.document,
         ]
-        return identity + nodeDocument + rest + (context.credentials?.document ?? [:])
+        let testMark: Document = broker.testMark.map { ["testMark": $0] } ?? [:]
+        return identity + nodeDocument + rest + testMark + (context.credentials?.document ?? [:])
     }
 
     /// Totals of all queues, and the first queues by name; nil on a node that does not lead.

@@ -164,7 +164,6 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case pulledAhead = "pulled-ahead"
     // A group's offset has gone back, because two consumers have committed at the same time.
     case offsetRewound = "offset-rewound"
-    case levelRefused = "level-refused"
     case levelRaised = "level-raised"
     case halfChecked = "half-checked"
     case halfParked = "half-parked"

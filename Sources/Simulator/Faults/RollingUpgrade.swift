@@ -2,9 +2,8 @@ import HoldfastBroker
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
-import HoldfastRocketMQWire
 
-/// Operator who restarts one node after another with all cluster levels allowed, and then raises the level.
+/// Operator who restarts one node after another with support for `ClusterLevel.test`, and then raises the level.
 final class RollingUpgrade {
     /// Time between two steps, in microseconds.
     private static let interval: UInt64 = 250_000
@@ -26,7 +25,7 @@ final class RollingUpgrade {
         guard restarted < simulation.machines.count else { return raiseLevel() }
         let machine = simulation.machines[restarted]
         restarted += 1
-        simulation.plan.settings.levels = ClusterLevel.supported
+        simulation.plan.settings.levels = ClusterLevel.supportedInTests
         simulation.crash(machine, .killed)
         simulation.start(machine)
     }
@@ -48,17 +47,13 @@ final class RollingUpgrade {
         }
     }
 
-    /// Checks a response to a RocketMQ client: before the upgrade, it must be a refusal that names the level.
-    func check(_ response: RemotingCommand) -> String? {
-        guard restarted == 0 else { return nil }
-        simulation.coverage[.levelRefused] += 1
-        if response.responseCode != .success, response.remark.split(separator: " ").contains("level") { return nil }
-        return "the cluster level is too low, but a request gets code \(response.code): \(response.remark)"
-    }
-
     /// Starts all nodes, and waits for the end of the upgrade. Returns false after a violation.
     func finish() -> Bool {
         for machine in simulation.machines where !machine.isUp { simulation.start(machine) }
-        return simulation.wait { self.isDone ? nil : "I17: the cluster level cannot be raised" }
+        return simulation.wait { [self] in
+            guard isDone else { return "I17: the cluster level cannot be raised" }
+            let isMarked = simulation.machines.contains { $0.node?.replica.broker.testMark != nil }
+            return isMarked ? nil : "I17: the command of the new cluster level is not applied"
+        }
     }
 }

@@ -20,7 +20,6 @@ extension SimulationPlan {
         faults.removeAll { [.crashAtAnswer, .leaderFrozen, .cutAtRequest].contains($0) }
         (producers, consumers, maximumValueBytes) = (1, 0, 16)
         produceInterval = max(produceInterval, 100_000)
-        settings.levels = SimulationPlan(seed: Self.firstSeedWithQueues).settings.levels
     }
 }
 

@@ -42,7 +42,7 @@ struct RocketMQPlan: Sendable {
     /// Maximum time in which a consumer processes a message.
     var processingTime: UInt64
     var maximumBodyBytes: Int
-    /// Time when the operator begins to upgrade the cluster; nil if the cluster has the necessary level from the start.
+    /// Time when the operator begins to upgrade the cluster; nil if the run has no upgrade.
     var upgradeTime: UInt64?
     /// Fault that is aimed at these clients. It makes up a third of the run's faults.
     var fault: FaultClass?

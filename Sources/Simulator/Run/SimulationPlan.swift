@@ -40,8 +40,7 @@ package struct SimulationPlan: Sendable {
     /// Every n-th topic has `holdfast.flush=async`, or `holdfast.acks.leader=allow`; 0 means no topic.
     private var every = (relaxed: 0, leaderAcks: 0)
 
-    /// Lowest seed that can have queues: odd seeds from here on do. Runs with lower seeds use an older cluster level
-    /// (feature version), which has no queues.
+    /// Lowest seed that can have queues: odd seeds from here on do.
     package static let firstSeedWithQueues: UInt64 = 1_000_000
     /// Lowest seed that can have RocketMQ clients: the multiples of 5 from here on do.
     package static let firstSeedWithRocketMQ: UInt64 = 2_000_000
@@ -57,24 +56,20 @@ package struct SimulationPlan: Sendable {
     package init(seed: UInt64, withQueues: Bool = false, withRocketMQ: Bool = false, withSubscriptions: Bool = false) {
         self.init(drawing: seed)
         if seed >= Self.firstSeedWithQueues, seed % 3 == 0 { settings.maximumIndexCheckpoints = 4 }
-        if withQueues || seed >= Self.firstSeedWithQueues && seed % 2 == 1 {
-            addQueues()
-        } else if seed < Self.firstSeedWithQueues {
-            settings.levels = .first ... .quotas
-        }
+        if withQueues || seed >= Self.firstSeedWithQueues && seed % 2 == 1 { addQueues() }
         if withRocketMQ || seed >= Self.firstSeedWithRocketMQ && seed % 5 == 0 { addRocketMQ() }
-        if queues != nil || rocketMQ != nil, settings.levels.contains(.sessions) { dedup = DedupPlan(seed: seed) }
+        if queues != nil || rocketMQ != nil { dedup = DedupPlan(seed: seed) }
         if let limit = dedup?.memoryLimit { settings.dedupBytes = limit }
         if seed >= Self.firstSeedWithSmallWindow, seed % 7 < 3 { settings.minimumWindowBytes = 256 << (seed % 7 * 2) }
         if withSubscriptions || seed >= Self.firstSeedWithSubscriptions && seed % 5 == 3 { addSubscriptions() }
     }
 
     /// Adds share consumers and gRPC consumers, in place of most other clients. Some RocketMQ runs need their own
-    /// faults or an old cluster level, and stay as they are.
+    /// faults, and stay as they are.
     private mutating func addSubscriptions() {
         if let rocketMQ, rocketMQ.upgradeTime != nil || rocketMQ.hasOnlyTransfers || rocketMQ.hasOnlyFreezes { return }
         let plan = SubscriptionPlan(seed: seed)
-        (subscriptions, settings.levels) = (plan, ClusterLevel.supported)
+        subscriptions = plan
         guard queues == nil, rocketMQ == nil else { return }
         settings.stepsPerTurn = plan.stepsPerTurn
         // Only a new leader looks at the wall clocks.
@@ -105,7 +100,6 @@ package struct SimulationPlan: Sendable {
         if rocketMQ.upgradeTime != nil {
             faults.removeAll(where: (FaultClass.dataLossFaults + FaultClass.membershipFaults + [.helix]).contains)
         }
-        settings.levels = rocketMQ.upgradeTime == nil ? ClusterLevel.supported : .first ... .transactionsV2
         self.rocketMQ = rocketMQ
         makeRoom(adding: rocketMQ.fault)
     }

@@ -32,7 +32,7 @@ package final class QueueConnections {
     /// Memory of the messages that have no outcome yet, in bytes.
     package var pendingBytes: Int { usage.total }
 
-    /// Opens a session in a virtual host. The cluster must have `ClusterLevel.sessions`. With an `outbox`, all messages
+    /// Opens a session in a virtual host. With an `outbox`, all messages
     /// go to that queue.
     package func open(
         for link: ClientLink, host: ByteString, outbox: QueueName?, delegate: any QueueConnectionDelegate

@@ -76,7 +76,7 @@ final class SessionServer {
         deferred = []
         for work in due { work() }
         clock = clock + elapsed
-        if hub.broker.level >= .policies { consumerTimeouts.check(sessions, now: Instant(sinceStart: clock)) }
+        consumerTimeouts.check(sessions, now: Instant(sinceStart: clock))
         endAbsentSessions(manager)
     }
 
@@ -89,7 +89,7 @@ final class SessionServer {
     private func updateManager() {
         if manager?.isOpen == true { return }
         if manager != nil { forgetTerm() }
-        guard hub.broker.level >= .sessions, let new = hub.replica.leader?.queues, new.isOpen else { return }
+        guard let new = hub.replica.leader?.queues, new.isOpen else { return }
         manager = new
         for client in hub.broker.sessions.clients { markAbsent(client) }
     }

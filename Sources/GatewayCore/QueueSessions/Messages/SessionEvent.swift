@@ -36,7 +36,7 @@ enum SessionEvent: Equatable {
     case deliveries([ChannelDelivery])
     /// The consumer's queue is deleted.
     case cancelled(channel: UInt64, consumer: UInt64)
-    /// The delivery has exceeded a consumer timeout. This event needs `ClusterLevel.policies`.
+    /// The delivery has exceeded a consumer timeout.
     case timedOut(channel: UInt64, tag: UInt64, milliseconds: Int64)
 }
 

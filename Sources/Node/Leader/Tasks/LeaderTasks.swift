@@ -73,6 +73,7 @@ final class LeaderTasks: CommitWaiter {
             _ = leader.endTransaction(end, waiter: self, ticket: Ticket.transactionEnd.rawValue)
         }
         propose(Expiry.commands(replica, schedule, now: now))
+        if replica.membership.owesTestMark { propose([.testMark]) }
         // The records of this turn must get their time first, so that the times in the log ascend.
         if !isExpiringIDs, leader.dedupClock.isExpiryDue(replica.broker) {
             isExpiringIDs = true

@@ -29,7 +29,6 @@ struct TransactionTimeouts {
     mutating func due(_ broker: Broker, _ leader: Leader, now: Instant) -> [TransactionEnd] {
         let names = broker.ongoingTransactions
         let start = cursor.map { cursor in names.lowerBound { $0 <= cursor } } ?? 0
-        let next: TransactionEnd.Next = broker.level >= .transactionsV2 ? .bump : .fence
         var due: [TransactionEnd] = []
         for (number, name) in names[start...].enumerated() {
             guard number < Self.maximumChecksPerCall, due.count < Self.maximumAbortsPerCall else { return due }
@@ -41,7 +40,7 @@ struct TransactionTimeouts {
             if watch.deadline <= now, !leader.isCongested {
                 watch.deadline = now + Self.retryDelay
                 if !leader.admission.isEnding(open.producer.id) {
-                    due.append(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: next))
+                    due.append(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: .bump))
                 }
             }
             watches[name] = watch

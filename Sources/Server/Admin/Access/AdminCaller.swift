@@ -6,8 +6,7 @@ import HoldfastSystemIO
 /// Sender of a request to the admin API.
 struct AdminCaller {
     static let listener = ClientListener(name: "admin", needsLogin: true)
-    /// Start of a path on the `AdminChannel` that names its caller. A JSON object follows. Older builds refuse such a
-    /// path, so they never serve a user without checking the rights.
+    /// Start of a path on the `AdminChannel` that names its caller. A JSON object follows.
     private static let forwardingPrefix = "caller:"
 
     /// Name in the audit trail. Without a user, it is in parentheses.

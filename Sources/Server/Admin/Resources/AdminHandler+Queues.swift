@@ -53,16 +53,9 @@ extension AdminHandler {
         replica.compute({ document().response }, respond)
     }
 
-    /// Returns the leader's queue manager. Throws if a parameter was not read, if the cluster does not support queues
-    /// yet, or if this node is not a ready leader.
+    /// Returns the leader's queue manager. Throws if a parameter was not read, or if this node is not a ready leader.
     private func queueManager(_ parameters: Parameters) throws(AdminError) -> QueueManager {
         try parameters.finish()
-        guard replica.level >= .queues else {
-            let message =
-                "queues need cluster level \(ClusterLevel.queues), and the cluster has level "
-                + "\(replica.level); run 'holdfast cluster upgrade'"
-            throw AdminError(409, "level-too-low", message)
-        }
         guard replica.isLeader else { throw .noLeader(localID) }
         guard let manager = replica.leader?.queues else { throw .notReady }
         return manager

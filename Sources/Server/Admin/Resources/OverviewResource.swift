@@ -83,7 +83,7 @@ final class OverviewResource: AdminHandler {
         context.channel.gather("/node", [:], from: nodes) { [self] documents in
             let leader = documents.compactMap { $0 }.filter { $0["source"]?["fromLeader"]?.flag == true }
                 .max { $0["source"]?["term"]?.int ?? 0 < $1["source"]?["term"]?.int ?? 0 }
-            // Fall back to the leader that this node knows, because a leader with an older build sends no report.
+            // Fall back to the leader that this node knows, because the leader's report may be late.
             // Reports may be a second old, so this node's current role overrides its own report.
             let known = replica.leaderID.flatMap { node.connectedPeers.contains($0) ? $0.jsonValue : nil }
             let reported = leader?["source"]?["node"].flatMap { $0 == localID.jsonValue ? nil : $0 }

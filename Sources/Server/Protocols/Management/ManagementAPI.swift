@@ -174,7 +174,7 @@ final class ManagementAPI: AdminHandler {
             (call.user, call.body) = (words[0], body)
             run(call)
         } catch {
-            respond(AdminError(503, "older-build", "node \(localID) does not know this request").managementResponse)
+            respond(AdminError.badRequest("node \(localID) cannot read the forwarded request").managementResponse)
         }
     }
 

@@ -249,9 +249,6 @@ class AMQPClient {
 
     private func onConnectionError(_ reply: CloseReply) {
         defer { disconnect() }
-        // AMQP needs a higher cluster level than the one with which such a run begins.
-        let awaitsUpgrade = simulation.plan.rocketMQ?.upgradeTime != nil && session == nil
-        if awaitsUpgrade, reply.code == ReplyCode.notImplemented.rawValue { return }
         guard reply.code == ReplyCode.connectionForced.rawValue else {
             return check("closed with \(reply.code) \(reply.text)")
         }

@@ -28,7 +28,7 @@ final class PolicyOperator {
     func step() {
         if queues.isClosing, confirmed == .some(nil) { return }
         simulation.after(random.between(200_000...3_000_000 * simulation.slowdown)) { [unowned self] in step() }
-        guard let replica = queues.leader, replica.storesVirtualHosts, let manager = replica.leader?.queues
+        guard let replica = queues.leader, let manager = replica.leader?.queues
         else { return }
         request += 1
         manager.whenStored { [unowned self, number = request] isLeader in

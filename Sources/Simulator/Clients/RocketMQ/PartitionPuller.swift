@@ -168,8 +168,6 @@ final class PartitionPuller {
             onResponse: { [self] response in
                 openSendBacks.removeAll { $0.record === record }
                 guard response.responseCode == .success else {
-                    // A node that has not applied the upgrade yet refuses all requests.
-                    if consumer.plan.upgradeTime != nil { return }
                     throw ViolationError("T6: a send-back is given up: \(response.remark)")
                 }
                 record.isOwed = true

@@ -222,7 +222,6 @@ class RocketMQClient {
                 throw ViolationError("response \(command.opaque) has no request")
             }
             let call = connection.calls.remove(at: position)
-            check(workload.upgrade?.check(command))
             try call.onResponse?(command)
             try call.completion?(command)
         }
