@@ -51,7 +51,7 @@ extension BrokerState {
         sessions.encode(into: &snapshot)
         virtualHosts.encode(into: &snapshot)
         subscriptions.encode(into: &snapshot)
-        snapshot.writer.write(lastImport)
+        snapshot.writer.write(lastImport, backups)
         if level >= .test { snapshot.writer.write(testMark) }
         return snapshot.finish()
     }
@@ -91,6 +91,7 @@ extension BrokerState {
         virtualHosts = try VirtualHostTable(from: &reader)
         subscriptions = try SubscriptionTable(from: &reader)
         lastImport = try reader.read()
+        backups = try reader.read()
         if level >= .test { testMark = try reader.read() }
         try reader.requireEnd()
         directory.resolveSettings(defaults: configs.topicDefaults)

@@ -89,7 +89,7 @@ extension Command {
         case .offsets, .groups: [.offsets, .groups]
         case .access, .accounts: .access
         case .subscriptions: .groups
-        case .imports, .testMark: []
+        case .imports, .backups, .testMark: []
         case .quotas: .quotas
         case .configuration: .configuration
         }

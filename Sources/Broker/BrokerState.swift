@@ -24,6 +24,7 @@ struct BrokerState: Sendable {
     var lastImport = DefinitionImport()
     var sessions = SessionTable()
     var subscriptions = SubscriptionTable()
+    var backups = BackupState()
     /// See `Broker.testMark`.
     var testMark: UInt64?
 }

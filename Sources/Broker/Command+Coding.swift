@@ -29,6 +29,7 @@ extension Command {
         case .virtualHosts(let command): command.encode(into: &writer)
         case .subscriptions(let command): command.encode(into: &writer)
         case .routing(let command): command.encode(into: &writer)
+        case .backups(let command): command.encode(into: &writer)
         case .testMark: writer.command(Kind.testMark)
         }
         return writer.finish()
@@ -81,6 +82,8 @@ extension Command {
             command = .virtualHosts(try VirtualHostCommand(kind, from: &reader))
         } else if let kind = SubscriptionCommand.Kind(rawValue: kind) {
             command = .subscriptions(try SubscriptionCommand(kind, from: &reader))
+        } else if let kind = BackupCommand.Kind(rawValue: kind) {
+            command = .backups(try BackupCommand(kind, from: &reader))
         } else if Kind(rawValue: kind) == .testMark {
             command = .testMark
         } else {

@@ -16,6 +16,7 @@ package enum Command: Equatable, Sendable {
     case routing(RoutingCommand)
     case virtualHosts(VirtualHostCommand)
     case subscriptions(SubscriptionCommand)
+    case backups(BackupCommand)
     /// Sets `Broker.testMark`, unless it is set already. It needs `ClusterLevel.test`.
     case testMark
 }

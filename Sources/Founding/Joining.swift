@@ -9,7 +9,7 @@ import HoldfastRaft
 /// Request: node id u32, incarnation u64, 1 if the directory has never been a member's (u8), port u16, length of the
 /// host u16, host.
 package final class Joining {
-    private static let protocolID = ProtocolID(rawValue: 4)
+    private static let protocolID = ProtocolID(rawValue: 3)
     private static let requestMilliseconds = 100
 
     /// Called on the leader when a change that a node has requested is committed.

@@ -99,7 +99,7 @@ package final class Node {
         switch decoded.frame {
         case .forward(let protocolID, let id, let request): serveForwarded(id: id, request, on: protocolID, from: peer)
         case .forwardReply(let id, let reply): forwards.take(id: id, from: peer)?(reply)
-        case .relay(let message, let position): relay?.receive(message, at: position, from: peer)
+        case .relay(let position, let message): relay?.receive(message, at: position, from: peer)
         default:
             guard decoded.group == replica.group else {
                 rejectedFrames += 1
@@ -173,7 +173,6 @@ package struct ProtocolID: RawRepresentable, Hashable, Sendable {
     package static let admin = ProtocolID(rawValue: 0)
     package static let kafka = ProtocolID(rawValue: 1)
     package static let amqp = ProtocolID(rawValue: 2)
-    // The value 3 is reserved: earlier builds use it for a part of the admin API.
 }
 
 /// Handles one request that another node has forwarded. An empty reply ends the client's connection.

@@ -13,14 +13,12 @@ extension PeerFrame {
             throw .badValue("peer frame kind", Int64(rawKind))
         }
         let group = try reader.uint32()
-        let decoded = try decodeBody(kind, group, &reader)
+        let decoded = try decodeBody(kind, &reader)
         try reader.requireEnd()
         return (GroupID(group), decoded)
     }
 
-    private static func decodeBody(
-        _ kind: PeerFrameKind, _ group: UInt32, _ reader: inout ByteReader
-    ) throws(DecodeError) -> PeerFrame {
+    private static func decodeBody(_ kind: PeerFrameKind, _ reader: inout ByteReader) throws(DecodeError) -> PeerFrame {
         switch kind {
         case .preVoteRequest: .raft(.preVoteRequest(try voteRequest(&reader)), entries: [])
         case .voteRequest: .raft(.voteRequest(try voteRequest(&reader)), entries: [])
@@ -48,7 +46,8 @@ extension PeerFrame {
         case .bootEpochs: .bootEpochs(try BootEpochReport(reading: &reader))
         case .voters: .voters(try VoterStatus(reading: &reader))
         case .level: .level(ClusterLevel(rawValue: try reader.uint16()))
-        case .relay: .relay(try RelayMessage(reading: &reader), position: RelayPosition(rawValue: group))
+        case .relay:
+            .relay(position: RelayPosition(rawValue: try reader.uint32()), try RelayMessage(reading: &reader))
         case .notMember: .notMember(configuration: try reader.uint64())
         case .incarnationMismatch: .incarnationMismatch(configuration: try reader.uint64())
         case .forwardReply: .forwardReply(id: try reader.uint64(), reply: try reader.bytes(reader.remaining))
@@ -60,8 +59,7 @@ extension PeerFrame {
                 total: try reader.uint64(), bytes: try reader.bytes(reader.remaining))
         case .repairRead: .repairRead(first: try reader.uint64(), last: try reader.uint64())
         case .repairEntries: .repairReply(first: try reader.uint64(), .entries(try entries(&reader)))
-        case .repairAbsent: .repairReply(first: try reader.uint64(), .absent(base: .zero))
-        case .repairDeleted:
+        case .repairAbsent:
             .repairReply(
                 first: try reader.uint64(),
                 .absent(

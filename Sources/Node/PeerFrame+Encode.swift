@@ -9,7 +9,7 @@ extension PeerFrame {
     func encode(group: GroupID) -> [ByteSlice] {
         var writer = FrameWriter()
         writer.bytes.uint8(kind.rawValue)
-        writer.bytes.uint32(relayPosition?.rawValue ?? group.rawValue)
+        writer.bytes.uint32(group.rawValue)
         switch self {
         case .raft(let message, let entries): Self.encode(message, entries, &writer)
         case .snapshotOffer(let offer, let chain):
@@ -28,7 +28,9 @@ extension PeerFrame {
         case .bootEpochs(let report): report.encode(into: &writer)
         case .voters(let status): status.encode(into: &writer.bytes)
         case .level(let level): writer.bytes.uint16(level.rawValue)
-        case .relay(let message, _): message.encode(into: &writer)
+        case .relay(let position, let message):
+            writer.bytes.uint32(position.rawValue)
+            message.encode(into: &writer)
         case .notMember(let number), .incarnationMismatch(let number): writer.bytes.uint64(number)
         case .snapshotRead(let snapshot, let offset, let length):
             writer.bytes.uint64(snapshot)
@@ -58,8 +60,6 @@ extension PeerFrame {
         return writer.finish()
     }
 
-    private var relayPosition: RelayPosition? { if case .relay(_, let position) = self { position } else { nil } }
-
     private var kind: PeerFrameKind {
         switch self {
         case .raft(let message, _): PeerFrame.kind(of: message)
@@ -76,8 +76,7 @@ extension PeerFrame {
         case .snapshotPart: .snapshotPart
         case .repairRead: .repairRead
         case .repairReply(_, .entries): .repairEntries
-        case .repairReply(_, .absent(.zero)): .repairAbsent
-        case .repairReply(_, .absent): .repairDeleted
+        case .repairReply(_, .absent): .repairAbsent
         case .repairReply(_, .damaged): .repairDamaged
         case .chain: .chain
         case .clock: .clock
@@ -146,7 +145,6 @@ extension PeerFrame {
 
     private static func encode(_ reply: RepairReply, _ writer: inout FrameWriter) {
         switch reply {
-        case .absent(.zero): break
         case .absent(let base):
             writer.bytes.uint64(base.index)
             writer.bytes.uint64(base.term)

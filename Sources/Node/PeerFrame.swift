@@ -39,9 +39,8 @@ enum PeerFrame {
     case bootEpochs(BootEpochReport)
     /// The cluster's level, for a receiver that does not support it.
     case level(ClusterLevel)
-    /// Message of the relay, which carries client connections to the leader. The relay has no Raft group, so the
-    /// frame's group field holds `position`.
-    case relay(RelayMessage, position: RelayPosition)
+    /// Message of the relay, which carries the streams of a node's proxy to the leader.
+    case relay(position: RelayPosition, RelayMessage)
 
     /// Term that the receiver may enter because of this frame; 0 if the frame has none.
     var term: Term {
@@ -64,5 +63,5 @@ enum PeerFrameKind: UInt8 {
     case hello = 37
     case notMember, incarnationMismatch, bootEpochs, level, relay
     case repairRead = 48
-    case repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted, voters
+    case repairEntries, repairAbsent, repairDamaged, chain, clock, space, voters
 }

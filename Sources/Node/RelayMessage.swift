@@ -5,69 +5,43 @@ import HoldfastPorts
 /// then the fields in declaration order.
 package enum RelayMessage: Equatable {
     /// Asks the leader of `term` to serve a stream. The leader accepts with `credit`, or refuses with `close`.
-    case open(stream: UInt64, term: UInt64, RelayedIdentity)
+    /// `lane` names the purpose of the stream.
+    case open(stream: UInt64, term: UInt64, lane: String)
     /// Next bytes of the stream. The receiver gets them as one slice.
     case bytes(stream: UInt64, [ByteSlice])
     /// Allows the receiver to send `count` more bytes of the stream.
     case credit(stream: UInt64, count: UInt32)
-    /// Ends the stream. With `isAbort`, the receiver drops the bytes that it still holds.
-    case close(stream: UInt64, isAbort: Bool, reason: String)
+    /// Ends the stream. The receiver drops the bytes that it still holds.
+    case close(stream: UInt64, reason: String)
     /// Acknowledges that the sender has received `count` more bytes, over all streams together. Used for flow control
     /// of the link.
     case arrived(count: UInt32)
-    /// Has no effect. Builds before cluster level 6 send it when they shut down.
-    case stopping
 
     /// Stream that the message belongs to; nil if it concerns the whole link.
     package var stream: UInt64? {
         switch self {
-        case .open(let stream, _, _), .bytes(let stream, _), .credit(let stream, _), .close(let stream, _, _): stream
-        case .arrived, .stopping: nil
+        case .open(let stream, _, _), .bytes(let stream, _), .credit(let stream, _), .close(let stream, _): stream
+        case .arrived: nil
         }
     }
 }
 
-/// Sequence number of a message in one direction of a stream, from 1. The receiver uses it to detect lost, duplicated
-/// and reordered messages.
+/// Sequence number of a message in one direction of a stream, from 0. The receiver uses it to detect lost, duplicated
+/// and reordered messages. It wraps around.
 package struct RelayPosition: RawRepresentable, Equatable {
     package let rawValue: UInt32
 
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// Placeholder for a message without a sequence number: a message outside any stream, or from an older build.
-    package static var unknown: Self { Self(rawValue: 0) }
-    package static var first: Self { Self(rawValue: 1) }
+    package static var first: Self { Self(rawValue: 0) }
 
-    package var next: Self { rawValue == .max ? .first : Self(rawValue: rawValue + 1) }
-}
-
-/// Purpose of a stream: `listener` names a lane of the proxy. Builds before cluster level 6 also open streams for AMQP
-/// clients, and describe those in the other fields.
-package struct RelayedIdentity: Equatable {
-    package let protocolID: ProtocolID
-    package let host: String
-    package let listener: String
-    package let usesTLS: Bool
-    package let needsLogin: Bool
-    /// Subject of the client's certificate; nil if it has shown none.
-    package let user: String?
-
-    package init(
-        protocolID: ProtocolID, host: String, listener: String, usesTLS: Bool, needsLogin: Bool, user: String?
-    ) {
-        self.protocolID = protocolID
-        self.host = host
-        self.listener = listener
-        self.usesTLS = usesTLS
-        self.needsLogin = needsLogin
-        self.user = user
-    }
+    package var next: Self { Self(rawValue: rawValue &+ 1) }
 }
 
 extension RelayMessage {
     private enum Kind: UInt8 {
         case open = 1
-        case bytes, credit, close, arrived, stopping
+        case bytes, credit, close, arrived
     }
 
     func encode(into writer: inout FrameWriter) {
@@ -80,28 +54,22 @@ extension RelayMessage {
             writer.bytes.text(text)
         }
         switch self {
-        case .open(let stream, let term, let client):
+        case .open(let stream, let term, let lane):
             begin(.open, stream)
             writer.bytes.uint64(term)
-            writer.bytes.uint8(client.protocolID.rawValue)
-            text(client.host)
-            text(client.listener)
-            for flag in [client.usesTLS, client.needsLogin, client.user != nil] { writer.bytes.uint8(flag ? 1 : 0) }
-            if let user = client.user { text(user) }
+            text(lane)
         case .bytes(let stream, let pieces):
             begin(.bytes, stream)
             for piece in pieces { writer.payload(piece) }
         case .credit(let stream, let count):
             begin(.credit, stream)
             writer.bytes.uint32(count)
-        case .close(let stream, let isAbort, let reason):
+        case .close(let stream, let reason):
             begin(.close, stream)
-            writer.bytes.uint8(isAbort ? 1 : 0)
             text(reason)
         case .arrived(let count):
             begin(.arrived)
             writer.bytes.uint32(count)
-        case .stopping: begin(.stopping)
         }
     }
 
@@ -109,19 +77,11 @@ extension RelayMessage {
         func text() throws(DecodeError) -> String { try reader.text(Int(try reader.uint32())) }
         let rawKind = try reader.uint8()
         switch Kind(rawValue: rawKind) {
-        case .open:
-            self = .open(
-                stream: try reader.uint64(), term: try reader.uint64(),
-                RelayedIdentity(
-                    protocolID: ProtocolID(rawValue: try reader.uint8()), host: try text(), listener: try text(),
-                    usesTLS: try PeerFrame.flag(&reader), needsLogin: try PeerFrame.flag(&reader),
-                    user: try PeerFrame.flag(&reader) ? try text() : nil))
+        case .open: self = .open(stream: try reader.uint64(), term: try reader.uint64(), lane: try text())
         case .bytes: self = .bytes(stream: try reader.uint64(), [try reader.bytes(reader.remaining)])
         case .credit: self = .credit(stream: try reader.uint64(), count: try reader.uint32())
-        case .close:
-            self = .close(stream: try reader.uint64(), isAbort: try PeerFrame.flag(&reader), reason: try text())
+        case .close: self = .close(stream: try reader.uint64(), reason: try text())
         case .arrived: self = .arrived(count: try reader.uint32())
-        case .stopping: self = .stopping
         case nil: throw .badValue("relay message kind", Int64(rawKind))
         }
     }
@@ -137,6 +97,6 @@ package protocol RelayReceiver: AnyObject {
 extension Node {
     /// Sends a message, or drops it if the link is down. The relay itself limits the bytes on the link.
     package func send(_ message: RelayMessage, at position: RelayPosition, to peer: NodeID) {
-        replica.consensus.send(.relay(message, position: position), to: peer)
+        replica.consensus.send(.relay(position: position, message), to: peer)
     }
 }

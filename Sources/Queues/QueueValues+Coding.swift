@@ -81,23 +81,17 @@ extension RoutableMessage: BinaryCodable {
 }
 
 extension ConsumerOptions: BinaryCodable {
-    /// Encodes the options. The first byte has `isExclusive`, and a bit for each optional field at the end.
     package func encode(into writer: inout ByteWriter) {
-        var flags: UInt8 = isExclusive ? 1 : 0
-        if timeout != nil { flags |= 2 }
-        if streamStart != nil { flags |= 4 }
-        writer.write(flags, acknowledges, priority, Int64(maximumPropertyBytes))
-        if let timeout { writer.int64(timeout) }
-        streamStart?.encode(into: &writer)
+        writer.write(isExclusive, acknowledges, priority, Int64(maximumPropertyBytes), timeout, streamStart)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        let flags = try reader.uint8()
-        if flags > 7 { throw .badValue("flags of a consumer", Int64(flags)) }
-        (isExclusive, acknowledges, priority) = (flags & 1 != 0, try reader.read(), try reader.read())
+        isExclusive = try reader.read()
+        acknowledges = try reader.read()
+        priority = try reader.read()
         maximumPropertyBytes = Int(try reader.int64())
-        if flags & 2 != 0 { timeout = try reader.int64() }
-        if flags & 4 != 0 { streamStart = try StreamStart(from: &reader) }
+        timeout = try reader.read()
+        streamStart = try reader.read()
     }
 }
 

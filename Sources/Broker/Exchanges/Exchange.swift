@@ -40,7 +40,9 @@ package struct ExchangeDeclaration: Equatable, Sendable {
     /// Exchange that gets the messages for which this one has no binding.
     package private(set) var alternate: ByteString?
     private(set) var typeArguments: ExchangeTypeArguments?
-    private var owned: OwnedArguments { didSet { typeArguments = ExchangeTypeArguments(type, arguments) } }
+    private var packedArguments: PackedTable { didSet { typeArguments = ExchangeTypeArguments(type, arguments) } }
+    /// User who has declared the exchange; empty for the operator, and for a standard exchange.
+    package let owner: ByteString
 
     package init(
         name: QueueName, type: ExchangeType, isDurable: Bool, isAutoDelete: Bool, isInternal: Bool,
@@ -52,7 +54,8 @@ package struct ExchangeDeclaration: Equatable, Sendable {
         self.isAutoDelete = isAutoDelete
         self.isInternal = isInternal
         alternate = arguments[Self.alternateArgument]?.text
-        owned = OwnedArguments(arguments, owner: owner)
+        packedArguments = PackedTable(arguments)
+        self.owner = owner
         typeArguments = ExchangeTypeArguments(type, arguments)
     }
 
@@ -64,15 +67,13 @@ package struct ExchangeDeclaration: Equatable, Sendable {
 
     /// Arguments of the declaration. Each access decodes them.
     package var arguments: FieldTable {
-        get { owned.packed.table }
-        set { (owned.packed, alternate) = (PackedTable(newValue), newValue[Self.alternateArgument]?.text) }
+        get { packedArguments.table }
+        set { (packedArguments, alternate) = (PackedTable(newValue), newValue[Self.alternateArgument]?.text) }
     }
 
-    /// User who has declared the exchange; empty for the operator, and for a standard exchange.
-    package var owner: ByteString { owned.owner }
     /// Memory charged for the exchange, in bytes. The estimate is high on purpose: it keeps the list of exchanges
     /// short.
-    package var memoryBytes: Int { 3_072 + owned.packed.byteCount + owner.count }
+    package var memoryBytes: Int { 3_072 + packedArguments.byteCount + owner.count }
 
     /// The first argument that is not valid; nil if all are.
     package var invalidArgument: InvalidArgumentError? {
@@ -87,7 +88,8 @@ package struct ExchangeDeclaration: Equatable, Sendable {
 
 extension ExchangeDeclaration: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(name, type, isDurable, isAutoDelete, isInternal, owned)
+        writer.write(name, type, isDurable, isAutoDelete, isInternal, owner)
+        packedArguments.encode(into: &writer)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -96,8 +98,10 @@ extension ExchangeDeclaration: BinaryCodable {
         isDurable = try reader.read()
         isAutoDelete = try reader.read()
         isInternal = try reader.read()
-        owned = try reader.read()
+        owner = try reader.read()
+        let arguments = try FieldTable(from: &reader)
+        packedArguments = PackedTable(arguments)
         typeArguments = ExchangeTypeArguments(type, arguments)
-        alternate = owned.packed.table[Self.alternateArgument]?.text
+        alternate = arguments[Self.alternateArgument]?.text
     }
 }

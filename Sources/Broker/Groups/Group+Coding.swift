@@ -74,7 +74,7 @@ extension ConsumerMember: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.write(
             id, instance, rack, clientID, clientHost, rebalanceTimeoutMilliseconds, topics, pattern, assignor, epoch,
-            previousEpoch, held, revoking, target, classic)
+            previousEpoch, held, revoking, target, assignmentEpochs, classic)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -92,6 +92,8 @@ extension ConsumerMember: BinaryCodable {
         held = try reader.read()
         revoking = try reader.read()
         target = try reader.read()
+        assignmentEpochs = try reader.read()
+        if !assignmentEpochs.isAscending({ $0.key < $1.key }) { throw .badValue("order of assignment epochs", 0) }
         classic = try reader.read()
     }
 }
@@ -102,30 +104,6 @@ extension AssignmentEpoch: BinaryCodable {
     package init(from reader: inout ByteReader) throws(DecodeError) {
         key = try reader.read()
         epoch = try reader.read()
-    }
-}
-
-extension ConsumerMember {
-    /// Reads the assignment epochs. They are encoded separately, because older cluster levels do not store them.
-    mutating func restoreEpochs(from reader: inout ByteReader) throws(DecodeError) {
-        assignmentEpochs = try reader.read()
-        if !assignmentEpochs.isAscending({ $0.key < $1.key }) { throw .badValue("order of assignment epochs", 0) }
-    }
-}
-
-extension NameTable<ConsumerGroup> {
-    func encodeAssignmentEpochs(into snapshot: inout SnapshotWriter) {
-        for group in elements {
-            for member in group.membership?.members ?? [] { snapshot.list(member.assignmentEpochs) }
-        }
-    }
-
-    mutating func restoreAssignmentEpochs(from reader: inout ByteReader) throws(DecodeError) {
-        for slot in elements.indices {
-            guard var membership = elements[slot].membership else { continue }
-            for position in membership.members.indices { try membership[position].restoreEpochs(from: &reader) }
-            self[slot].membership = membership
-        }
     }
 }
 

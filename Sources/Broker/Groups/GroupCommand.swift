@@ -17,17 +17,12 @@ extension GroupCommand {
         case store = 9
         case delete = 11
         case change = 14
-        /// Like `change`, followed by the assignment epochs of each changed member.
-        case changeWithEpochs = 60
         case lock = 62
     }
 
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .store(let generation): writer.command(Kind.store, generation)
-        case .change(let change) where change.hasAssignmentEpochs:
-            writer.command(Kind.changeWithEpochs, change)
-            for member in change.changed { writer.write(member.assignmentEpochs) }
         case .change(let change): writer.command(Kind.change, change)
         case .delete(let group): writer.command(Kind.delete, group)
         case .lock(let group, let client, let taken, let released):
@@ -39,11 +34,6 @@ extension GroupCommand {
         switch kind {
         case .store: self = .store(try reader.read())
         case .change: self = .change(try reader.read())
-        case .changeWithEpochs:
-            var change: ConsumerMembershipChange = try reader.read()
-            for position in change.changed.indices { try change.changed[position].restoreEpochs(from: &reader) }
-            if !change.hasAssignmentEpochs { throw .badValue("number of assignment epochs", 0) }
-            self = .change(change)
         case .delete: self = .delete(try reader.read())
         case .lock:
             self = .lock(

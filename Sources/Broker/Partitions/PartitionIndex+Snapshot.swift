@@ -2,9 +2,6 @@ import HoldfastBytes
 import HoldfastRecords
 
 extension PartitionIndex {
-    /// Bit in the encoded size of a checkpoint which says that `IndexCheckpoint.savedBytes` follows.
-    private static let savedBytesBit: UInt64 = 1 << 48
-
     func encode(into snapshot: inout SnapshotWriter) {
         encodeCheckpoints(into: &snapshot)
         snapshot.writer.unsignedVarint(UInt64(itemCount))
@@ -15,7 +12,8 @@ extension PartitionIndex {
                 snapshot.writer.unsignedVarint(UInt64(item.baseOffset - last.baseOffset))
                 snapshot.writer.varint(item.maxTimestamp &- last.maxTimestamp)
                 snapshot.writer.unsignedVarint(UInt64(item.position))
-                snapshot.writer.unsignedVarint(UInt64(item.shareCount) << 32 | UInt64(item.length))
+                snapshot.writer.unsignedVarint(UInt64(item.length))
+                snapshot.writer.unsignedVarint(UInt64(item.shareCount))
                 last = item
             }
             snapshot.endChunkIfFull()
@@ -30,9 +28,8 @@ extension PartitionIndex {
             snapshot.writer.unsignedVarint(UInt64(checkpoint.baseOffset - last.baseOffset))
             snapshot.writer.unsignedVarint(checkpoint.lastIndex - checkpoint.index)
             snapshot.writer.varint(checkpoint.maxTimestamp)
-            let hasSavedBytes = checkpoint.savedBytes > 0
-            snapshot.writer.unsignedVarint(UInt64(checkpoint.byteCount) | (hasSavedBytes ? Self.savedBytesBit : 0))
-            if hasSavedBytes { snapshot.writer.unsignedVarint(UInt64(checkpoint.savedBytes)) }
+            snapshot.writer.unsignedVarint(UInt64(checkpoint.byteCount))
+            snapshot.writer.unsignedVarint(UInt64(checkpoint.savedBytes))
             snapshot.endChunkIfFull()
             last = checkpoint
         }
@@ -41,7 +38,7 @@ extension PartitionIndex {
     /// Restores an offset index from a snapshot. Its rows are not merged, so that they stay equal on all nodes.
     init(from reader: inout ByteReader, end: Int64) throws(DecodeError) {
         try restoreCheckpoints(from: &reader, end: end)
-        let count = try Self.count(&reader, minimumSize: 5)
+        let count = try Self.count(&reader, minimumSize: 6)
         let sealed = checkpoints.last
         var last = Item(index: 0, baseOffset: 0, maxTimestamp: 0, position: 0, length: 0)
         for number in 0..<count {
@@ -58,15 +55,14 @@ extension PartitionIndex {
 
     private mutating func restoreCheckpoints(from reader: inout ByteReader, end: Int64) throws(DecodeError) {
         var last = IndexCheckpoint(baseOffset: -1, index: 0, lastIndex: 0)
-        for _ in 0..<(try Self.count(&reader, minimumSize: 5)) {
+        for _ in 0..<(try Self.count(&reader, minimumSize: 6)) {
             let start = try Self.rowStart(afterIndex: last.index, offset: max(last.baseOffset, 0), &reader)
             let (lastIndex, isTooFar) = start.index.addingReportingOverflow(try reader.unsignedVarint())
             if isTooFar || start.index < last.lastIndex { throw .badValue("fence index", -1) }
             let maxTimestamp = try reader.varint()
             let size = try reader.unsignedVarint()
-            let savedBytes = size & Self.savedBytesBit == 0 ? 0 : try reader.unsignedVarint()
-            guard let byteCount = Int64(exactly: size & ~Self.savedBytesBit), byteCount <= Int64.max >> 16,
-                savedBytes <= byteCount
+            let savedBytes = try reader.unsignedVarint()
+            guard let byteCount = Int64(exactly: size), byteCount <= Int64.max >> 16, savedBytes <= byteCount
             else { throw .badValue("fence bytes", -1) }
             if start.offset <= last.baseOffset || start.offset >= end {
                 throw .badValue("fence offset", start.offset)
@@ -110,10 +106,10 @@ extension PartitionIndex {
         let start = try rowStart(afterIndex: last.index, offset: last.baseOffset, &reader)
         let maxTimestamp = last.maxTimestamp &+ (try reader.varint())
         let position = try reader.unsignedVarint()
-        let size = try reader.unsignedVarint()
-        let length = UInt32(truncatingIfNeeded: size)
-        guard let position = UInt32(exactly: position), let shareCount = UInt16(exactly: size >> 32),
-            shareCount == 0 || length >= RecordBatchHeader.size
+        let length = try reader.unsignedVarint()
+        let shareCount = try reader.unsignedVarint()
+        guard let position = UInt32(exactly: position), let length = UInt32(exactly: length),
+            let shareCount = UInt16(exactly: shareCount), shareCount == 0 || length >= RecordBatchHeader.size
         else { throw .badValue("position", -1) }
         return Item(
             index: start.index, baseOffset: start.offset, maxTimestamp: maxTimestamp, position: position,

@@ -3,8 +3,9 @@ import HoldfastBytes
 /// Table before the batches in a log entry. It lists their partitions and positions, so `apply` need not read the
 /// batches.
 ///
-/// Layout: kind (u8), version (u8), length of everything before the first batch (u32), row count (u32), rows, batches.
-/// `TransactionEnd`, `Replacement` and `QueueUpdate` have more fields between the rows and the batches.
+/// Layout: kind (u8), version (u8), length of everything before the first batch (u32), row count (u32), whether the
+/// entry has ids (u8), rows, ids, batches. `TransactionEnd`, `Replacement` and `QueueUpdate` have more fields before
+/// the batches.
 package struct ProduceTable: Equatable, Sendable {
     /// Kinds of commands that begin with a `ProduceTable`. The raw values are unique among all commands.
     enum Kind: UInt8 {
@@ -14,11 +15,8 @@ package struct ProduceTable: Equatable, Sendable {
         case queueUpdate = 28
     }
 
-    /// Size of kind, version, length and row count, in bytes.
-    package static let headerSize = 10
-
-    /// Bit in the encoded row count which says that `LoggedIDs` follow the rows.
-    private static let idsBit: UInt32 = 1 << 31
+    /// Size of the fields before the rows, in bytes.
+    package static let headerSize = 11
 
     package var items: [ProduceItem]
     /// Message ids for the deduplication windows; nil if the entry has none.
@@ -55,7 +53,8 @@ package struct ProduceTable: Equatable, Sendable {
         var writer = ByteWriter(capacity: prefixLength + tail.count)
         writer.command(kind)
         writer.uint32(UInt32(prefixLength + tail.count))
-        writer.uint32(UInt32(items.count) | (ids == nil ? 0 : Self.idsBit))
+        writer.uint32(UInt32(items.count))
+        writer.write(ids != nil)
         for item in items { item.encode(into: &writer) }
         ids?.encode(into: &writer)
         writer.bytes(tail)
@@ -78,14 +77,14 @@ package struct ProduceTable: Equatable, Sendable {
         var reader = ByteReader(payload)
         try reader.skip(2)
         let prefixLength = Int(try reader.uint32())
-        let flaggedCount = try reader.uint32()
-        let count = Int(flaggedCount & ~idsBit)
+        let count = Int(try reader.uint32())
+        let hasIDs: Bool = try reader.read()
         try reader.requireElements(count, minimumSize: ProduceItem.encodedSize)
         let tailLength = prefixLength - headerSize - count * ProduceItem.encodedSize
         if tailLength < 0 { throw .badLength(position: 2, length: Int64(prefixLength)) }
         try reader.skip(count * ProduceItem.encodedSize)
         var tail = ByteReader(try reader.bytes(tailLength))
-        let ids = flaggedCount & idsBit == 0 ? nil : try LoggedIDs(from: &tail)
+        let ids = hasIDs ? try LoggedIDs(from: &tail) : nil
         var items: [ProduceItem] = []
         items.reserveCapacity(count)
         let allowsSharing = payload[0] == Kind.queueUpdate.rawValue || payload[0] == Kind.replacement.rawValue

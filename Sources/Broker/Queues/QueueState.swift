@@ -7,25 +7,26 @@ package struct QueueDeclaration: Equatable, Sendable {
     /// The `durable` flag. It only matters when the queue is declared again: non-durable queues are stored, too.
     package var isDurable: Bool
     package var isAutoDelete: Bool
-    fileprivate var owned: OwnedArguments
+    private var packedArguments: PackedTable
+    /// User who has declared the queue; empty for the operator.
+    package let owner: ByteString
 
     package init(name: QueueName, isDurable: Bool, isAutoDelete: Bool, arguments: FieldTable, owner: ByteString = "") {
         self.name = name
         self.isDurable = isDurable
         self.isAutoDelete = isAutoDelete
-        owned = OwnedArguments(arguments, owner: owner)
+        packedArguments = PackedTable(arguments)
+        self.owner = owner
     }
 
     /// The arguments, which `QueueSettings` interprets. Each access decodes them.
     package var arguments: FieldTable {
-        get { owned.packed.table }
-        set { owned.packed = PackedTable(newValue) }
+        get { packedArguments.table }
+        set { packedArguments = PackedTable(newValue) }
     }
 
     /// Size of the encoded arguments, in bytes.
-    package var argumentBytes: Int { owned.packed.byteCount }
-    /// User who has declared the queue; empty for the operator.
-    package var owner: ByteString { owned.owner }
+    package var argumentBytes: Int { packedArguments.byteCount }
     /// Memory charged for the queue, in bytes. This includes the leader's state for the queue, but not its messages.
     package var memoryBytes: Int { 2_048 + 4 * (name.host.count + name.name.count) + argumentBytes + owner.count }
 }
@@ -47,8 +48,6 @@ package struct QueueState: Equatable, Sendable {
         static let isInternal = Marks(rawValue: 4)
         /// The queue has had an exclusive consumer, which must keep its place at a change of leader.
         package static let hadExclusiveConsumer = Marks(rawValue: 8)
-        /// The encoded state ends with `QueueState.session`. Only snapshots have this flag.
-        static let hasSession = Marks(rawValue: 16)
     }
 
     package let declaration: QueueDeclaration
@@ -91,56 +90,46 @@ package struct QueueState: Equatable, Sendable {
     }
 }
 
-extension QueueState.Marks {
-    /// Bit in the encoded marks which says that a `PriorityIndex` follows them.
-    private static let indexBit: UInt8 = 0x80
-    /// Bit in the encoded marks which says that an `AttemptTable` follows them, after the `PriorityIndex`.
-    private static let attemptsBit: UInt8 = 0x40
+extension QueueState.Marks: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.uint8(rawValue) }
 
-    func encode(into writer: inout ByteWriter, with priorities: PriorityIndex?, _ attempts: AttemptTable) {
-        writer.uint8(rawValue | (priorities == nil ? 0 : Self.indexBit) | (attempts.isEmpty ? 0 : Self.attemptsBit))
-        priorities?.encode(into: &writer)
-        if !attempts.isEmpty { attempts.encode(into: &writer) }
-    }
-
-    static func read(from reader: inout ByteReader) throws(DecodeError) -> (Self, PriorityIndex?, AttemptTable) {
-        let byte = try reader.uint8()
-        let marks = Self(rawValue: byte & ~indexBit & ~attemptsBit)
-        guard marks.isSubset(of: [.wasConsumed, .hasExpiry, .isInternal, .hadExclusiveConsumer, .hasSession]) else {
-            throw .badValue("marks of a queue", Int64(byte))
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(rawValue: try reader.uint8())
+        guard isSubset(of: [.wasConsumed, .hasExpiry, .isInternal, .hadExclusiveConsumer]) else {
+            throw .badValue("marks of a queue", Int64(rawValue))
         }
-        let priorities = byte & indexBit == 0 ? nil : try PriorityIndex(from: &reader)
-        return (marks, priorities, byte & attemptsBit == 0 ? AttemptTable() : try AttemptTable(from: &reader))
     }
 }
 
 extension QueueDeclaration: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(name, isDurable, isAutoDelete, owned) }
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(name, isDurable, isAutoDelete, owner)
+        packedArguments.encode(into: &writer)
+    }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         isDurable = try reader.read()
         isAutoDelete = try reader.read()
-        owned = try reader.read()
+        owner = try reader.read()
+        packedArguments = PackedTable(try FieldTable(from: &reader))
     }
 }
 
 extension QueueState: BinaryCodable {
-    /// Encodes the state. Priorities leave many gaps in `settled`, so a queue with a priority index encodes `settled`
-    /// last, in the more compact span format.
+    /// Encodes the state. Priorities leave many gaps in `settled`, so it has the more compact span format.
     package func encode(into writer: inout ByteWriter) {
-        writer.write(declaration, deliveredLimit, priorities == nil ? settled : OffsetRanges())
-        marks.union(session == nil ? [] : .hasSession).encode(into: &writer, with: priorities, attempts)
-        if priorities != nil { settled.encodeSpans(into: &writer) }
-        if let session { writer.uint64(session) }
+        writer.write(declaration, session, deliveredLimit, marks, priorities, attempts)
+        settled.encodeSpans(into: &writer)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         declaration = try reader.read()
+        session = try reader.read()
         deliveredLimit = try reader.read()
-        settled = try reader.read()
-        (marks, priorities, attempts) = try Marks.read(from: &reader)
-        if priorities != nil { settled = try OffsetRanges(spansFrom: &reader) }
-        if marks.remove(.hasSession) != nil { session = try reader.uint64() }
+        marks = try reader.read()
+        priorities = try reader.read()
+        attempts = try reader.read()
+        settled = try OffsetRanges(spansFrom: &reader)
     }
 }

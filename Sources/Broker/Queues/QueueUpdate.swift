@@ -2,8 +2,7 @@ import HoldfastBytes
 
 /// Publishes, acknowledgements and dead letters of any number of queues. They share one log entry, so they are atomic.
 ///
-/// Layout: a `ProduceTable`, the steps, the changes of sessions, the steps of subscriptions, the batches. Of the last
-/// two lists, empty ones at the end are left out.
+/// Layout: a `ProduceTable`, the steps, the changes of sessions, the steps of subscriptions, the batches.
 package struct QueueUpdate: Equatable, Sendable {
     /// Changes of one queue's state.
     package struct Step: Equatable, Sendable {
@@ -49,10 +48,8 @@ package struct QueueUpdate: Equatable, Sendable {
     func encode() -> ByteSlice { table.encode(.queueUpdate, tail: tail) }
 
     var tail: ByteSlice {
-        var writer = ByteWriter(capacity: 4 + 40 * (steps.count + sessions.count))
-        writer.write(steps)
-        if !sessions.isEmpty || !subscriptions.isEmpty { sessions.encode(into: &writer) }
-        if !subscriptions.isEmpty { subscriptions.encode(into: &writer) }
+        var writer = ByteWriter(capacity: 12 + 48 * (steps.count + sessions.count))
+        writer.write(steps, sessions, subscriptions)
         return writer.finish()
     }
 
@@ -65,14 +62,8 @@ package struct QueueUpdate: Equatable, Sendable {
         }
         var reader = ByteReader(tail)
         steps = try reader.read()
-        if reader.remaining > 0 {
-            sessions = try reader.read()
-            if sessions.isEmpty, reader.remaining == 0 { throw .badValue("number of changed sessions", 0) }
-        }
-        if reader.remaining > 0 {
-            subscriptions = try reader.read()
-            if subscriptions.isEmpty { throw .badValue("number of changed subscriptions", 0) }
-        }
+        sessions = try reader.read()
+        subscriptions = try reader.read()
         try reader.requireEnd()
         self.table = table
     }
@@ -80,8 +71,7 @@ package struct QueueUpdate: Equatable, Sendable {
 
 extension QueueUpdate.Step: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(queue, settled, moves, deliveredLimit)
-        marks.encode(into: &writer, with: priorities, attempts)
+        writer.write(queue, settled, moves, deliveredLimit, marks, priorities, attempts)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -89,10 +79,10 @@ extension QueueUpdate.Step: BinaryCodable {
         settled = try reader.read()
         moves = try reader.read()
         deliveredLimit = try reader.read()
-        (marks, priorities, attempts) = try QueueState.Marks.read(from: &reader)
-        guard marks.isDisjoint(with: [.isInternal, .hasSession]) else {
-            throw .badValue("marks of a queue", Int64(marks.rawValue))
-        }
+        marks = try reader.read()
+        if marks.contains(.isInternal) { throw .badValue("marks of a queue", Int64(marks.rawValue)) }
+        priorities = try reader.read()
+        attempts = try reader.read()
     }
 }
 

@@ -23,7 +23,8 @@ extension Topic {
     ) {
         self.init(
             number: number, id: id, name: queue.declaration.name.topicName, recreatedAt: recreatedAt,
-            overrides: Self.queueOverrides, settings: Self.queueSettings, partitions: [partition], queue: queue)
+            isAutomatic: false, overrides: Self.queueOverrides, settings: Self.queueSettings, partitions: [partition],
+            queue: queue)
         settings.isHidden = queue.marks.contains(.isInternal) || queue.session != nil
     }
 }
@@ -96,17 +97,19 @@ extension TopicDirectory {
         _ = topics[slot].partitions[0].trim(before: start)
     }
 
-    /// Encodes all queues. They have their own snapshot section, which omits the derivable topic names and settings.
+    /// Encodes all queues. Their topic names and their fixed settings are left out.
     func encodeQueues(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(UInt32(queueCount))
+        snapshot.writer.write(exclusiveQueues.declarations, UInt32(queueCount))
         slots.forEach { slot in
             guard let queue = topics[slot].queue else { return }
             snapshot.writer.write(queue, topics[slot].number, topics[slot].id, topics[slot].recreatedAt)
             topics[slot].partitions[0].encode(into: &snapshot)
+            snapshot.writer.write(topics[slot].overrides.filter { DedupSettings.names.contains($0.name) })
         }
     }
 
     mutating func restoreQueues(from reader: inout ByteReader) throws(DecodeError) {
+        exclusiveQueues.declarations = try reader.read()
         for _ in 0..<(try reader.uint32()) {
             let queue: QueueState = try reader.read()
             let topic = Topic(
@@ -115,6 +118,11 @@ extension TopicDirectory {
             let above = topic.partitions[0].logStartOffset..<topic.partitions[0].endOffset
             guard queue.settled.count(in: above.dropFirst()) == queue.settled.count, restore(topic) else {
                 throw .badValue("queue", Int64(topic.number))
+            }
+            let changes = (try reader.read() as [ConfigEntry]).map { ConfigChange(name: $0.name, value: $0.value) }
+            let command = TopicCommand.configure(topic: topic.number, changes: changes, replacesAll: false)
+            guard changes.isEmpty || apply(command, index: 0, defaults: []) == .done else {
+                throw .badValue("settings of a queue", Int64(topic.number))
             }
         }
     }

@@ -18,6 +18,10 @@ extension Broker {
     package func topicID(ofTopic number: UInt32) -> TopicID? {
         directory.visibleSlot(number).map { directory.topics[$0].id }
     }
+    /// See `Topic.isAutomatic`. False if there is no such topic.
+    package func isAutomatic(topic number: UInt32) -> Bool {
+        directory.visibleSlot(number).map { directory.topics[$0].isAutomatic } ?? false
+    }
     package func name(ofTopic number: UInt32) -> String? {
         directory.visibleSlot(number).map { directory.topics[$0].name }
     }

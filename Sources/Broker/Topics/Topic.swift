@@ -7,6 +7,8 @@ package struct Topic: Sendable {
     /// Log index of the entry that created the topic, if a topic with the same name was deleted shortly before;
     /// otherwise 0. Producers that got their ids before this entry may continue their sequences in the new topic.
     let recreatedAt: UInt64
+    /// Whether the topic was created because a client has asked for its metadata.
+    package let isAutomatic: Bool
     /// Settings of this topic that differ from the defaults, sorted by name.
     package internal(set) var overrides: [ConfigEntry]
     package internal(set) var settings: TopicSettings
@@ -17,7 +19,7 @@ package struct Topic: Sendable {
 
 extension Topic {
     func encode(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(number, id, name, recreatedAt, overrides, UInt32(partitions.count))
+        snapshot.writer.write(number, id, name, recreatedAt, isAutomatic, overrides, UInt32(partitions.count))
         for partition in partitions { partition.encode(into: &snapshot) }
     }
 
@@ -26,6 +28,7 @@ extension Topic {
         id = try reader.read()
         name = try reader.read()
         recreatedAt = try reader.read()
+        isAutomatic = try reader.read()
         overrides = try reader.read()
         // The defaults come later in the snapshot. `resolveSettings` then sets the final values.
         settings = TopicSettings(overrides)

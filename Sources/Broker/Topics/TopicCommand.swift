@@ -3,7 +3,7 @@ import HoldfastBytes
 /// Commands that change topics and their settings. Topics are identified by number.
 package enum TopicCommand: Equatable, Sendable {
     /// Creates a topic. `partitionCount` is at least 1. `configs` must not contain a name twice.
-    case create(name: String, id: TopicID, partitionCount: UInt32, configs: [ConfigEntry])
+    case create(name: String, id: TopicID, partitionCount: UInt32, configs: [ConfigEntry], isAutomatic: Bool = false)
     case delete(UInt32)
     /// Adds partitions to a topic. `total` is the new number of partitions.
     case addPartitions(topic: UInt32, total: UInt32)
@@ -22,8 +22,8 @@ extension TopicCommand {
 
     func encode(into writer: inout ByteWriter) {
         switch self {
-        case .create(let name, let id, let partitionCount, let configs):
-            writer.command(Kind.create, name, id, partitionCount, configs)
+        case .create(let name, let id, let partitionCount, let configs, let isAutomatic):
+            writer.command(Kind.create, name, id, partitionCount, configs, isAutomatic)
         case .delete(let topic): writer.command(Kind.delete, topic)
         case .addPartitions(let topic, let total): writer.command(Kind.addPartitions, topic, total)
         case .configure(let topic, let changes, let replacesAll):
@@ -36,7 +36,7 @@ extension TopicCommand {
         case .create:
             self = .create(
                 name: try reader.read(), id: try reader.read(), partitionCount: try reader.read(),
-                configs: try reader.read())
+                configs: try reader.read(), isAutomatic: try reader.read())
         case .delete: self = .delete(try reader.read())
         case .addPartitions: self = .addPartitions(topic: try reader.read(), total: try reader.read())
         case .configure:

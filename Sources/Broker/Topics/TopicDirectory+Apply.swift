@@ -2,9 +2,9 @@ extension TopicDirectory {
     /// Applies a command. `defaults` has values for the settings that a topic does not set itself.
     mutating func apply(_ command: TopicCommand, index: UInt64, defaults: [ConfigEntry]) -> ApplyResult {
         switch command {
-        case .create(let name, let id, let partitionCount, let configs):
+        case .create(let name, let id, let partitionCount, let configs, let isAutomatic):
             validateCreate(name, id, partitionCount, configs).map { .refused($0) }
-                ?? create(name, id, partitionCount, configs, index: index, defaults: defaults)
+                ?? create(name, id, partitionCount, configs, isAutomatic: isAutomatic, index: index, defaults: defaults)
         case .delete(let topic): delete(topic, index: index)
         case .addPartitions(let topic, let total): addPartitions(topic, total: total)
         case .configure(let topic, let changes, let replacesAll):
@@ -16,7 +16,7 @@ extension TopicDirectory {
     /// Returns the result that `apply` would give, without changing anything.
     func preview(_ command: TopicCommand) -> ApplyResult {
         switch command {
-        case .create(let name, let id, let partitionCount, let configs):
+        case .create(let name, let id, let partitionCount, let configs, _):
             validateCreate(name, id, partitionCount, configs).map { .refused($0) }
                 ?? .topicCreated(number: nextNumber)
         case .addPartitions(let topic, let total):
@@ -32,14 +32,13 @@ extension TopicDirectory {
     }
 
     private mutating func create(
-        _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], index: UInt64,
-        defaults: [ConfigEntry]
+        _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], isAutomatic: Bool,
+        index: UInt64, defaults: [ConfigEntry]
     ) -> ApplyResult {
         let overrides = configs.sorted { $0.name < $1.name }
         let topic = Topic(
             number: nextNumber, id: id, name: name, recreatedAt: hasDeletedTopic(name) ? index : 0,
-            overrides: overrides,
-            settings: TopicSettings(overrides, defaults: defaults),
+            isAutomatic: isAutomatic, overrides: overrides, settings: TopicSettings(overrides, defaults: defaults),
             partitions: Array(repeating: PartitionState(), count: Int(partitionCount)))
         insert(topic)
         return .topicCreated(number: topic.number)

@@ -213,6 +213,7 @@ extension TopicDirectory {
         snapshot.list(deletedTopics)
         snapshot.writer.write(UInt32(topics.count - queueCount))
         slots.forEach { if topics[$0].queue == nil { topics[$0].encode(into: &snapshot) } }
+        encodeQueues(into: &snapshot)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -223,5 +224,6 @@ extension TopicDirectory {
             let topic = try Topic(from: &reader)
             if !restore(topic) { throw .badValue("topic number", Int64(topic.number)) }
         }
+        try restoreQueues(from: &reader)
     }
 }

@@ -13,14 +13,6 @@ package struct TopicID: Hashable, Sendable {
     package static let zero = TopicID(high: 0, low: 0)
     /// Reserved, because Kafka uses this id for its own metadata topic.
     package static let metadata = TopicID(high: 0, low: 1)
-
-    /// Last 32 bits in the id of an auto-created topic. The mark is part of the id, so no stored format needs a flag.
-    private static let automaticMark: UInt64 = 0x6175_746f
-
-    /// Whether the topic was created because a client has asked for its metadata.
-    package var isAutomatic: Bool { low & 0xffff_ffff == Self.automaticMark }
-    /// Returns an id made from this random id, with the mark of an auto-created topic (`isAutomatic`).
-    package var automatic: TopicID { TopicID(high: high, low: low << 32 | Self.automaticMark) }
 }
 
 extension TopicID: BinaryCodable {

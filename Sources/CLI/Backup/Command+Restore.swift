@@ -41,7 +41,8 @@ extension Command {
         try NewDirectory.check(image.damage, arguments, advice: "Another copy of the backup may be intact")
         if arguments.has("keep-records") { image.state.disableTimeRetention() }
         let held = image.state.holdExpiry()
-        let changes = (image.state.hold ?? "") + image.damage.lines.joined()
+        let hold = image.state.backups.expiryHold.map { "\($0.firstNewTopic) \($0.lastEpoch)" } ?? ""
+        let changes = hold + image.damage.lines.joined()
         let cluster = try newCluster(arguments, from: backup.manifest, changes: changes)
         let (identity, peers) = try identity(arguments, cluster: cluster)
         let origin = try namingErrors(with: "\(source) to \(path)") {

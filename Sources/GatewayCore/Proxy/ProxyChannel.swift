@@ -2,11 +2,6 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-extension ProtocolID {
-    /// Streams of `LeaderProxy`.
-    static let proxy = ProtocolID(rawValue: 255)
-}
-
 /// One end of an ordered connection between a node and the leader of one term. Between two nodes, a `RelayStream`
 /// carries the messages, each after its length (u32). On the leader itself, they are passed without a copy.
 /// A channel never calls its owner: `LeaderProxy` polls it at the end of each turn of the event loop.
@@ -70,14 +65,11 @@ final class ProxyChannel {
             proxy.server.add(twin, lane)
             return channel
         }
-        // Builds before level 6 use the numbers without the top bit for streams of another kind.
-        let number: UInt64 = 1 << 63 | UInt64(node.rawValue) << 32 | UInt64(count)
+        let number = UInt64(node.rawValue) << 32 | UInt64(count)
         let link = proxy.hub.relay.link(to: leader)
         channel.stream = RelayStream(number: number, credit: 0, on: link, end: channel)
         channel.isEstablished = false
-        let identity = RelayedIdentity(
-            protocolID: .proxy, host: "", listener: lane.rawValue, usesTLS: false, needsLogin: false, user: nil)
-        link.send(.open(stream: number, term: channel.term, identity))
+        link.send(.open(stream: number, term: channel.term, lane: lane.rawValue))
         return channel
     }
 

@@ -29,7 +29,7 @@ final class ProxyServer {
     func accept(_ number: UInt64, term: UInt64, lane: String, over link: RelayLink) {
         guard hub.replica.isLeader, term == hub.replica.term, number > link.lastProxyStream,
             let lane = ProxyChannel.Lane(rawValue: lane)
-        else { return link.send(.close(stream: number, isAbort: true, reason: "this node does not lead")) }
+        else { return link.send(.close(stream: number, reason: "this node does not lead")) }
         link.lastProxyStream = number
         add(.accept(lane, number, over: link, hub.proxy), lane)
     }

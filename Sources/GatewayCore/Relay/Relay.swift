@@ -21,15 +21,11 @@ final class Relay: RelayReceiver {
         if case .bytes(_, let pieces) = message { for piece in pieces { link.recordArrival(of: piece.count) } }
         if link.stream(of: message)?.admit(position) == false { return }
         switch message {
-        case .open(let number, let term, let client) where client.protocolID == .proxy:
-            hub.proxy.server.accept(number, term: term, lane: client.listener, over: link)
-        case .open(let number, _, _):
-            link.send(.close(stream: number, isAbort: true, reason: "AMQP needs cluster level 6 on all nodes"))
+        case .open(let number, let term, let lane): hub.proxy.server.accept(number, term: term, lane: lane, over: link)
         case .bytes(let number, let pieces): for piece in pieces { link.streams[number]?.onBytes(piece) }
         case .credit(let number, let count): link.streams[number]?.onCredit(Int(count))
-        case .close(let number, _, _): link.streams[number]?.onClosed()
+        case .close(let number, _): link.streams[number]?.onClosed()
         case .arrived(let count): link.onArrived(Int(count))
-        case .stopping: break
         }
     }
 

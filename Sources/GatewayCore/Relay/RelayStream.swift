@@ -86,7 +86,7 @@ final class RelayStream {
     /// Checks the position of a received message. Returns false, and ends the stream, if it is out of order. Without
     /// this check, a `tx.commit` could overtake its publishes, and the client would believe that they are stored.
     @discardableResult func admit(_ position: RelayPosition) -> Bool {
-        guard position == expectedPosition || position == .unknown else {
+        guard position == expectedPosition else {
             abort(reason: "messages between the nodes have arrived out of order")
             return false
         }
@@ -111,7 +111,7 @@ final class RelayStream {
 
     /// Closes both sides, and drops the queued bytes.
     func abort(reason: String) {
-        link?.send(.close(stream: number, isAbort: true, reason: reason))
+        link?.send(.close(stream: number, reason: reason))
         onClosed()
     }
 

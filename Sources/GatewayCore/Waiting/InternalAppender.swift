@@ -136,8 +136,7 @@ final class InternalAppender {
     private func confirming(
         _ target: PartitionKey, deadline: Instant, _ completion: @escaping WaitingCompletion
     ) -> WaitingCompletion {
-        guard hub.broker.topicID(ofTopic: target.topic)?.isAutomatic == true,
-            hub.broker.partition(target)?.endOffset == 0
+        guard hub.broker.isAutomatic(topic: target.topic), hub.broker.partition(target)?.endOffset == 0
         else { return completion }
         return { [unowned hub] stored in
             guard case .success = stored else { return completion(stored) }

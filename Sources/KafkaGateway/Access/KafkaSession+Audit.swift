@@ -8,7 +8,7 @@ extension KafkaSession {
             rights.auditChange(action, AclResourceType.topic.label(gateway.broker.name(ofTopic: topic) ?? ""), details)
         }
         switch command {
-        case .topics(.create(let name, _, let count, let configs)):
+        case .topics(.create(let name, _, let count, let configs, _)):
             let details = ["partitions=\(count)"] + configs.map { "\($0.name)=\($0.value)" }
             rights.auditChange("create topic", AclResourceType.topic.label(name), details.joined(separator: " "))
         case .topics(.delete(let topic)): add("delete topic", topic: topic)

@@ -66,7 +66,7 @@ extension KafkaSession {
         let partitions = UInt32(clamping: max(gateway.settings.defaultPartitions, 1))
         let commands = names.map {
             Command.topics(
-                .create(name: $0, id: gateway.hub.topics.makeID().automatic, partitionCount: partitions, configs: []))
+                .create(name: $0, id: gateway.hub.topics.makeID(), partitionCount: partitions, configs: [], isAutomatic: true))
         }
         propose(commands, for: call) { outcomes in
             var refused = refused

@@ -70,11 +70,7 @@ struct ConfigAlteration {
                 .invalidRequest,
                 "'\(fixed.name)' cannot be changed while a node runs; " + (advice ?? "it has no setting in Holdfast"))
         }
-        var changes = try resolved(ConfigCatalog.ofBrokers, gateway.broker.configs.brokers)
-        // Keep the hidden settings, such as the time of the last backup. Kafka's tools cannot see them to resend them.
-        for entry in gateway.broker.configs.brokers where replacesAll && entry.name.hasPrefix("holdfast.") {
-            changes.append(ConfigChange(name: entry.name, value: entry.value))
-        }
+        let changes = try resolved(ConfigCatalog.ofBrokers, gateway.broker.configs.brokers)
         return .configuration(.set(.brokers, changes: changes, replacesAll: replacesAll))
     }
 

@@ -9,9 +9,9 @@ struct Hello: Equatable, Sendable {
     /// Whether the data directory was formatted for a new cluster, not to join one.
     var isFounder: Bool
     var advertisement = Advertisement()
-    /// Cluster levels (feature versions) that the node's build supports.
+    /// Cluster levels that the node's build supports.
     var levels = ClusterLevel.supported
-    /// Data directories of the members, as far as the node knows them; ascending by id. Older builds send none.
+    /// Data directories of the members, as far as the node knows them; ascending by id.
     var directories: [Directory] = []
 
     struct Directory: Equatable, Sendable {
@@ -34,7 +34,7 @@ struct Hello: Equatable, Sendable {
     }
 }
 
-/// Byte layout: the fields in declaration order. `directories` begins with its count (u16), and is left out if empty.
+/// Byte layout: the fields in declaration order. `directories` begins with its count (u16).
 /// Later builds may add fields at the end, which this build ignores.
 extension Hello {
     init(reading reader: inout ByteReader) throws(DecodeError) {
@@ -44,7 +44,7 @@ extension Hello {
         let (lowest, highest) = (try reader.uint16(), try reader.uint16())
         guard lowest <= highest else { throw .badValue("highest cluster level", Int64(highest)) }
         levels = ClusterLevel(rawValue: lowest)...ClusterLevel(rawValue: highest)
-        for _ in 0..<(reader.isAtEnd ? 0 : try reader.uint16()) {
+        for _ in 0..<(try reader.uint16()) {
             directories.append(Directory(member: try reader.uint32(), incarnation: try reader.uint64()))
         }
         _ = try reader.bytes(reader.remaining)
@@ -56,7 +56,6 @@ extension Hello {
         advertisement.encode(into: &writer)
         writer.uint16(levels.lowerBound.rawValue)
         writer.uint16(levels.upperBound.rawValue)
-        if directories.isEmpty { return }
         writer.uint16(UInt16(directories.count))
         for directory in directories {
             writer.uint32(directory.member)

@@ -53,7 +53,7 @@ final class QueueLifecycle {
         guard let number = context.broker.topicNumber(named: name.topicName),
             let topic = context.broker.topic(number: number)
         else { return false }
-        guard topic.id.isAutomatic, topic.overrides.isEmpty, !hasWaitingMessages else { return true }
+        guard topic.isAutomatic, topic.overrides.isEmpty, !hasWaitingMessages else { return true }
         context.charge(topic.partitions.count)
         return topic.partitions.indices.contains {
             context.proposedEndOffset(of: PartitionKey(topic: number, partition: UInt32($0))) != 0

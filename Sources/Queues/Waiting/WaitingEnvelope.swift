@@ -64,7 +64,7 @@ package struct WaitingEnvelope: Equatable, Sendable {
     var hostCreatedAt: UInt64 = 0
     /// Queues that were full when `exchange` routed the record. The others have their copies.
     var fullQueues: [QueueID] = []
-    /// Whether the record must wait if `exchange` has no route. It is an optional last byte, which older builds ignore.
+    /// Whether the record must wait if `exchange` has no route.
     var isMandatory = false
 
     package init(target: PartitionKey, _ event: Event) { (self.target, self.event) = (target, event) }
@@ -105,9 +105,8 @@ extension WaitingEnvelope: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch event {
         case .age(let milliseconds, let refusals):
-            writer.write(target, UInt8(exchange == nil ? 1 : 4), milliseconds, refusals)
-            if let exchange { writer.write(exchange, fullQueues, hostCreatedAt) }
-            if isMandatory { writer.write(true) }
+            writer.write(target, 1 as UInt8, milliseconds, refusals, exchange)
+            if exchange != nil { writer.write(fullQueues, hostCreatedAt, isMandatory) }
         case .time(let time): writer.write(target, 2 as UInt8, time)
         case .end(let origin):
             writer.write(target, 3 as UInt8, origin.producerGroup, origin.transactionID, origin.node, origin.firstCheck)
@@ -119,18 +118,19 @@ extension WaitingEnvelope: BinaryCodable {
         func time() throws(DecodeError) -> Int64 { min(max(try reader.int64(), 0), .max / 2) }
         let target: PartitionKey = try reader.read()
         switch try reader.uint8() {
-        case 1: self.init(target: target, .age(milliseconds: try time(), refusals: try reader.read()))
+        case 1:
+            self.init(target: target, .age(milliseconds: try time(), refusals: try reader.read()))
+            exchange = try QueueName?(from: &reader)
+            guard exchange != nil else { return }
+            fullQueues = try reader.read()
+            hostCreatedAt = try reader.read()
+            isMandatory = try reader.read()
         case 2: self.init(target: target, .time(try time()))
         case 3:
             let origin = Origin(
                 producerGroup: try reader.read(), transactionID: try reader.read(), node: try reader.read(),
                 firstCheck: try reader.read() as Bool ? try time() : nil, owner: try reader.read())
             self.init(target: target, .end(origin))
-        case 4:
-            self.init(target: target, .age(milliseconds: try time(), refusals: try reader.read()))
-            (exchange, fullQueues) = (try QueueName(from: &reader), try reader.read())
-            hostCreatedAt = try reader.read()
-            if !reader.isAtEnd { isMandatory = try reader.read() }
         case let kind: throw .badValue("kind of waiting message", Int64(kind))
         }
     }

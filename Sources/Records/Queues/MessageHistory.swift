@@ -39,7 +39,7 @@ package struct MessageHistory: Equatable, Sendable {
     package init() {}
 
     /// Decodes a history. Format: `payer`, `keysAreDenied`, `copies` (u32), `visited` (count u8), `hiddenKeys` (count
-    /// u16), the optional `origin`, and a last byte if `ignoresExtraKeys` is set. Later versions may add fields.
+    /// u16), `ignoresExtraKeys`, the optional `origin`.
     package init(_ bytes: ByteSlice) throws(DecodeError) {
         var reader = ByteReader(bytes)
         payer = try reader.longString()
@@ -47,12 +47,13 @@ package struct MessageHistory: Equatable, Sendable {
         copies = try reader.uint32()
         for _ in 0..<(try reader.uint8()) { visited.append(try reader.shortString()) }
         for _ in 0..<(try reader.uint16()) { hiddenKeys.append(try reader.shortString()) }
+        ignoresExtraKeys = try reader.uint8() != 0
         if try reader.uint8() != 0 {
             origin = Origin(
                 queue: try reader.shortString(), exchange: try reader.shortString(),
                 routingKey: try reader.shortString(), keysAreDenied: try reader.uint8() != 0)
         }
-        if !reader.isAtEnd { ignoresExtraKeys = try reader.uint8() != 0 }
+        try reader.requireEnd()
     }
 
     package func encode() -> ByteSlice {
@@ -64,12 +65,12 @@ package struct MessageHistory: Equatable, Sendable {
         for name in visited.suffix(255) { writer.shortString(name) }
         writer.uint16(UInt16(hiddenKeys.count))
         for key in hiddenKeys { writer.shortString(key) }
+        writer.uint8(ignoresExtraKeys ? 1 : 0)
         writer.uint8(origin == nil ? 0 : 1)
         if let origin {
             for name in [origin.queue, origin.exchange, origin.routingKey] { writer.shortString(name) }
             writer.uint8(origin.keysAreDenied ? 1 : 0)
         }
-        if ignoresExtraKeys { writer.uint8(1) }
         return writer.finish()
     }
 }

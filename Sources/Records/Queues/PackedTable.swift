@@ -32,15 +32,8 @@ package struct PackedTable: Comparable, Sendable {
         }
     }
 
-    /// Writes the same bytes as `FieldTable.encode`. `last`, if given, is appended as an extra field.
-    package func encode(into writer: inout ByteWriter, adding last: FieldTable.Field? = nil) {
-        writer.container { writer in
-            writer.bytes(content.bytes)
-            guard let last else { return }
-            writer.shortString(last.name)
-            last.value.encode(into: &writer)
-        }
-    }
+    /// Writes the same bytes as `FieldTable.encode`.
+    package func encode(into writer: inout ByteWriter) { writer.longString(content) }
 
     package static func < (left: Self, right: Self) -> Bool { left.content < right.content }
 }

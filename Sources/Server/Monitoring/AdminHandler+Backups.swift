@@ -6,16 +6,10 @@ import HoldfastSystemIO
 
 /// Reports of the last backup's age.
 extension AdminHandler {
-    /// Name of the hidden broker setting that has the start time of the last backup, in milliseconds since 1970. It
-    /// includes the cluster id, because a restored cluster has had no backup yet.
-    var backupSetting: String { "holdfast.backup.\(node.identity.cluster)" }
-
     /// Time since the last complete backup began, in seconds; nil if there was none.
     private var backupAge: Int64? {
-        let name = backupSetting
-        return broker.configs.brokers.first { $0.name == name }.flatMap { Int64($0.value) }.map {
-            max(context.loop.wallMilliseconds - $0, 0).converted(from: .milliseconds, to: .seconds)
-        }
+        guard let last = broker.backups.last, last.cluster == "\(node.identity.cluster)" else { return nil }
+        return max(context.loop.wallMilliseconds - last.startedAt, 0).converted(from: .milliseconds, to: .seconds)
     }
 
     private var maximumBackupAge: Int { context.configuration.backupHours.converted(from: .hours, to: .seconds) }

@@ -15,7 +15,7 @@ extension MetricsReporter {
         page.gauge("holdfast_permissions", "permissions of users in virtual hosts", broker.accounts.permissions.count)
         page.gauge("holdfast_import_remaining", "definitions that wait for import", Int(broker.lastImport.remaining))
         page.gauge("holdfast_import_failed", "definitions that the last import missed", Int(broker.lastImport.failed))
-        let isHeld = broker.hold != nil
+        let isHeld = broker.backups.expiryHold != nil
         page.gauge("holdfast_expiry_held", "1 while the queues of a restored backup do not expire", isHeld ? 1 : 0)
         page.gauge("holdfast_queues_with_alarm", "queues that need attention", manager.alarms(limit: 0).count)
         page.add(queues: [("", totals)], prefix: "holdfast_queues")

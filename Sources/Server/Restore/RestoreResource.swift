@@ -39,7 +39,7 @@ final class RestoreResource: AdminHandler {
                 guard let number = broker.topicNumber(named: name) else {
                     return respond(AdminError(.unknownTopic).response)
                 }
-                hub.propose([RestoreProgress(topic: number, source: plan.source).saving]) { [self] in
+                hub.propose([.backups(.saveRestore(RestoreProgress(topic: number, source: plan.source)))]) { [self] in
                     if let error = OperationError($0[0]) { return respond(AdminError(error).response) }
                     sendPosition(of: number, respond)
                 }
@@ -74,7 +74,7 @@ final class RestoreResource: AdminHandler {
         let waiter = ChunkWaiter { [self] isApplied in
             isApplied ? sendPosition(of: chunk.topic, respond) : respond(AdminError.outcomeUnknown.response)
         }
-        guard case .appended = leader.propose(progress.saving, waiter: ChunkWaiter { _ in }, ticket: 0),
+        guard case .appended = leader.propose(.backups(.saveRestore(progress)), waiter: ChunkWaiter { _ in }, ticket: 0),
             case .appended = leader.updateQueues(batches, steps, sessions: [], waiter: waiter)
         else { throw .outcomeUnknown }
     }
@@ -82,7 +82,7 @@ final class RestoreResource: AdminHandler {
     func end(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.required("name")
         try changeQueues(parameters, respond) { [self] _ throws(AdminError) in
-            hub.propose([RestoreProgress.removing(try topic(named: name).number, in: broker)]) { [self] in
+            hub.propose([.backups(.endRestore(topic: try topic(named: name).number))]) { [self] in
                 acknowledge(respond)(OperationError($0[0]))
             }
         }
@@ -111,7 +111,7 @@ final class RestoreResource: AdminHandler {
     }
 
     private func progress(of topic: UInt32) -> RestoreProgress? {
-        RestoreProgress.all(in: broker).first { $0.topic == topic }
+        broker.backups.restores.first { $0.topic == topic }
     }
 
     /// Returns the progress, and the number of restored records. Throws if the topic has other records, too.

@@ -41,7 +41,7 @@ import Testing
     }
 
     @Test func theOperatorEndsTheHold() throws {
-        _ = try rig.replica.leader?.propose(Broker.releaseOfHold, waiter: Writer(rig.cluster), ticket: 0)
+        _ = try rig.replica.leader?.propose(.backups(.resumeExpiry), waiter: Writer(rig.cluster), ticket: 0)
         rig.cluster.run(milliseconds: 3_000)
         for name in ["ttl", "own"] {
             let topic = try #require(try rig.replica.broker.topic(named: name))

@@ -126,19 +126,14 @@ extension QueueRequest: BinaryCodable {
 
 extension QueueResponse: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        guard let streamStart else { return writer.write(messages, consumers, queue, delivery) }
-        writer.write(messages, consumers, queue, 2 as UInt8, streamStart)
+        writer.write(messages, consumers, queue, delivery, streamStart)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         messages = try reader.read()
         consumers = try reader.read()
         queue = try reader.read()
-        switch try reader.uint8() {
-        case 0: break
-        case 1: delivery = try ChannelDelivery(from: &reader)
-        case 2: streamStart = try StreamStart(from: &reader)
-        case let kind: throw .badValue("kind of response", Int64(kind))
-        }
+        delivery = try reader.read()
+        streamStart = try reader.read()
     }
 }

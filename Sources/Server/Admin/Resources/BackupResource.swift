@@ -54,8 +54,9 @@ final class BackupResource: AdminHandler {
     func recordCompletion(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let elapsed = Int64(clamping: try parameters.unsigned("milliseconds"))
         try beginChange(parameters)
-        let change = ConfigChange(name: backupSetting, value: "\(max(context.loop.wallMilliseconds - elapsed, 0))")
-        hub.propose([.configuration(.set(.brokers, changes: [change], replacesAll: false))]) { [self] in
+        let start = max(context.loop.wallMilliseconds - elapsed, 0)
+        let backup = CompletedBackup(cluster: "\(node.identity.cluster)", startedAt: start)
+        hub.propose([.backups(.recordBackup(backup))]) { [self] in
             acknowledge(respond)(OperationError($0[0]))
         }
     }

@@ -134,7 +134,7 @@ final class OverviewResource: AdminHandler {
             "queueAlarms": replica.leader?.queues?.alarmsDocument, "waiting": waitingDocument,
             "dedupAlarms": dedupAlarms, "incidents": replica.leader?.queues?.incidents(limit: 5) ?? [],
             "damaged": !replica.log.damagedRanges.isEmpty, "admin": "\(context.configuration.adminListen)",
-            "expiryHeld": broker.hold != nil, "groupAlarms": subscriptionAlarms,
+            "expiryHeld": broker.backups.expiryHold != nil, "groupAlarms": subscriptionAlarms,
             "credentialAlarms": context.credentials?.alarms, "adminTLS": context.configuration.trust.adminFiles != nil,
             "blockedTopics": lacksVoters
                 ? broker.topicCount { replica.membership.copiesBeyondMajority($0) > inTouch } : 0,

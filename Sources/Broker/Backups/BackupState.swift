@@ -1,0 +1,106 @@
+import HoldfastBytes
+
+/// Replicated state about backups and restores.
+package struct BackupState: Sendable {
+    /// The last complete backup; nil if there was none.
+    package private(set) var last: CompletedBackup?
+    /// Unfinished restores of single topics and queues, sorted by topic number. A topic may be deleted already.
+    package private(set) var restores: [RestoreProgress] = []
+    /// Nil if expiry is not suspended.
+    package internal(set) var expiryHold: ExpiryHold?
+
+    init() {}
+
+    mutating func apply(_ command: BackupCommand, _ directory: TopicDirectory) -> ApplyResult {
+        switch command {
+        case .recordBackup(let backup): last = backup
+        case .saveRestore(let progress):
+            restores.removeAll { $0.topic == progress.topic }
+            restores.insert(progress, at: restores.lowerBound { $0.topic < progress.topic })
+        case .endRestore(let topic): restores.removeAll { $0.topic == topic || directory.slot($0.topic) == nil }
+        case .resumeExpiry: expiryHold = nil
+        }
+        return .done
+    }
+}
+
+package struct CompletedBackup: Equatable, Sendable {
+    /// Id of the cluster. A restored cluster has another id, and has had no backup yet.
+    package let cluster: String
+    /// Time when the backup began, in milliseconds since 1970.
+    package let startedAt: Int64
+
+    package init(cluster: String, startedAt: Int64) {
+        self.cluster = cluster
+        self.startedAt = startedAt
+    }
+}
+
+/// Progress of an unfinished restore of one topic or queue.
+///
+/// The entry with the progress comes directly before the entry with a chunk. So the topic has had either `before` or
+/// `after` records. Any other number shows that a client has written to it.
+package struct RestoreProgress: Equatable, Sendable {
+    package let topic: UInt32
+    /// Checksum that identifies the backup and its topic.
+    package let source: UInt32
+    package var before: Int64 = 0
+    package var after: Int64 = 0
+
+    package init(topic: UInt32, source: UInt32) {
+        self.topic = topic
+        self.source = source
+    }
+}
+
+/// Suspension of expiry after a restore. Without it, the old messages of a backup would expire at once.
+package struct ExpiryHold: Equatable, Sendable {
+    /// First topic number that the backup has not used.
+    package let firstNewTopic: UInt32
+    /// Last leader epoch of the backup.
+    package let lastEpoch: Int32
+}
+
+extension BackupState: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(last, restores, expiryHold) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        last = try reader.read()
+        restores = try reader.read()
+        expiryHold = try reader.read()
+        if !restores.isAscending({ $0.topic < $1.topic }) { throw .badValue("order of restores", 0) }
+    }
+}
+
+extension CompletedBackup: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(cluster, startedAt) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        cluster = try reader.read()
+        startedAt = try reader.count()
+    }
+}
+
+extension RestoreProgress: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(topic, source, before, after) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        topic = try reader.read()
+        source = try reader.read()
+        before = try reader.read()
+        after = try reader.read()
+    }
+}
+
+extension ExpiryHold: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(firstNewTopic, lastEpoch) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        firstNewTopic = try reader.read()
+        lastEpoch = try reader.read()
+    }
+}
+
+extension Broker {
+    package var backups: BackupState { _read { yield state.backups } }
+}
