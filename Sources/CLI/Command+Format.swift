@@ -45,6 +45,7 @@ extension Command {
         Progress.show("formatting \(path)")
         do {
             let disk = try SystemDisk(root: path)
+            try Node.requireKnownVersion(on: disk)
             // Write the key first, so that a crash cannot leave a formatted node without a key.
             let names = NodeIdentity.fileNames + [Node.groupDirectory]
             if try !disk.list("").contains(where: { names.contains($0.name) }) {

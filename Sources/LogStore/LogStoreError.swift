@@ -45,8 +45,8 @@ extension LogStoreError: CustomStringConvertible {
         case .inconsistent(let path, let what): "\(path): \(what)"
         case .damaged(let path, let index): "entry \(index) in \(path) is damaged"
         case .unknownVersion(let path, let field, let value):
-            "\(path) has \(field) \(value), which this build cannot read; the file is not damaged. "
-                + "Use the build of Holdfast that wrote it"
+            "\(path) has \(field) \(value), which this build cannot read. Another build of Holdfast wrote this data, "
+                + "and it is unchanged. Use that build, or begin with an empty directory"
         }
     }
 }

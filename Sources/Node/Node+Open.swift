@@ -37,6 +37,25 @@ extension Node {
         }
     }
 
+    /// Throws if the data directory has the format of another build. Call it before anything writes to the directory.
+    package static func requireKnownVersion(on disk: any Disk) throws(NodeError) {
+        var hasIdentity = false
+        for name in NodeIdentity.fileNames + [ClusterImage.draftIdentity] {
+            do {
+                _ = try NodeIdentity.read(name, from: disk)
+                hasIdentity = true
+            } catch {
+                if case .log(.unknownVersion) = error { throw error }
+            }
+        }
+        if hasIdentity { return }
+        do {
+            try LogStore.requireKnownVersions(disk, directory: groupDirectory, formats: .broker)
+        } catch {
+            throw .log(error)
+        }
+    }
+
     /// Reads which node the data directory belongs to. `findings` says what was wrong with the identity files.
     package static func readIdentity(
         _ disk: any Disk
@@ -99,7 +118,7 @@ extension Node {
         broker.level = settings.levels.upperBound
         var history = ConfigurationLog(base: identity.membership)
         if let snapshot = recovered.snapshot {
-            (broker, history) = try SnapshotCodec.load(snapshot, of: log, from: disk)
+            (broker, history) = try SnapshotCodec.load(snapshot, of: log, from: disk, settings)
         }
         for configuration in recovered.configurations where configuration.index > history.lastIndex {
             do {

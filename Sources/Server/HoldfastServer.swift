@@ -43,6 +43,7 @@ package final class HoldfastServer {
             // A missing directory means a missing disk or a wrong path. Never create an empty one in its place.
             try SystemDisk(root: configuration.data, creating: false)
         }
+        do { try Node.requireKnownVersion(on: disk) } catch { throw .node(error, data: configuration.data) }
         let queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: loop, disk: disk) }
         queue.onDeletionFailed = { logger.warning("a file cannot be deleted until the next start", ["error": "\($0)"]) }
         try LogRebuild(disk: disk, configuration: configuration, logger: logger).resume()

@@ -22,7 +22,6 @@ import time
 import uuid
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field
-from functools import cache
 from pathlib import Path
 
 from errors import ClusterError
@@ -53,12 +52,6 @@ def start_time(pid):
         return None
     fields = stat[stat.rindex(")") + 2:].split()
     return None if fields[0] in "ZX" else fields[19]
-
-
-@cache
-def has_flag(binary, flag):
-    """Whether `holdfast serve` of a build has `flag`. An older build refuses the flags of newer protocols."""
-    return flag in subprocess.run([str(binary), "serve", "--help"], capture_output=True, text=True).stdout
 
 
 class Node:
@@ -127,15 +120,14 @@ class Node:
         ]
 
     def amqp_options(self):
-        return ["--amqp-listen", self.amqp] if has_flag(self.cluster.binary, "--amqp-listen") else []
+        return ["--amqp-listen", self.amqp]
 
     def management_options(self):
         """Without logins, the management API listens only on loopback."""
-        flag = "--management-listen"
-        return [flag, f"127.0.0.1:{self.management_port}"] if has_flag(self.cluster.binary, flag) else []
+        return ["--management-listen", f"127.0.0.1:{self.management_port}"]
 
     def rocketmq_options(self):
-        return ["--rocketmq-listen", self.rocketmq] if has_flag(self.cluster.binary, "--rocketmq-listen") else []
+        return ["--rocketmq-listen", self.rocketmq]
 
     def format(self):
         """Formats the node if that was never done. A node whose data has gone since is not formatted again, because it
@@ -395,7 +387,11 @@ class Cluster:
     def fail_if_ended(self, nodes):
         for node in nodes:
             if node.pid is None:
-                raise ClusterError(f"node {node.number} ended; its log ({node.log}) ends:\n{node.log_tail()}")
+                advice = ""
+                if "which this build cannot read" in node.log_tail(1):
+                    advice = (f"\nAnother build made this cluster. Start from nothing with: "
+                              f"cluster/up{name_flag(self.directory)} --fresh (deletes the data of all nodes)")
+                raise ClusterError(f"node {node.number} ended; its log ({node.log}) ends:\n{node.log_tail()}{advice}")
 
     def wait_ready(self, seconds=30, nodes=None):
         """Waits until `nodes` (by default all) are ready and the cluster has a leader. Returns the leader."""

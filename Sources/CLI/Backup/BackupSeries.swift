@@ -15,11 +15,20 @@ struct BackupSeries {
 
     private let disk: SystemDisk
 
-    /// Opens and locks the directory.
+    /// Opens and locks the directory. Refuses the backups of another build, which new backups would displace.
     init(_ path: String) throws {
         disk = try SystemDisk(root: path)
+        try BackupFiles.requireKnownVersion(on: disk)
         if try BackupFiles.exists(on: disk) {
             throw BackupError("it holds a single backup; choose an empty directory for --keep")
+        }
+        for name in try Self.backups(on: disk).map(\.name) + [Self.draft] {
+            do {
+                let folder = try SystemDisk(root: "\(path)/\(name)", creating: false, exclusive: false)
+                try BackupFiles.requireKnownVersion(on: folder)
+            } catch is DiskError {
+                // A missing or unreadable backup must not prevent a new one.
+            }
         }
     }
 

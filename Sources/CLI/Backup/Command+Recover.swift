@@ -36,6 +36,7 @@ extension Command {
         let directory = try NewDirectory(arguments)
         let identity = try namingErrors(with: path) {
             let disk = try openStopped(path)
+            try Node.requireKnownVersion(on: disk)
             guard let pending = try ClusterImage.pendingIdentity(on: disk) else {
                 return try recover(disk, directory, arguments)
             }

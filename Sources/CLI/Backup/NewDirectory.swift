@@ -23,6 +23,7 @@ struct NewDirectory {
     }
 
     static func requireUnused(_ disk: SystemDisk) throws {
+        try Node.requireKnownVersion(on: disk)
         let names = NodeIdentity.fileNames + [Node.groupDirectory]
         if try disk.list("").contains(where: { names.contains($0.name) }) || BackupFiles.exists(on: disk)
             || ClusterImage.pendingIdentity(on: disk) != nil

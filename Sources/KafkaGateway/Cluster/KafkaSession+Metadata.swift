@@ -66,7 +66,9 @@ extension KafkaSession {
         let partitions = UInt32(clamping: max(gateway.settings.defaultPartitions, 1))
         let commands = names.map {
             Command.topics(
-                .create(name: $0, id: gateway.hub.topics.makeID(), partitionCount: partitions, configs: [], isAutomatic: true))
+                .create(
+                    name: $0, id: gateway.hub.topics.makeID(), partitionCount: partitions, configs: [],
+                    isAutomatic: true))
         }
         propose(commands, for: call) { outcomes in
             var refused = refused

@@ -18,6 +18,13 @@ package struct BackupFiles {
         try disk.list("").contains { [manifestName, unfinishedName].contains($0.name) }
     }
 
+    /// Throws if the directory holds a backup, complete or not, in the format of another build.
+    package static func requireKnownVersion(on disk: any Disk) throws {
+        for name in [manifestName, unfinishedName] where try disk.has(name) {
+            try BackupManifest.requireKnownVersion(try disk.wholeFile(name))
+        }
+    }
+
     /// Verifies every file of the backup, and throws at the first problem.
     package func verify() throws {
         _ = try encodedState()
@@ -86,6 +93,7 @@ extension BackupFiles {
     /// Opens a complete backup.
     package init(_ disk: any Disk) throws {
         guard try Self.exists(on: disk) else { throw BackupError("not a backup: there is no file 'manifest'") }
+        try Self.requireKnownVersion(on: disk)
         guard try disk.has(Self.manifestName) else {
             throw BackupError("the backup is incomplete; run 'holdfast backup' with this directory again to finish it")
         }

@@ -16,7 +16,7 @@ package struct BackupError: Error, CustomStringConvertible {
 /// state length u64, state CRC-32C u32, configuration (see `GroupConfiguration`), CRC-32C of all before it.
 package struct BackupManifest: Equatable, Sendable {
     private static let magic: UInt32 = 0x4846_424B
-    private static let version: UInt32 = 1
+    private static let version: UInt32 = 2
 
     package let cluster: ClusterID
     /// Index of the first log entry with records that are still needed; `last.index + 1` if no entry has any.
@@ -41,17 +41,25 @@ package struct BackupManifest: Equatable, Sendable {
 }
 
 extension BackupManifest {
-    package init(decoding bytes: ByteSlice) throws(BackupError) {
+    private static func isIntact(_ bytes: ByteSlice) -> Bool {
         let end = bytes.count - 4
-        guard end >= 8, bytes.uint32(at: 0) == Self.magic, CRC32C.checksum(bytes.slice(0, end)) == bytes.uint32(at: end)
-        else { throw BackupError("the manifest is damaged: its checksum is wrong") }
-        guard bytes.uint32(at: 4) == Self.version else {
-            throw BackupError(
-                "the backup has format version \(bytes.uint32(at: 4)), and this build reads version \(Self.version); "
-                    + "use a newer build")
-        }
+        return end >= 8 && bytes.uint32(at: 0) == magic && CRC32C.checksum(bytes.slice(0, end)) == bytes.uint32(at: end)
+    }
+
+    /// Throws if `bytes` are an intact manifest with another format version.
+    static func requireKnownVersion(_ bytes: ByteSlice) throws(BackupError) {
+        guard isIntact(bytes), bytes.uint32(at: 4) != version else { return }
+        throw BackupError(
+            "the backup has format version \(bytes.uint32(at: 4)), which this build cannot read. Another build of "
+                + "Holdfast wrote it, and it is unchanged. Restore it with that build, and write new backups to an "
+                + "empty directory")
+    }
+
+    package init(decoding bytes: ByteSlice) throws(BackupError) {
+        guard Self.isIntact(bytes) else { throw BackupError("the manifest is damaged: its checksum is wrong") }
+        try Self.requireKnownVersion(bytes)
         do throws(DecodeError) {
-            var reader = ByteReader(bytes.slice(8, end - 8))
+            var reader = ByteReader(bytes.slice(8, bytes.count - 12))
             cluster = ClusterID(high: try reader.uint64(), low: try reader.uint64())
             first = try reader.uint64()
             last = LogPoint(index: try reader.uint64(), term: try reader.uint64(), chain: try reader.uint64())

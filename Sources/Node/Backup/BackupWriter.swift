@@ -14,6 +14,7 @@ package struct BackupWriter {
     /// any other contents.
     package init(_ disk: any Disk) throws {
         self.disk = disk
+        try BackupFiles.requireKnownVersion(on: disk)
         let names = try disk.list("").map(\.name)
         if names.contains(BackupFiles.manifestName) {
             throw BackupError("it holds a complete backup, which is never overwritten; choose an empty directory")

@@ -38,7 +38,7 @@ enum SnapshotCodec {
 
     /// Reads and verifies a whole snapshot file. Blocks.
     static func load(
-        _ snapshot: SnapshotMetadata, of log: LogStore, from disk: any Disk
+        _ snapshot: SnapshotMetadata, of log: LogStore, from disk: any Disk, _ settings: NodeSettings
     ) throws(NodeError) -> (Broker, ConfigurationLog) {
         let job = log.snapshotLoadJob(snapshot)
         do {
@@ -47,10 +47,12 @@ enum SnapshotCodec {
             throw .disk(error)
         }
         guard let state = job.result else { throw .badSnapshot("\(snapshot.path): nothing was read") }
-        do {
-            return (try Broker(snapshot: state), try decodeConfigurations(snapshot.membership))
-        } catch {
-            throw .badSnapshot("\(snapshot.path): \(error)")
+        func decoding<Value>(_ body: () throws(DecodeError) -> Value) throws(NodeError) -> Value {
+            do { return try body() } catch { throw .badSnapshot("\(snapshot.path): \(error)") }
         }
+        let history = try decoding { () throws(DecodeError) in try decodeConfigurations(snapshot.membership) }
+        // Check the level first: the state of an unknown level cannot be decoded, and would look damaged.
+        if let fault = settings.fault(at: history.newest.level) { throw fault }
+        return (try decoding { () throws(DecodeError) in try Broker(snapshot: state) }, history)
     }
 }

@@ -74,7 +74,8 @@ final class RestoreResource: AdminHandler {
         let waiter = ChunkWaiter { [self] isApplied in
             isApplied ? sendPosition(of: chunk.topic, respond) : respond(AdminError.outcomeUnknown.response)
         }
-        guard case .appended = leader.propose(.backups(.saveRestore(progress)), waiter: ChunkWaiter { _ in }, ticket: 0),
+        guard
+            case .appended = leader.propose(.backups(.saveRestore(progress)), waiter: ChunkWaiter { _ in }, ticket: 0),
             case .appended = leader.updateQueues(batches, steps, sessions: [], waiter: waiter)
         else { throw .outcomeUnknown }
     }

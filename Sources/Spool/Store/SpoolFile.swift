@@ -20,6 +20,7 @@ package final class SpoolFile: Sendable {
     /// deletes every record that it has delivered.
     static func prepare(_ path: String, segmentBytes: Int) throws {
         let disk = try SystemDisk(root: path)
+        do { try Node.requireKnownVersion(on: disk) } catch { throw SpoolError("\(path): \(error)") }
         try ClusterImage.finishInterrupted(on: disk)
         let names = try disk.list("").map(\.name)
         let isFormatted = names.contains { NodeIdentity.fileNames.contains($0) || $0 == Node.groupDirectory }

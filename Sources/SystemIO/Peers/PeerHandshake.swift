@@ -29,14 +29,16 @@ enum PeerHandshake: Equatable {
         var description: String {
             switch self {
             case .notOurProtocol: "the other side does not speak the protocol between nodes"
-            case .version(let version): "protocol version \(version), this node speaks \(PeerHandshake.version)"
+            case .version(let version):
+                "builds of Holdfast with the protocol versions \(version) and \(PeerHandshake.version) cannot form a "
+                    + "cluster; run the same build on all nodes"
             case .malformed(let error): "malformed handshake: \(error)"
             }
         }
     }
 
-    /// Version of the handshake alone. It stays fixed, so that nodes of different builds can connect.
-    static let version: UInt16 = 7
+    /// Version of the handshake alone. A new cluster level keeps it, so that nodes of both builds can connect.
+    static let version: UInt16 = 8
     static let magic: UInt32 = 0x4846_504c
     static let clusterIDSize = 16
     static let nonceSize = 32
