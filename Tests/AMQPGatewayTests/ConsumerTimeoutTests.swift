@@ -30,14 +30,13 @@ struct ConsumerTimeoutTests {
         #expect(cluster.follower?.amqp?.metrics.consumerTimeouts == 1)
     }
 
-    @Test(arguments: [ClusterLevel.sharedBatches, .policies])
-    func aGetTimesOutFromLevel8On(level: ClusterLevel) throws {
-        let cluster = try AMQPCluster(node: { $0.levels = .first...level })
+    @Test func aGetTimesOut() throws {
+        let cluster = try AMQPCluster()
         let (client, patient) = (try cluster.connect(), try cluster.connect(declaring: "r"))
         try client.declare("q", [], Self.timeout(100))
         try client.call(.publish("a"), .get)
         try patient.call(.publish("b", to: "r"), .consume("r"))
         cluster.nodes.run(milliseconds: 2200)
-        #expect(try client.ending() == (level == .policies ? "channel 406" : "open") && patient.ending() == "open")
+        #expect(try client.ending() == "channel 406" && patient.ending() == "open")
     }
 }

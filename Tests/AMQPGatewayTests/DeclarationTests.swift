@@ -135,8 +135,9 @@ struct DeclarationTests {
         let names = ["empty", "own", "dlq.source", "written", "wanted"]
         for (number, name) in names.enumerated() {
             let id = TopicID(high: 1 + UInt64(number), low: 7)
-            let marked = name == "wanted" ? id : id.automatic
-            cluster.apply(.topics(.create(name: name, id: marked, partitionCount: 2, configs: [])))
+            let isAutomatic = name != "wanted"
+            cluster.apply(
+                .topics(.create(name: name, id: id, partitionCount: 2, configs: [], isAutomatic: isAutomatic)))
         }
         let client = try cluster.connect(declaring: "empty")
         try client.declare("own", .exclusive)
@@ -145,8 +146,8 @@ struct DeclarationTests {
         try client.call(.methods(.reject(tag: 1, requeue: true)))
         #expect(try client.drain("dlq.source") == ["a"])
         #expect(try client.ending(after: .methods(.queueDeclare(name: "wanted"))) == "channel 406")
-        let (id, kept) = (TopicID(high: 8, low: 8).automatic, ConfigEntry(name: "retention.ms", value: "-1"))
-        cluster.apply(.topics(.create(name: "tuned", id: id, partitionCount: 1, configs: [kept])))
+        let (id, kept) = (TopicID(high: 8, low: 8), ConfigEntry(name: "retention.ms", value: "-1"))
+        cluster.apply(.topics(.create(name: "tuned", id: id, partitionCount: 1, configs: [kept], isAutomatic: true)))
         #expect(try cluster.connect().ending(after: .methods(.queueDeclare(name: "tuned"))) == "channel 406")
 
         // The record is admitted when the declaration is checked, but not applied yet.
@@ -161,7 +162,7 @@ struct DeclarationTests {
         racing.send(.methods(.queueDeclare(name: "raced")))
         cluster.turn()
         let creation = TopicCommand.create(
-            name: "raced", id: TopicID(high: 9, low: 9).automatic, partitionCount: 1, configs: [])
+            name: "raced", id: TopicID(high: 9, low: 9), partitionCount: 1, configs: [], isAutomatic: true)
         cluster.gateway.hub.propose([.topics(creation)]) { _ in }
         try racing.expect([.queueDeclareOk(name: "raced", messages: 0, consumers: 0)])
     }

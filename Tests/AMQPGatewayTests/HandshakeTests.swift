@@ -113,14 +113,6 @@ struct HandshakeTests {
         }
     }
 
-    @Test func aClusterOfTheLevelBeforeSaysHowToUpgrade() throws {
-        let cluster = try AMQPCluster(node: { $0.levels = .first ... .quotas })
-        guard case .connectionClose(let reply) = try cluster.dial().call(.login(), .opening()).last?.method else {
-            throw TestError("the connection is not closed")
-        }
-        #expect(reply.code == 540 && reply.text.description.contains("holdfast cluster upgrade"))
-    }
-
     @Test func twoMissedHeartbeatsEndAConnectionAndReturnItsMessages() throws {
         let cluster = try AMQPCluster(clients: { $0.idleMilliseconds = 1500 })
         let (without, client) = (try cluster.connect(declaring: "q"), try cluster.connect(heartbeat: 1))

@@ -94,7 +94,5 @@ struct StreamTests {
         ] {
             #expect(try cluster.connect().ending(after: bad) == "channel 406")
         }
-        let old = try AMQPCluster(node: { $0.levels = .first ... .sharedBatches })
-        #expect(try old.connect().ending(after: Self.declare()) == "channel 406")
     }
 }

@@ -31,11 +31,11 @@ struct CommandCodingTests {
             .produce(
                 ProduceTable(items: [
                     ProduceItem(
-                        key: PartitionKey(topic: 1, partition: 2), baseOffset: 3, recordCount: 4, position: 112,
+                        key: PartitionKey(topic: 1, partition: 2), baseOffset: 3, recordCount: 4, position: 113,
                         length: 61,
                         maxTimestamp: -5),
                     ProduceItem(
-                        key: PartitionKey(topic: 6, partition: 7), baseOffset: 8, recordCount: 9, position: 173,
+                        key: PartitionKey(topic: 6, partition: 7), baseOffset: 8, recordCount: 9, position: 174,
                         length: 99,
                         maxTimestamp: 10, producerId: 11, producerEpoch: 12, baseSequence: 13, flags: 3),
                 ]))),
@@ -174,12 +174,32 @@ struct CommandCodingTests {
         .imports(.advance(steps: 1, bytes: 2, failures: ["f"])), .imports(.setPolicies("/", [])),
         .subscriptions(.start(group: "é", topic: 1, .rocketMQ, offsets: [2, nil], resets: true)),
         .subscriptions(.delete(group: "g", topics: [1, 2])), .queues(.update(withSubscriptions)),
+        .topics(.create(name: "auto", id: TopicID(high: 2, low: 2), partitionCount: 1, configs: [], isAutomatic: true)),
+        .queues(
+            .declare(
+                QueueDeclaration(
+                    name: QueueName(host: "/", name: "owned"), isDurable: true, isAutoDelete: false,
+                    arguments: ["x-dedup-window-ms": .int32(9)], owner: "ann"), id: TopicID(high: 3, low: 3))),
+        .backups(.recordBackup(CompletedBackup(cluster: "c", startedAt: 1))), .backups(.endRestore(topic: 1)),
+        .backups(.saveRestore(RestoreProgress(topic: 0, source: 2))), .backups(.resumeExpiry), .testMark,
     ]
 
-    @Test(arguments: 2...9) func commandsOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
-        for released in try FormatFiles.samples("level-\(level)/commands", present: commands.map { $0.encode() }) {
-            let command = try Command.decode(released)
-            #expect(commands.contains(command) && command.encode() == released)
+    private var commandsOfLevel1: [Command] { commands.filter { $0.refusal(at: .first) == nil } }
+
+    @Test func theCommandsOfLevel1KeepTheirLayout() throws {
+        for golden in try FormatFiles.samples("level-1/commands", present: commandsOfLevel1.map { $0.encode() }) {
+            let command = try Command.decode(golden)
+            #expect(commands.contains(command) && command.encode() == golden)
+        }
+    }
+
+    @Test func theSnapshotsOfLevel1KeepTheirLayout() throws {
+        var broker = Broker()
+        for (index, command) in zip(1 as UInt64..., commandsOfLevel1) {
+            _ = try broker.apply(index: index, term: 1, timestamp: 5, payload: command.encode())
+        }
+        for golden in try FormatFiles.samples("level-1/snapshot", present: [.joined(broker.encodeSnapshot())]) {
+            #expect(ByteSlice.joined(try Broker(snapshot: golden).encodeSnapshot()) == golden)
         }
     }
 
@@ -279,11 +299,10 @@ struct CommandCodingTests {
             change(&update.table.items[2])
             #expect(throws: DecodeError.self) { try Command.decode(update.encode()) }
         }
-        #expect(Command.queues(.update(Self.withSharedBatches)).refusal(at: .sessions) != nil)
     }
 
     private static let markedEnd: TransactionEnd = {
-        var end = TransactionEnd(name: "t", producer: ProducerIdentity(id: 9, epoch: 4), commits: false, next: .fence)
+        var end = TransactionEnd(name: "t", producer: ProducerIdentity(id: 9, epoch: 4), commits: false, next: .bump)
         var item = ProduceItem(
             key: PartitionKey(topic: 1, partition: 2), baseOffset: 3, recordCount: 1, position: 0, length: 78,
             maxTimestamp: 5, producerId: 9, producerEpoch: 4, flags: 12)
@@ -350,11 +369,11 @@ struct CommandCodingTests {
 
     @Test func tablesThatContradictThemselvesThrow() {
         let item = ProduceItem(
-            key: PartitionKey(topic: 0, partition: 0), baseOffset: 0, recordCount: 1, position: 61, length: 61,
+            key: PartitionKey(topic: 0, partition: 0), baseOffset: 0, recordCount: 1, position: 62, length: 61,
             maxTimestamp: 0)
         let changes: [(inout ProduceItem) -> Void] = [
-            { $0.recordCount = 0 }, { $0.baseOffset = -1 }, { $0.baseOffset = .max }, { $0.position = 60 },
-            { $0.position = 62 }, { $0.length = 0 }, { $0.producerId = 1 }, { $0.flags = ProduceItem.markerFlag },
+            { $0.recordCount = 0 }, { $0.baseOffset = -1 }, { $0.baseOffset = .max }, { $0.position = 61 },
+            { $0.position = 63 }, { $0.length = 0 }, { $0.producerId = 1 }, { $0.flags = ProduceItem.markerFlag },
             {
                 $0.producerId = 1
                 $0.producerEpoch = 0

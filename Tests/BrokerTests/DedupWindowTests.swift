@@ -114,13 +114,10 @@ struct DedupWindowTests {
         #expect(windows.isEmpty && windows.bytes == 0)
     }
 
-    @Test mutating func olderLevelsAndRetryTopicsHaveNoWindows() throws {
+    @Test func retryTopicsHaveNoWindows() {
         let changes = [ConfigChange(name: DedupSettings.windowName, value: "1")]
         #expect(leader.broker.dedupRefusal(of: changes, forTopic: "t") == nil)
         #expect(leader.broker.dedupRefusal(of: changes, forTopic: ".RETRY.g") != nil)
-        leader.broker.level = .delayedMessages
-        let topic = try declare("q")
-        #expect(windows[topic] == nil && leader.broker.dedupRefusal(of: changes, forTopic: "t") != nil)
     }
 
     @Test func digestsDependOnKeyTopicAndHeader() {

@@ -76,26 +76,12 @@ struct LockAndKeyTests {
         #expect(leader.broker.accessKey(of: "v") == nil)
     }
 
-    @Test(arguments: [ClusterLevel.transactionsV2, .delayedMessages])
-    mutating func markedOffsetsNeverExpire(level: ClusterLevel) throws {
-        leader.broker.level = level
+    @Test mutating func markedOffsetsNeverExpire() throws {
         leader.trustClock()
         let marked = CommittedOffset(key: key(0), offset: 7, metadata: CommittedOffset.permanentMetadata)
         try leader.run(.offsets(.commit(group: "g", offsets: [marked, CommittedOffset(key: key(1), offset: 8)])))
         try leader.run(.offsets(.expire(before: .max)))
-        #expect(leader.broker.offsets(ofGroup: "g").map(\.offset) == (level == .delayedMessages ? [7] : []))
+        #expect(leader.broker.offsets(ofGroup: "g").map(\.offset) == [7])
         #expect(!leader.broker.hasExpiredOffsets(before: .max))
-    }
-
-    @Test mutating func theNewCommandsNeedTheirLevel() throws {
-        leader.broker.level = .transactionsV2
-        var step = QueueUpdate.Step(queue: 0)
-        step.attempts.set(Attempt(0..<1, count: 1))
-        let commands: [Command] = [
-            .groups(.lock(group: "g", client: "x", taken: [], released: [])), .queues(.declareInternal("q")),
-            .access(.setAccessKey(user: "u", secret: nil)), .queues(.update(QueueUpdate(steps: [step]))),
-        ]
-        let refusal = BrokerError.levelTooLow(needed: .delayedMessages, current: .transactionsV2)
-        for command in commands { #expect(try leader.run(command) == .refused(refusal)) }
     }
 }

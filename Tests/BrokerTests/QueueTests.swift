@@ -212,12 +212,6 @@ struct QueueTests {
         #expect(try leader.run(.topics(.delete(0))) == .refused(.unknownTopic))
     }
 
-    @Test func queuesNeedTheirLevel() {
-        var leader = Leader()
-        leader.broker.level = .quotas
-        #expect(throws: TestError.self) { try leader.declare("q") }
-    }
-
     @Test func aNewLeaderFlagsWhatMayHaveBeenDelivered() throws {
         var leader = Leader()
         let queue = try leader.declare("q")

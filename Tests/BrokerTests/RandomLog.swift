@@ -53,7 +53,7 @@ struct RandomLog {
         }
         if open.isEmpty { return }
         let nexts: [TransactionEnd.Next] = [
-            .keep, .keep, .fence, .initialize(timeoutMilliseconds: Int32(serial), expected: nil),
+            .keep, .keep, .bump, .initialize(timeoutMilliseconds: Int32(serial), expected: nil),
         ]
         try leader.end(
             open[random.below(open.count)], commits: random.below(2) == 0, next: nexts[random.below(nexts.count)])

@@ -38,13 +38,10 @@ struct TopicTests {
         #expect(broker.topics.map(\.name) == ["a-b", "a_b"])
     }
 
-    @Test func theTopicsOfGroupsHaveTheirOwnLimitAndNoCollisionsFromLevel5On() throws {
+    @Test func theTopicsOfGroupsHaveTheirOwnLimitAndNoCollisions() throws {
         var broker = Broker()
-        (broker.state.level, broker.state.directory.limits.groupTopics) = (.transactionsV2, 3)
+        broker.state.directory.limits.groupTopics = 3
         #expect(try create(&broker, "_DLQ_a_b", id: 1) == .topicCreated(number: 0))
-        let collision = BrokerError.topicNameCollision(name: ".DLQ.a.b", existing: "_DLQ_a_b")
-        #expect(try create(&broker, ".DLQ.a.b", id: 2) == .refused(collision))
-        broker.state.level = .delayedMessages
         for (number, name) in zip(1..., [".DLQ.a.b", ".DLQ.a_b", ".RETRY.z", "_RETRY_z"]) {
             #expect(try create(&broker, name, id: number + 1) == .topicCreated(number: UInt32(number)))
         }

@@ -134,7 +134,7 @@ struct TransactionTests {
         guard case .accepted(2, _, _) = leader.admit(transactional("b", new, 0), key(topic)) else {
             throw TestError("the new one is refused")
         }
-        try leader.end("x", commits: false, next: .fence)
+        try leader.end("x", commits: false, next: .initialize(timeoutMilliseconds: 5, expected: nil))
         #expect(try leader.apply().last == .producer(ProducerIdentity(id: old.id, epoch: 2)))
         // KIP-360: only the current producer continues. It gets the same answer if it asks again.
         let asked = Command.transactions(.initialize(name: "x", timeoutMilliseconds: 1, expected: new))

@@ -96,8 +96,8 @@ extension FuzzTarget {
         return [
             .topics(.create(name: "t", id: TopicID(high: 1, low: 2), partitionCount: 2, configs: configs)),
             .producers(.allocate(bumping: nil)), .producers(.allocate(bumping: ProducerIdentity(id: 0, epoch: 0))),
-            .records(.produce(ProduceTable(items: [item(0, sequence: 0, at: 112), item(nil, sequence: -1, at: 212)]))),
-            .records(.produce(ProduceTable(items: [item(0, sequence: 3, at: 61)]))), .records(.replace(replacement)),
+            .records(.produce(ProduceTable(items: [item(0, sequence: 0, at: 113), item(nil, sequence: -1, at: 213)]))),
+            .records(.produce(ProduceTable(items: [item(0, sequence: 3, at: 62)]))), .records(.replace(replacement)),
             .topics(.addPartitions(topic: 0, total: 4)),
             .topics(
                 .configure(
@@ -115,7 +115,8 @@ extension FuzzTarget {
                     replacesAll: false)),
             .records(.delete(PartitionKey(topic: 0, partition: 1), before: 1)),
             .topics(.create(name: "u", id: TopicID(high: 3, low: 4), partitionCount: 1, configs: [])),
-            .topics(.delete(1)),
+            .topics(.delete(1)), .backups(.recordBackup(CompletedBackup(cluster: "c", startedAt: 1))),
+            .backups(.saveRestore(RestoreProgress(topic: 0, source: 2))), .backups(.endRestore(topic: 1)),
         ] + queueCommands
     }
 

@@ -223,7 +223,7 @@ struct ProxyTests {
             .invalidConfig(name: "a", value: "b", expected: "c"), .duplicateConfig(name: "a"), .keyMissing(at: [1, 2]),
             .headersTooLarge(size: 2, limit: 1), .timestampOutOfRange(timestamp: 1, now: 2, at: [3]),
             .invalidProducerEpoch(current: 4), .outOfOrderSequence(expected: nil), .tooMany("locks", limit: 5),
-            .offsetOutOfRange(logStart: 1, end: 2), .levelTooLow(needed: .queues, current: .first),
+            .offsetOutOfRange(logStart: 1, end: 2), .levelTooLow(needed: .test, current: .first),
             .offsetMismatch(expected: 1, found: 2),
         ]
         for error in refusals.map(OperationError.refused) + [.reservedTopic(reason: "a"), .unknownTopic] {

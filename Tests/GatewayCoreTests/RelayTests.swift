@@ -54,14 +54,5 @@ struct RelayTests {
         #expect(notices == ["notice 1"] && !session.isOpen)
     }
 
-    @Test func aClientThatAnOlderBuildRelaysIsRefused() {
-        let (hub, client) = (
-            nodes.hub(leader),
-            RelayedIdentity(protocolID: .amqp, host: "", listener: "amqp", usesTLS: false, needsLogin: false, user: nil)
-        )
-        hub.relay.receive(.open(stream: 1, term: hub.replica.term, client), at: .first, from: follower.id)
-        #expect(hub.relay.link(to: follower.id).streams[1] == nil && nodes.cluster.network.framesInFlight == 1)
-    }
-
-    @Test func positionsBeginAgainAtOne() { #expect(RelayPosition(rawValue: .max).next == .first) }
+    @Test func positionsWrapAround() { #expect(RelayPosition(rawValue: .max).next == .first) }
 }

@@ -7,9 +7,10 @@ import Testing
 
 @testable import HoldfastNode
 
-/// Clusters whose nodes support different levels. Each test begins with three nodes of a build that has only level 1.
+/// Clusters whose nodes support different levels. Each test begins with three nodes of the ordinary build.
 @Suite struct LevelTests {
-    private static let old = ClusterLevel.first...ClusterLevel.first
+    private static let old = ClusterLevel.supported
+    private static let new = ClusterLevel.supportedInTests
     private let cluster: SimulatedCluster
     private let writer: Writer
 
@@ -17,7 +18,6 @@ import Testing
         var settings = NodeSettings()
         settings.log.segmentBytes = 64 << 10
         settings.snapshotIntervalEntries = 5
-        settings.levels = Self.old
         cluster = try SimulatedCluster(count: 3, seed: 1, settings: settings)
         writer = try Writer(cluster)
         cluster.run(milliseconds: 100)
@@ -36,12 +36,12 @@ import Testing
 
     @Test func theLevelRisesOnlyIfAllMembersSupportIt() throws {
         #expect(try roll([], Self.old).membership.commonLevel() == .first)
-        var leader = try roll(Array(cluster.members.prefix(2)), ClusterLevel.supported)
+        var leader = try roll(Array(cluster.members.prefix(2)), Self.new)
         #expect(throws: UpgradeError.olderBuild(cluster.member(3).id, Self.old)) {
             try leader.membership.commonLevel()
         }
-        leader = try roll([cluster.member(3)], ClusterLevel.supported)
-        #expect(try leader.membership.commonLevel() == ClusterLevel.supported.upperBound)
+        leader = try roll([cluster.member(3)], Self.new)
+        #expect(try leader.membership.commonLevel() == .test)
         #expect(cluster.members.allSatisfy { $0.node?.replica.broker.level == .first })
         let follower = try #require(cluster.members.first { $0.id != leader.node })
         cluster.crash(follower, losesPower: false)
@@ -49,27 +49,33 @@ import Testing
     }
 
     @Test func aCommandOfAHigherLevelIsNeitherWrittenNorApplied() throws {
-        let leader = try roll(cluster.members, ClusterLevel.supported)
-        let change = QuotaChange(kind: .producerByteRate, bits: Double(1_000).bitPattern)
-        let command = Command.quotas(.set(QuotaEntity(user: .standard, client: nil), changes: [change]))
+        let leader = try roll(cluster.members, Self.new)
         let last = leader.log.lastIndex
-        _ = leader.leader?.propose(command, waiter: writer, ticket: 0)
+        _ = leader.leader?.propose(.testMark, waiter: writer, ticket: 0)
         #expect(leader.log.lastIndex == last)
-        #expect(leader.broker.preview(command) == .refused(.levelTooLow(needed: .quotas, current: .first)))
-        leader.change(.restate, level: .quotas) { _ in }
-        cluster.settle()
-        _ = leader.leader?.propose(command, waiter: writer, ticket: 0)
-        cluster.settle()
-        try roll(cluster.members, ClusterLevel.supported)
-        #expect(cluster.members.allSatisfy { $0.node?.replica.broker.quotas.entries.count == 1 })
+        #expect(leader.broker.preview(.testMark) == .refused(.levelTooLow(needed: .test, current: .first)))
+        cluster.run(milliseconds: 500)
+        #expect(cluster.members.allSatisfy { $0.node?.replica.broker.testMark == nil })
+        try roll(cluster.members, Self.old)
+    }
+
+    @Test func theStateOfTheNewLevelSurvivesSnapshots() throws {
+        let leader = try roll(cluster.members, Self.new)
+        leader.change(.restate, level: .test) { _ in }
+        try #require(cluster.run(until: { leader.broker.testMark != nil }))
+        let mark = try #require(leader.broker.testMark)
+        try writer.produce(["a", "b", "c", "d", "e", "f"])
+        try #require(cluster.run(until: { cluster.members.allSatisfy { $0.node?.status.snapshotIndex ?? 0 >= mark } }))
+        try roll(cluster.members, Self.new)
+        #expect(cluster.members.allSatisfy { $0.node?.replica.broker.testMark == mark })
     }
 
     /// One node misses the entry that raises the level, one has it, and one is new.
     @Test func anOlderBuildStopsAfterTheLevelWasRaised() throws {
-        let leader = try roll(cluster.members, ClusterLevel.supported)
+        let leader = try roll(cluster.members, Self.new)
         let followers = cluster.members.filter { $0.id != leader.node }
         cluster.crash(followers[0], losesPower: false)
-        leader.change(.restate, level: .quotas) { _ in }
+        leader.change(.restate, level: .test) { _ in }
         cluster.settle()
         cluster.settings.levels = Self.old
         try cluster.start(followers[0])

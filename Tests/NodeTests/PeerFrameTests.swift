@@ -12,10 +12,10 @@ import Testing
         #expect(Set(encoded.map { $0[0] }) == Set((0...UInt8.max).filter { PeerFrameKind(rawValue: $0) != nil }))
     }
 
-    @Test(arguments: 2...9) func framesOfReleasedBuildsKeepTheirMeaning(level: Int) throws {
-        for released in try FormatFiles.samples("level-\(level)/peer-frames", present: encoded) {
-            #expect(encoded.contains(released), "kind \(released[0]) is written differently now")
-            #expect(ByteSlice.joined(try PeerFrame.decode(released).frame.encode(group: GroupID(0))) == released)
+    @Test func theFramesOfLevel1KeepTheirLayout() throws {
+        for golden in try FormatFiles.samples("level-1/peer-frames", present: encoded) {
+            #expect(encoded.contains(golden), "kind \(golden[0]) is written differently now")
+            #expect(ByteSlice.joined(try PeerFrame.decode(golden).frame.encode(group: GroupID(0))) == golden)
         }
     }
 }

@@ -159,9 +159,4 @@ struct SendTests {
         #expect(try client.response(to: early).responseCode == .success)
         #expect(try cluster.bodies() == ["early", "oneway"])
     }
-
-    @Test func anOlderClusterLevelIsNamed() throws {
-        let cluster = try RocketMQCluster(count: 1, node: { $0.levels = .first ... .transactionsV2 })
-        #expect(try cluster.connect().call(.route("t")).remark.hasPrefix("RocketMQ clients need cluster level 5"))
-    }
 }

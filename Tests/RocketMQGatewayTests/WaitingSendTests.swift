@@ -197,7 +197,7 @@ struct WaitingSendTests {
         try client.call(.send("makes the delay queue", ["DELAY": "1"]))
         cluster.run(milliseconds: 1500)
         try cluster.apply(
-            .topics(.create(name: "auto", id: hub.topics.makeID().automatic, partitionCount: 1, configs: [])))
+            .topics(.create(name: "auto", id: hub.topics.makeID(), partitionCount: 1, configs: [], isAutomatic: true)))
         let send = RemotingCommand.send("m", to: "auto", ["DELAY": "1"])
         if !isRace { #expect(try client.code(send) == .success) }
         let (queues, tail) = (try #require(hub.replica.leader?.queues), hub.replica.leader?.tailIndex)

@@ -277,8 +277,12 @@ import Testing
         let loop = try EventLoop()
         let two = try Peer(loop, 2)
         two.links.setPeers([PeerAddress(id: NodeID(1), host: "127.0.0.1", port: 1)])
-        let version = try answer(loop, two, hello(1, 2, version: 9))
-        #expect(version.handshake == .refusal("protocol version 9, this node speaks 7"))
+        let version = try answer(loop, two, hello(1, 2, version: 7))
+        #expect(
+            version.handshake
+                == .refusal(
+                    "builds of Holdfast with the protocol versions 7 and 8 cannot form a cluster; run the same build on all nodes"
+                ))
         let malformed = try answer(loop, two, framed(Array(hello(1, 2)[4...20])))
         guard case .refusal(let reason) = malformed.handshake else {
             Issue.record("\(malformed)")

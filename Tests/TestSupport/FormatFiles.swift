@@ -1,12 +1,12 @@
 import Glibc
 import HoldfastBytes
 
-/// Encoded samples in `Tests/Formats`, as released builds wrote them. A file has a length u32 before each sample.
+/// Golden files with encoded samples, in `Tests/Formats`. A file has a length u32 before each sample.
 package enum FormatFiles {
-    /// Reads the samples of a file. If CLUSTER_WRITE_FORMATS is set, a missing file is first written from `present`.
+    /// Reads the samples of a file. If CLUSTER_WRITE_FORMATS is set, the file is first rewritten from `present`.
     package static func samples(_ name: String, present: [ByteSlice]) throws -> [ByteSlice] {
         let path = #filePath.split(separator: "/").dropLast(2).reduce("") { $0 + "/" + $1 } + "/Formats/" + name
-        if getenv("CLUSTER_WRITE_FORMATS") != nil, let file = fopen(path, "wx") {
+        if getenv("CLUSTER_WRITE_FORMATS") != nil, let file = fopen(path, "w") {
             defer { fclose(file) }
             var writer = ByteWriter()
             for sample in present {

@@ -132,17 +132,12 @@ struct TransactionVersion2Tests {
         #expect(try one.end(commits: true) == .none && one.producer == next)
     }
 
-    @Test(arguments: [ClusterLevel.queues, .transactionsV2]) func theLevelDecidesTheVersion(level: ClusterLevel) throws
-    {
-        let one = try TransactionClient(try TestCluster.ready(node: { $0.levels = .first...level }))
+    @Test func theFeaturesAreAnnounced() throws {
+        let one = try TransactionClient(try TestCluster.ready())
         let versions: ApiVersionsResponse = try one.client.call(ApiVersionsRequest())
-        let feature = versions.finalizedFeatures.first { $0.name == "transaction.version" }
-        let describeGroups = versions.apiKeys.first { $0.apiKey == ApiKey.describeGroups.rawValue }
-        #expect(
-            [feature?.maxVersionLevel, describeGroups?.maxVersion] == (level == .transactionsV2 ? [2, 6] : [1, 5]))
-        one.usesVersion2 = true
-        try one.client.create("t")
-        try one.initialize()
-        #expect(try one.produce(["a"], to: "t") == (level == .transactionsV2 ? .none : .invalidTxnState))
+        let features = versions.finalizedFeatures.map { "\($0.name) \($0.maxVersionLevel)" }
+        #expect(features == ["group.version 1", "transaction.version 2", "share.version 1"])
+        #expect(versions.finalizedFeaturesEpoch >= 0)
+        #expect(versions.apiKeys.first { $0.apiKey == ApiKey.describeGroups.rawValue }?.maxVersion == 6)
     }
 }

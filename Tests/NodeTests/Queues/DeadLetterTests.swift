@@ -189,8 +189,6 @@ struct DeadLetterTests {
         try rig.declare("same", arguments)
         arguments.fields.append(.init(name: "x-dead-letter-routing-key", value: .text("payments")))
         #expect(throws: QueueError.self) { try rig.declare("other", arguments) }
-        #expect(throws: QueueError.self) { try rig.declare("owned", ["hf.owner": .text("bank")]) }
-        #expect(QueueSettings(arguments).deadLetterKey == "sink", "an older build may have stored both")
     }
 
     @Test func anExclusiveQueueMovesItsDeadLettersAfterItsClientHasLeft() throws {

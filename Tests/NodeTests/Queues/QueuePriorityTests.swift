@@ -27,14 +27,12 @@ struct QueuePriorityTests {
         try #require(try rig.replica.broker.topicNumber(named: "q").flatMap(rig.replica.broker.queue))
     }
 
-    @Test(arguments: [ClusterLevel.queues, .transactionsV2]) func anUrgentMessagePassesAnyBacklog(level: ClusterLevel)
-        throws
-    {
-        let rig = try QueueRig(count: 1) { $0.levels = .first...level }
+    @Test func anUrgentMessagePassesAnyBacklog() throws {
+        let rig = try QueueRig(count: 1)
         try rig.declare("q", Self.ranked)
         try publish(Array(repeating: 1, count: 20_000) + [9], rig)
         #expect(try rig.get("q")?.message.body.text == "20000")
-        #expect(try (state(rig).priorities != nil) == (level == .transactionsV2))
+        #expect(try state(rig).priorities != nil)
     }
 
     @Test func aQuorumQueueHasPrioritiesWithoutAnArgument() throws {

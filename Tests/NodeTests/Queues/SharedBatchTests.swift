@@ -87,12 +87,6 @@ struct SharedBatchTests {
         for name in names { #expect(try rig.drain(name) == (0..<4).map { body($0) }) }
     }
 
-    @Test func aLowerClusterLevelStoresCopies() throws {
-        let rig = try fanOut { $0.levels = .first ... .sessions }
-        #expect(try written(rig) { try publish([body(0)], rig) } > 8 * 8_000)
-        for name in names { #expect(try rig.drain(name) == [body(0)]) }
-    }
-
     @Test func eachQueueHasItsOwnRepeatsAndPriorities() throws {
         let rig = try fanOut(["x-dedup-window-ms": .int32(60_000), "x-max-priority": .int32(2)])
         for (number, exchange) in [(1, ""), (0, "amq.fanout"), (1, "amq.fanout"), (2, "amq.fanout"), (2, "")] {

@@ -21,7 +21,6 @@ import Testing
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 * 1024
         settings.log.residentEntries = 1
-        settings.levels = ClusterLevel.first...ClusterLevel.first
         settings.cacheBytes = 4 * 1024
         settings.rewriteCheckMilliseconds = 100
         settings.minimumFreeBytes = 1 << 20
@@ -57,7 +56,7 @@ import Testing
     }
 
     private func startAndRead(_ cluster: SimulatedCluster) throws -> [String] {
-        cluster.settings.levels = ClusterLevel.supported
+        cluster.settings.levels = ClusterLevel.supportedInTests
         try cluster.start(cluster.member(1))
         #expect(cluster.member(1).node?.replica.membership.configuration.level == .first)
         try #require(cluster.run(until: { cluster.leader != nil }))

@@ -46,7 +46,7 @@ extension PeerFrame {
                         rack: "r",
                         listeners: [
                             ListenerAddress("kafka", Endpoint(host: "h", port: 9092))
-                        ]), levels: .first ... .quotas)),
+                        ]), levels: ClusterLevel.supportedInTests)),
             .bootEpochs(
                 BootEpochReport(
                     directory: 7, bootEpochs: bootEpochs, term: 3, isOldCopy: false, last: position, membership: members
@@ -54,17 +54,10 @@ extension PeerFrame {
             .notMember(configuration: 8), .incarnationMismatch(configuration: 9),
             .forward(.admin, id: 2, request: ByteSlice([4])),
             .forward(.kafka, id: 1, request: ByteSlice([1, 2])), .forwardReply(id: 1, reply: ByteSlice([3])),
-            .relay(
-                .open(
-                    stream: 1, term: 2,
-                    RelayedIdentity(
-                        protocolID: .kafka, host: "h", listener: "l", usesTLS: true, needsLogin: false, user: "u")),
-                position: .unknown),
-            .relay(.bytes(stream: 1, [ByteSlice([1, 2])]), position: .unknown),
-            .relay(.bytes(stream: 1, [ByteSlice([1, 2])]), position: RelayPosition(rawValue: 7)),
-            .relay(.credit(stream: 1, count: 2), position: .unknown),
-            .relay(.close(stream: 1, isAbort: true, reason: "r"), position: .unknown),
-            .relay(.arrived(count: 3), position: .unknown), .relay(.stopping, position: .unknown),
+            .relay(position: .first, .open(stream: 1, term: 2, lane: "calls")),
+            .relay(position: RelayPosition(rawValue: 7), .bytes(stream: 1, [ByteSlice([1, 2])])),
+            .relay(position: .first, .credit(stream: 1, count: 2)),
+            .relay(position: .first, .close(stream: 1, reason: "r")), .relay(position: .first, .arrived(count: 3)),
             .snapshotRead(snapshot: 5, offset: 0, length: 100),
             .snapshotPart(term: 3, source: position, offset: 0, total: 4, bytes: ByteSlice([1, 2, 3, 4])),
             .repairRead(first: 6, last: 7), .repairReply(first: 6, .entries([command, change])),
@@ -72,7 +65,7 @@ extension PeerFrame {
             .repairReply(first: 6, .absent(base: LogPoint(index: 9, term: 3, chain: change.chain))),
             .raft(.preVoteReply(VoteReply(term: 3, isGranted: true, isRejoining: true)), entries: []),
             .raft(.voteRequest(VoteRequest(term: 3, last: position, isTransfer: true)), entries: []),
-            .chain(index: 5, chain: 6), .clock(milliseconds: 9), .level(.quotas),
+            .chain(index: 5, chain: 6), .clock(milliseconds: 9), .level(.test),
             .voters(VoterStatus(offline: [NodeID(3)], outOfSync: [NodeID(2), NodeID(3)])),
         ]
     }

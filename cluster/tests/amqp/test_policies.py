@@ -215,7 +215,7 @@ def test_wrong_and_costly_policies_are_refused(api, shop):
 
 
 @pytest.mark.slow
-def test_an_upgrade_keeps_the_configured_virtual_hosts(new_cluster):
+def test_the_setting_creates_each_virtual_host_once(new_cluster):
     def restart(*options):
         cluster.stop_all()
         for node, command in zip(cluster.nodes, commands):
@@ -229,17 +229,13 @@ def test_an_upgrade_keeps_the_configured_virtual_hosts(new_cluster):
     def prepare(cluster):
         for node in cluster.nodes:
             commands.append(node.serve_command())
-            node.serve_command = [*commands[-1], "--max-cluster-level=7", "--amqp-vhosts=used;idle;old"].copy
+            node.serve_command = [*commands[-1], "--amqp-vhosts=used;idle;old"].copy
 
     commands = []
     cluster = new_cluster(prepare=prepare)
     with Client(cluster.leader().amqp_port, virtual_host="used") as client:
         client.publish(queue := client.queue(), b"kept")
-        client.channel.queue_declare("dlq.old", durable=True)
-    assert "level 8" in holdfast(cluster, "vhost", "set", "new", "--admin", cluster.leader().admin, code=1)
     restart("--amqp-vhosts=idle;old")
-    cluster.change("upgrade")
-    wait_until(lambda: all(node.status()["level"] == 9 for node in cluster.nodes), SECONDS, "level 9")
     assert names() == ["idle", "old", "used"]
     holdfast(cluster, "vhost", "delete", "old", "--admin", cluster.leader().admin)
     restart("--amqp-vhosts=old")

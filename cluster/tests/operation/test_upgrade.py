@@ -1,20 +1,79 @@
-"""A running cluster changes its build node by node. `--max-cluster-level 2` stands for the older build."""
+"""A running cluster changes its build node by node. `--unsafe-test-level true` stands for the later build."""
 
-import subprocess
+import itertools
+import threading
 
 import pytest
-from pika.exceptions import AMQPConnectionError
+from pika.exceptions import AMQPError
 
-from amqp_client import Client, bodies
+from amqp_client import Client, Consumer, bodies
 from clusters import kafka_ports
+from commands import holdfast
 from nodes import ClusterError, wait_until
 from remoting import SUCCESS, Connection
-from rocketmq_clients import PACKAGES, QUICK_TIMERS
 from test_membership import PARTITIONS, finish_and_judge, start_writer, wait_more
-from wire import create_topic
+from wire import WireError, create_topic
 
-NEW = ("--snapshot-bytes", str(1 << 20))
-OLD = (*NEW, "--max-cluster-level", "2")
+OLD = ("--snapshot-bytes", str(1 << 20))
+NEW = (*OLD, "--unsafe-test-level", "true")
+
+
+class Sender(threading.Thread):
+    """Sends numbered messages one at a time, each only once. After a failure it connects to the next node."""
+
+    def __init__(self, cluster, connect, send):
+        super().__init__(daemon=True)
+        self.nodes, self.connect, self.send = cluster.nodes, connect, send
+        self.acknowledged, self.stopping = [], threading.Event()
+        self.start()
+
+    def run(self):
+        numbers = itertools.count()
+        for node in itertools.cycle(self.nodes):
+            try:
+                with self.connect(node) as connection:
+                    while not self.stopping.wait(0.005) and self.send(connection, b"%d" % (number := next(numbers))):
+                        self.acknowledged.append(number)
+            except (OSError, AMQPError, WireError):
+                pass  # The node stops, or is not ready yet.
+            if self.stopping.is_set():
+                return
+
+    def wait_more(self):
+        goal = len(self.acknowledged) + 20
+        wait_until(lambda: len(self.acknowledged) >= goal, 60, "more acknowledgements")
+
+    def finish(self):
+        self.stopping.set()
+        self.join(60)
+        assert not self.is_alive()
+
+    def judge(self, stored):
+        numbers = [int(body) for body in stored]
+        assert len(set(numbers)) == len(numbers), "a message is stored twice"
+        acknowledged = set(self.acknowledged)
+        assert [number for number in numbers if number in acknowledged] == self.acknowledged
+
+
+def publish(client, body):
+    client.publish("jobs", body)
+    return True
+
+
+@pytest.fixture
+def loaded(new_cluster):
+    """A cluster at level 1, its Kafka writer, its AMQP sender and its RocketMQ sender."""
+    cluster = new_cluster(serve_options=OLD)
+    create_topic(kafka_ports(cluster), "t", PARTITIONS)
+    create_topic(kafka_ports(cluster), "orders", 1)
+    with Client(cluster.leader().amqp_port) as client:
+        client.channel.queue_declare("jobs", durable=True)
+    amqp = Sender(cluster, lambda node: Client(node.amqp_port), publish)
+    rocketmq = Sender(cluster, lambda node: Connection(node.rocketmq_port),
+                      lambda raw, body: raw.send("orders", body).code == SUCCESS)
+    yield cluster, start_writer(cluster), amqp, rocketmq
+    amqp.finish()
+    rocketmq.finish()
 
 
 def restart(node, build):
@@ -23,76 +82,60 @@ def restart(node, build):
     node.start()
 
 
-def holdfast(cluster, *words):
-    done = subprocess.run([cluster.binary, *words], capture_output=True, text=True, timeout=60)
-    return done.returncode, done.stdout + done.stderr
+def levels_and_marks(cluster):
+    """The test level stores a mark: the index of a command that each later build tries to write at any level."""
+    return {(status["level"], status.get("testMark")) for status in (node.status() for node in cluster.nodes)}
 
 
-@pytest.mark.slow
-def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(new_cluster):
-    cluster = new_cluster(serve_options=OLD)
-    create_topic(kafka_ports(cluster), "t", PARTITIONS)
-    writer = start_writer(cluster)
+def wait_for_snapshots(cluster):
+    last = cluster.leader().status()["last"]
+    wait_until(lambda: all(node.status()["snapshot"] > last for node in cluster.nodes), 60, "new snapshots")
+
+
+@pytest.mark.slow(seconds=20)
+def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(loaded):
+    cluster, writer, amqp, rocketmq = loaded
 
     def roll(nodes, build):
         for node in nodes:
             restart(node, build)
             cluster.wait_ready(60)
             wait_more(writer, 500)
+            amqp.wait_more()
+            rocketmq.wait_more()
 
     roll(cluster.nodes, NEW)
-    code, words = holdfast(cluster, "queue", "list", "--admin", cluster.admin)
-    assert code == 1 and "need cluster level 3" in words, words
-    for node in cluster.nodes:
-        with pytest.raises(AMQPConnectionError, match="holdfast cluster upgrade"):
-            Client(node.amqp_port)
     # The old build must read snapshots that the new build has written.
-    last = cluster.leader().status()["last"]
-    wait_until(lambda: all(node.status()["snapshot"] > last for node in cluster.nodes), 60, "new snapshots")
+    wait_for_snapshots(cluster)
+    assert levels_and_marks(cluster) == {(1, None)}
     roll(cluster.nodes, OLD)
 
     roll(cluster.nodes[:2], NEW)
-    assert "cluster level 2; nodes with an older build: 3" in holdfast(cluster, "status", "--admin", cluster.admin)[1]
-    with pytest.raises(ClusterError, match="node 3 supports only levels 1 to 2"):
+    assert "cluster level 1; nodes with an older build: 3" in holdfast(cluster, "status", "--admin", cluster.admin)
+    with pytest.raises(ClusterError, match="node 3 supports only level 1"):
         cluster.change("upgrade")
     roll(cluster.nodes[2:], NEW)
+    assert levels_and_marks(cluster) == {(1, None)}
     cluster.change("upgrade")
-    wait_until(lambda: all(node.status()["level"] == 9 for node in cluster.nodes), 20, "level 9")
-    for node in cluster.nodes:
-        with Client(node.amqp_port) as client:
-            client.channel.queue_declare("jobs")
-            client.publish("jobs", b"%d" % node.number)
+    mark = wait_until(lambda: cluster.nodes[0].status().get("testMark"), 20, "the command of the test level")
+    # After these snapshots, a restarted node does not apply the command again.
+    wait_for_snapshots(cluster)
 
     late = cluster.nodes[0]
     restart(late, OLD)
     late.wait_gone(30)
-    assert "the cluster is at level 9, but this node supports only levels 1 to 2" in late.log_tail(3)
-    roll([late], NEW)
+    assert late.child.returncode == 1
+    assert "the cluster is at level 2, but this node supports only level 1" in late.log_tail(3)
+    roll(cluster.nodes, NEW)
+    assert levels_and_marks(cluster) == {(2, mark)}
+
+    amqp.finish()
+    rocketmq.finish()
     finish_and_judge(cluster, writer)
     with Client(late.amqp_port) as client:
-        assert bodies(client.drain("jobs")) == [b"1", b"2", b"3"]
-    wait_until(lambda: len({str(node.digest()) for node in cluster.nodes}) == 1, 30, "equal states")
-
-
-@pytest.mark.slow
-def test_a_cluster_of_level_4_takes_rocketmq_clients_after_its_upgrade(new_cluster, rocketmq):
-    cluster = new_cluster(serve_options=("--max-cluster-level", "4"))
-    create_topic(kafka_ports(cluster), "t", PARTITIONS)
-    create_topic(kafka_ports(cluster), "orders", 1)
-    writer = start_writer(cluster, rate=2000)
-    for node in cluster.nodes:
-        restart(node, QUICK_TIMERS)
-        cluster.wait_ready(60)
-        wait_more(writer, 200)
-    for node in cluster.nodes:
-        with Connection(node.rocketmq_port) as raw:
-            for response in (raw.route("orders"), raw.send("orders", b"too early")):
-                assert response.code != SUCCESS and "level 5" in response.remark
-    cluster.change("upgrade")
-    wait_until(lambda: all(node.status()["level"] == 9 for node in cluster.nodes), 20, "level 9")
-    consumer = rocketmq.consumer(PACKAGES[0], cluster.nodes[0], "readers", "orders")
-    rocketmq.producer(PACKAGES[1], cluster.nodes[1]).send("orders", "delayed", level=1)
-    assert bodies(consumer.wait(1)) == ["delayed"]
-    consumer.kill()
-    finish_and_judge(cluster, writer)
-    wait_until(lambda: len({str(node.digest()) for node in cluster.nodes}) == 1, 30, "equal states")
+        count = client.ready("jobs")
+        amqp.judge(bodies(Consumer(client, "jobs").wait(count)))
+    with Connection(cluster.leader().rocketmq_port) as raw:
+        rocketmq.judge(message.body for message in raw.read("orders", raw.end_offset("orders")))
+    wait_until(lambda: (first := late.digest()) and all(node.digest() == first for node in cluster.nodes), 30,
+               "equal states")

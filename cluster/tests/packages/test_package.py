@@ -94,16 +94,13 @@ def test_the_archive_has_the_same_program_and_a_unit_for_usr_local(packages):
 
 
 def make_older_package(packages, folder):
-    """Writes a package with a lower version, another configuration file, and a node that lacks the highest level."""
-    level = int(output(packages.files / "usr/bin/holdfast", "version").split()[-1])
+    """Writes a package with a lower version and another configuration file."""
     files = shutil.copytree(packages.files, folder / "older")
-    for path, old, new in [("DEBIAN/control", "Version: ", "Version: 0~"), (SETTINGS, "# Settings", "# Old settings"),
-                           (UNIT, " serve ", f" serve --max-cluster-level {level - 1} ")]:
+    for path, old, new in [("DEBIAN/control", "Version: ", "Version: 0~"), (SETTINGS, "# Settings", "# Old settings")]:
         text = (files / path).read_text()
         assert old in text
         (files / path).write_text(text.replace(old, new))
     output("dpkg-deb", "-Znone", "--build", files, folder / "holdfast_0_older.deb")
-    return level
 
 
 def provide_clients(folder):
@@ -116,11 +113,8 @@ def provide_clients(folder):
         (folder / name).chmod(0o755)
 
 
-def checks(level):
+def checks():
     """Commands that are not on the page, by the heading before which they run. They cause events or check results."""
-    def level_is(number):
-        return f"""[ "$(holdfast status --json | grep -o '"level": *{number}' | wc -l)" = 3 ]"""
-
     return {
         "5. A client of each protocol": """
             [ "$(ssh root@node1 ss -Hltn | grep -o ':[0-9]\\+' | sort | xargs)" = ':5671 :7001 :8081 :9093 :9876' ]""",
@@ -130,10 +124,9 @@ def checks(level):
             holdfast topic list --bootstrap node1:9092 --timeout 0.2 && exit 1
             holdfast topic delete orders --login shop --password-file shop.password && exit 1
             [ "$(curl -s --cacert ca.crt -o /dev/null -w '%{http_code}' https://node1:8081/metrics)" = 401 ]""",
-        "9. An upgrade": level_is(level - 1),
         "10. A lost machine": "replace-machine node3",
-        "What the package contains": f"""
-            {level_is(level)}
+        "What the package contains": """
+            [ "$(holdfast status --json | grep -o '"level": *1' | wc -l)" = 3 ]
             [ "$(holdfast consume orders | xargs)" = 'kafka kafka rocketmq rocketmq later later' ]
             [ "$(ssh root@node3 'ps -o user= -p "$(cat node)"')" = holdfast ]
             until curl -fsS http://127.0.0.1:9091/api/v1/query?query=holdfast_ready | grep -q node1; do sleep 0.2; done
@@ -172,14 +165,12 @@ def test_every_command_of_three_machines_in_ten_minutes_works(packages, promethe
     shutil.copy(packages.deb, scratch / "new")
     shutil.copy(packages.archive, scratch)
     provide_clients(scratch / "clients" / "bin")
-    added = checks(make_older_package(packages, scratch))
+    make_older_package(packages, scratch)
+    added = checks()
     script = [f"PATH={shlex.quote(str(prometheus))}:$PATH"]
     for step in PAGE.read_text().split("\n## "):
         commands = re.findall(r"^ *```\w*\n(.*?)^ *```$", step, re.MULTILINE | re.DOTALL)
         script += [added.pop(step.splitlines()[0], ""), *commands, *commands]
-    # The older package lacks the level for gRPC clients, so that example runs after the upgrade.
-    place = script.index("replace-machine node3")
-    script[:place] = sorted(script[:place], key=lambda commands: "import rocketmq" in commands)
     assert not added, "the page has lost these headings"
     (scratch / "script").write_text("\n".join(script) + "\n")
     # The output goes to a file, so that it is there after a timeout, too.

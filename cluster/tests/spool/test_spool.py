@@ -276,7 +276,7 @@ def test_unroutable_messages_stay_though_the_spool_misses_their_return(cluster, 
         return values(one, DEAD)
 
     assert dead_letters_after_a_crash() == dead_letters_after_a_crash() == [b"returned"]
-    # An older build stores the progress without the outcome.
+    # Without the outcome in the progress, every mandatory message stays.
     one.kill()
     name = next(name for name in progress if amqp.has_queue(name))
     amqp.publish(name, amqp.drain(name)[-1].body)
