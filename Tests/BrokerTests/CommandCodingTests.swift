@@ -195,7 +195,7 @@ struct CommandCodingTests {
 
     @Test func theSnapshotsOfLevel1KeepTheirLayout() throws {
         var broker = Broker()
-        for (index, command) in zip(1 as UInt64..., commandsOfLevel1) {
+        for (index, command) in zip(UInt64(1)..., commandsOfLevel1) {
             _ = try broker.apply(index: index, term: 1, timestamp: 5, payload: command.encode())
         }
         for golden in try FormatFiles.samples("level-1/snapshot", present: [.joined(broker.encodeSnapshot())]) {

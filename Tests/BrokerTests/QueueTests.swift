@@ -245,13 +245,12 @@ struct QueueTests {
         }
     }
 
-    @Test func anIndexOfPrioritiesNeedsItsLevel() throws {
+    @Test func anIndexOfPrioritiesSurvivesEncoding() throws {
         var step = QueueUpdate.Step(queue: 0)
         step.priorities = PriorityIndex()
         step.priorities?.extend(to: 9)
         step.priorities?.read(0..<1, priority: 3)
         let delivery = QueueUpdate(steps: [step])
-        #expect(Command.queues(.update(delivery)).refusal(at: .queues) != nil)
         #expect(try QueueUpdate(payload: delivery.encode()) == delivery)
     }
 

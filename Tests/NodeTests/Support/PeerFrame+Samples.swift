@@ -14,7 +14,7 @@ extension PeerFrame {
         let command = LogEntry.make(
             after: 0, index: 6, term: 2, kind: .command, timestamp: 9, payload: [ByteSlice([1, 2, 3])])
         let configuration = GroupConfiguration(
-            membership: members, records: [MemberRecord(id: 2, incarnation: 5)], level: .quotas)
+            membership: members, records: [MemberRecord(id: 2, incarnation: 5)], level: .first)
         let change = LogEntry.make(
             after: command.chain, index: 7, term: 3, kind: .configuration, timestamp: 9,
             payload: [configuration.encoded()])
