@@ -114,7 +114,8 @@ struct SpareFiles {
             // A damaged index file may exist although the segment counts as having none.
             operations.append(.remove(path(FileNames.segmentIndex(segment.first))))
             operations.append(.remove(path(FileNames.offsetIndex(segment.first))))
-            if !isFull, let spare = recycle(segment, use, &operations) {
+            // A segment outgrows its size while no spare file is ready. A recycled file would keep that space for ever.
+            if !isFull, segment.end <= 2 * fileSize, let spare = recycle(segment, use, &operations) {
                 ready.append(spare)
             } else {
                 operations.append(.close(segment.file))
