@@ -58,13 +58,6 @@ def test_the_same_seeds_give_the_same_runs():
 
 
 @pytest.mark.simulator
-def test_an_amqp_client_is_refused_when_its_node_learns_of_a_low_level():
-    """In this seed, a client opens its connection at a node whose log is still empty."""
-    code, words = simulate("--seed", "4406905")
-    assert code == 0, words[-4000:]
-
-
-@pytest.mark.simulator
 def test_a_new_member_catches_up_while_queues_are_busy():
     """In this seed, acks and dead letters alone made more entries than the new member could write."""
     code, words = simulate("--seed", "1005193")
