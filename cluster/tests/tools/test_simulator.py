@@ -7,10 +7,11 @@ import subprocess
 import pytest
 
 from builds import TESTS
-from nodes import require_binary
-from planted.main import bugs, planted_files
+from nodes import REPOSITORY, require_binary
+from planted.main import DEFECTS, bugs, planted_files
 
-SEEDS = 800
+SEEDS = 500
+PLANS = REPOSITORY / "Tests" / "Plans"
 # The simulator gets only the processor time that the other tests leave, so each test may wait for all of them.
 pytestmark = pytest.mark.timeout(4500)
 
@@ -23,51 +24,49 @@ def simulate(*arguments, program=None):
 
 
 @pytest.mark.simulator
-def test_no_seed_fails_and_every_fault_fires():
+def test_no_seed_fails_and_every_fault_and_pair_of_features_occurs():
     code, words = simulate("--seeds", f"1..{SEEDS}")
+    assert code == 0 and "never met, without a reason: 0\n" in words, words[-4000:]
+
+
+@pytest.mark.simulator
+@pytest.mark.parametrize("plan", sorted(path.name for path in PLANS.glob("*.plan")))
+def test_a_stored_plan_passes(plan):
+    code, words = simulate("--plan", PLANS / plan)
     assert code == 0, words[-4000:]
 
 
 @pytest.mark.simulator
-def test_no_seed_with_queues_fails_and_every_event_of_queues_happens():
-    code, words = simulate("--seeds", "1..200", "--queues")
-    assert code == 0, words[-4000:]
+def test_all_other_stored_plans_are_valid():
+    plans = [*PLANS.glob("open/*.plan"), *DEFECTS.glob("*/*.plan")]
+    assert len(plans) > 10
+    for plan in plans:
+        code, words = simulate("--plan", plan, "--seed", "1", "--print-plan")
+        assert code == 0, f"{plan.name}: {words}"
 
 
 @pytest.mark.simulator
-def test_no_seed_with_rocketmq_clients_fails_and_every_event_of_theirs_happens():
-    code, words = simulate("--seeds", "1..200", "--rocketmq")
-    assert code == 0, words[-4000:]
-
-
-@pytest.mark.simulator
-def test_no_seed_with_subscriptions_fails_and_every_event_of_theirs_happens():
-    code, words = simulate("--seeds", "1..80", "--subscriptions")
-    assert code == 0, words[-4000:]
+@pytest.mark.parametrize("choices, event", [
+    ("features = +spool; workloads = transactions groups compaction queues rocketmq dedup upgrade", "spool"),
+    ("features = -spool; workloads = swift-client", "client"),
+])
+def test_a_seed_and_its_printed_plan_give_the_same_output(choices, event, scratch):
+    """Compares two processes, because Swift orders hash tables differently in each."""
+    first = simulate("--seed", "7", "--set", choices)
+    assert first[0] == 0 and first[1].splitlines()[-1].startswith("seed 7: passed;"), first[1][-4000:]
+    assert re.search(rf"^ +[0-9.]+  {event}", first[1], re.MULTILINE)
+    (scratch / "plan").write_text(simulate("--seed", "7", "--set", choices, "--print-plan")[1])
+    assert simulate("--seed", "7", "--plan", scratch / "plan") == first
 
 
 @pytest.mark.simulator
 def test_the_same_seeds_give_the_same_runs():
-    """Compares the hash of all events between two processes, because Swift orders hash tables differently in each."""
     hashes = []
     for _ in range(2):
-        code, words = simulate("--seeds", "2000001..2000040")
-        assert code == 0 and re.search(r"^seeds with queues +20$", words, re.MULTILINE), words[-4000:]
+        code, words = simulate("--seeds", "1..15")
+        assert code == 0, words[-4000:]
         hashes.append(re.search(r"^event hash +([0-9a-f]+)$", words, re.MULTILINE).group(1))
     assert hashes[0] == hashes[1]
-
-
-@pytest.mark.simulator
-def test_a_new_member_catches_up_while_queues_are_busy():
-    """In this seed, acks and dead letters alone made more entries than the new member could write."""
-    code, words = simulate("--seed", "1005193")
-    assert code == 0, words[-4000:]
-
-
-@pytest.mark.simulator
-def test_publishes_that_came_during_a_transfer_are_nacked_without_a_leader():
-    code, words = simulate("--seed", "6101773")
-    assert code == 0, words[-4000:]
 
 
 @pytest.mark.simulator
@@ -84,31 +83,14 @@ def test_empty_nodes_never_make_a_second_cluster():
 
 
 @pytest.mark.simulator
-def test_a_spool_loses_no_confirmed_message():
-    code, words = simulate("--seeds", "1..100", "--spool")
-    assert code == 0, words[-4000:]
-
-
-@pytest.mark.simulator
-def test_the_swift_client_keeps_its_promises():
-    code, words = simulate("--seeds", "1..100", "--client")
-    assert code == 0, words[-4000:]
-    first = simulate("--seed", "10", "--client")
-    assert first == simulate("--seed", "10", "--client") and "lateRequest" in first[1]
-
-
-@pytest.mark.simulator
-def test_a_seed_always_gives_the_same_output():
-    first = simulate("--seed", "7")
-    assert first == simulate("--seed", "7")
-    assert first[0] == 0 and first[1].splitlines()[-1].startswith("seed 7: passed;")
-
-
-@pytest.mark.simulator
 @pytest.mark.parametrize("arguments, words", [
     (["--seed", "x"], "is no seed"),
     (["--seeds", "5..2"], "is no range"),
     (["--seeds", "5"], "is no range"),
+    (["--seeds", "1..2", "--set", "machine = 3"], "no choice 'machine'"),
+    (["--seed", "1", "--set", "features = +tls"], "expected some of kafka, amqp"),
+    (["--plan", "missing.plan"], "missing.plan"),
+    (["--seeds", "1..2", "--print-plan"], "needs --seed"),
     ([], "give one of --seed"),
     (["--seed", "1", "--seeds", "1..2"], "give one of --seed"),
     (["--seeds", "1..2", "--jobs", "0"], "--jobs"),

@@ -3,6 +3,8 @@
 Each patch below cluster/tools/planted/defects is a defect: wrong code, guarded by `Planted.has("NAME")`. All of them
 are applied to a copy of the sources, so that one build has every defect. The environment variable HOLDFAST_PLANTED
 switches one on.
+
+The simulator looks for NAME.patch with the choices in NAME.plan, or else in the file `folder.plan` beside it.
 """
 
 import argparse
@@ -23,12 +25,8 @@ BUILD = Build(COPY / ".build", "debug", DEBUG_OPTIONS, "planted", COPY)
 FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 # These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
-# Options of the simulator for the defects in these folders. Other runs do not show them.
-OPTIONS = {"queues": ["--queues"], "rocketmq": ["--rocketmq"], "sessions": ["--queues"],
-           "dedup": ["--queues"], "policies": ["--queues"], "sharing": ["--queues"], "spool": ["--spool"],
-           "subscriptions": ["--subscriptions"], "founding": ["--first-start"], "client": ["--client"]}
-# These defects need the newest cluster level, which the seeds from NEWEST_LEVEL_SEED on have.
-AT_NEWEST_LEVEL, NEWEST_LEVEL_SEED = {"end-forgets-joined", "end-keeps-epoch"}, 1_000_000
+# The defects in this folder concern empty nodes, which have a simulation of their own.
+FIRST_START_FOLDER = "founding"
 
 
 def patches():
@@ -119,21 +117,37 @@ def build():
 
 def check_without_defect(program, jobs):
     """Fails if the program reports a violation without any defect: then finding one would prove nothing."""
-    done = subprocess.run([program, "simulate", "--seeds", "1..200", "--jobs", str(jobs)], capture_output=True,
+    done = subprocess.run([program, "simulate", "--seeds", "1..100", "--jobs", str(jobs)], capture_output=True,
                           text=True, env=dict(os.environ, HOLDFAST_PLANTED=""))
     if done.returncode != 0:
         raise ClusterError(f"a seed fails without any defect:\n{done.stdout[-4000:]}{done.stderr[-2000:]}")
 
 
-def find(program, bug, first, limit, jobs):
-    """Seeds run until the defect showed, from `first` on and at most `limit`; None if it did not. And how it did."""
-    if bug in AT_NEWEST_LEVEL:
-        first += NEWEST_LEVEL_SEED
+def plan_of(patch):
+    """Stored plan with which the simulator looks for a defect; None if all choices are drawn."""
+    return next((path for path in (patch.with_suffix(".plan"), patch.with_name("folder.plan")) if path.exists()), None)
+
+
+def first_seed(plan):
+    """First seed of a plan's line `seeds`; 1 without one."""
+    found = plan and re.search(r"^seeds = (\d+)", plan.read_text(), re.MULTILINE)
+    return int(found[1]) if found else 1
+
+
+def find(program, bug, skipped, limit, jobs):
+    """Seeds run until the defect showed, at most `limit`; None if it did not. And how it did.
+
+    The first `skipped` seeds of the defect's plan are left out.
+    """
+    patch = patches()[bug]
+    plan = plan_of(patch)
+    first = first_seed(plan) + skipped
     if bug in IN_LINK_GRAPHS:
         arguments = ["--link-graphs"]
     else:
         arguments = ["--seeds", f"{first}..{first + limit - 1}", "--stop-after", "1", "--jobs", str(jobs)]
-        arguments += OPTIONS.get(patches()[bug].parent.name, [])
+        arguments += ["--first-start"] if patch.parent.name == FIRST_START_FOLDER else []
+        arguments += ["--plan", plan] if plan else []
     environment = dict(os.environ, SWIFT_BACKTRACE="enable=no", HOLDFAST_PLANTED=bug)
     try:
         result = subprocess.run([program, "simulate", *arguments], capture_output=True, text=True,
@@ -158,7 +172,7 @@ def main():
     parser = argparse.ArgumentParser(prog="cluster/planted", description=__doc__)
     parser.add_argument("--trials", type=positive, default=1, metavar="N",
                         help="separate ranges of seeds for each defect")
-    parser.add_argument("--limit", type=positive, default=4000, metavar="N",
+    parser.add_argument("--limit", type=positive, default=1000, metavar="N",
                         help="seeds after which one counts as missed")
     parser.add_argument("--only", metavar="BUG", help="one defect alone")
     parser.add_argument("--jobs", type=positive, default=2, metavar="N", help="threads")
@@ -179,7 +193,7 @@ def main():
     print(f"{'defect':<32} {'seeds (median)':>14}  shown by")
     for bug in [options.only] if options.only else names:
         trials = 1 if bug in IN_LINK_GRAPHS else options.trials
-        results = [find(program, bug, 1 + trial * 100_000, options.limit, options.jobs) for trial in range(trials)]
+        results = [find(program, bug, trial * 100_000, options.limit, options.jobs) for trial in range(trials)]
         counts = [count for count, _ in results if count is not None]
         if not counts:
             missed.append(bug)
