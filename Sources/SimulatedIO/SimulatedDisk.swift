@@ -92,6 +92,9 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
 
     package func contents(_ path: String) -> [UInt8]? { tree.file(path)?.current }
 
+    /// Number of writes and changes of size that a file has had since its last sync.
+    package func unsyncedChanges(of path: String) -> Int { tree.file(path)?.pendingCount ?? 0 }
+
     /// Current path of an open file; nil if it was deleted.
     package func path(of file: DiskFile) -> String? {
         handles[file.id].flatMap { open in paths.first { tree.file($0) === open.file } }

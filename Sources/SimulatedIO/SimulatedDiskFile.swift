@@ -27,6 +27,7 @@ final class SimulatedDiskFile {
 
     var size: Int { current.count }
     var isDirty: Bool { !pending.isEmpty }
+    var pendingCount: Int { pending.count }
 
     /// Copies the file; in the copy, everything is durable.
     func duplicate() -> SimulatedDiskFile {

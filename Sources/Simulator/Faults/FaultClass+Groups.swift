@@ -34,6 +34,6 @@ extension FaultClass: CustomStringConvertible {
     /// Power failures. In runs with `holdfast.flush=async`, they can destroy data, and so hit only a fixed minority.
     static let powerFaults: [FaultClass] = [
         .powerOne, .powerAll, .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection,
-        .crashInSegmentRoll, .forgetfulMinority, .crashAtAnswer,
+        .crashInSegmentRoll, .crashInSync, .forgetfulMinority, .crashAtAnswer,
     ]
 }

@@ -32,6 +32,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case crashInTruncation = "crash-in-truncation"
     case crashInElection = "crash-in-election"
     case crashInSegmentRoll = "crash-in-segment-roll"
+    case crashInSync = "crash-in-sync"
     // Disks.
     case syncError = "sync-error"
     case writeError = "write-error"

@@ -101,7 +101,7 @@ final class Nemesis {
             disturbLinks(fault, in: simulation)
         case .killOne, .killSeveral, .killAll, .pause, .pauseAndKill, .powerOne, .powerAll:
             stopProcesses(fault, in: simulation)
-        case .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection, .crashInSegmentRoll:
+        case .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection, .crashInSegmentRoll, .crashInSync:
             armCrashPoint(fault, in: simulation)
         case .syncError, .writeError, .readError, .noSpace, .stall, .slowDisk: disturbDisk(fault, in: simulation)
         case .damagedSegmentIndex where random.chance(perMille: 500): damageIndexFiles(in: simulation)
@@ -315,8 +315,14 @@ extension Nemesis {
             let isNewTerm = view.term != term && path.hasSuffix("term-and-vote")
             if isNewTerm { term = view.term }
             let hasTruncated = view.logGeneration != generation
-            guard fault == .crashInElection ? isNewTerm : Self.isAt(fault, operation, path, hasTruncated: hasTruncated)
-            else { return false }
+            let isDue =
+                switch fault {
+                case .crashInElection: isNewTerm
+                // Only several writes can reach the disk in another order.
+                case .crashInSync: operation == "sync" && machine.disk.unsyncedChanges(of: path) > 1
+                default: Self.isAt(fault, operation, path, hasTruncated: hasTruncated)
+                }
+            guard isDue else { return false }
             skip -= 1
             guard skip < 0 else { return false }
             self.recordFault(fault, in: simulation, "node \(machine.id), \(operation) of \(path)")

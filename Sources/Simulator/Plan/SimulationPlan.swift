@@ -292,6 +292,10 @@ private enum FaultMix: CaseIterable {
     case freezes
     /// Only a new leader looks at the wall clocks, so clock jumps need many transfers.
     case jumps
+    /// Deposed leaders must truncate their logs, and the power fails while they do so.
+    case truncations
+    /// Without damaged disks, any member may be removed.
+    case members
 
     var faults: [FaultClass] {
         switch self {
@@ -299,14 +303,16 @@ private enum FaultMix: CaseIterable {
         case .transfers: [.transferToMember]
         case .freezes: [.leaderFrozen]
         case .jumps: [.clockJump, .transferToMember]
+        case .truncations: [.leaderRelay, .isolateLeader, .crashInTruncation]
+        case .members: [.memberAdded, .memberRemoved, .leaderRemoved, .twoChanges, .transferToMember]
         }
     }
 
     var interval: UInt64 {
         switch self {
-        case .mild, .transfers: 500_000
+        case .mild, .transfers, .members: 500_000
         case .freezes: 2_500_000
-        case .jumps: 200_000
+        case .jumps, .truncations: 200_000
         }
     }
 }
