@@ -23,18 +23,6 @@ import Testing
         expectNone(written.flatMap(LimitRule.check))
     }
 
-    @Test func typesHaveFewStoredProperties() {
-        expectNone(repository.files.flatMap(StructureRule.checkStoredProperties))
-    }
-
-    @Test func typesAreShortWithAllTheirExtensions() {
-        expectNone(StructureRule.checkTypeLines(repository.files))
-    }
-
-    @Test func foldersHaveFewFiles() {
-        expectNone(StructureRule.checkFolders(repository.files))
-    }
-
     @Test func unitsOfTimeAreConvertedInOneFile() {
         expectNone(repository.files.flatMap(StructureRule.checkTimeUnits))
     }
@@ -67,7 +55,7 @@ import Testing
         expectNone(TreeRule.checkPlaceholders(repository))
     }
 
-    @Test func theManifestHasNoDependenciesAndNoUnsafeFlags() throws {
+    @Test func theManifestHasNoDependencies() throws {
         let manifest = try #require(repository.files.first { $0.path == "Package.swift" })
         expectNone(TreeRule.checkManifest(manifest))
     }

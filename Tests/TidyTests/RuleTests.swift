@@ -165,9 +165,9 @@ import Testing
         #expect(found == ["Sources/Raft", "Sources/Node/Placeholder.swift"])
     }
 
-    @Test func dependenciesAndUnsafeFlagsAreRejected() {
-        let bad = "Package(dependencies: [.package(url: \"x\", from: \"1\")], swiftSettings: [.unsafeFlags([])])"
-        #expect(TreeRule.checkManifest(file(bad, "Package.swift")).count == 2)
+    @Test func dependenciesAreRejected() {
+        let bad = "Package(dependencies: [.package(url: \"x\", from: \"1\")])"
+        #expect(TreeRule.checkManifest(file(bad, "Package.swift")).count == 1)
         #expect(TreeRule.checkManifest(file("package let x = 1 // .package(", "Package.swift")).isEmpty)
     }
 

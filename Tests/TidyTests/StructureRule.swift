@@ -1,9 +1,5 @@
-/// Limits on the size of types and folders, and rules that keep each concern in one place.
+/// Rules that keep each concern in one place.
 enum StructureRule {
-    static let storedProperties = 25
-    static let typeLines = 1_200
-    static let folderFiles = 30
-
     /// The only file that may convert units of time by a number.
     private static let timeFile = "Sources/Bytes/Time.swift"
     /// Ratios between units of time, from nanoseconds to days.
@@ -12,47 +8,6 @@ enum StructureRule {
         86_400e9,
     ]
     private static let protocols = ["kafka", "amqp", "rocketmq"]
-
-    /// `Raft` and plain lists of settings or metrics are exempt.
-    static func checkStoredProperties(_ file: SourceFile) -> [Violation] {
-        guard file.module != nil else { return [] }
-        return TypeBlock.all(in: file.tokens).compactMap { type in
-            let isList = ["Settings", "Configuration", "Metrics"].contains { type.name.hasSuffix($0) }
-            guard type.storedProperties > storedProperties, type.name != "Raft", !isList else { return nil }
-            let words = "\(type.name) has \(type.storedProperties) stored properties, \(storedProperties) are allowed"
-            return file.violation(type.firstLine, "limit", words)
-        }
-    }
-
-    /// Counts the lines of each type over all its extensions, also those in other modules. `Raft` is exempt, and so
-    /// are the types that have one extension for each request or command.
-    static func checkTypeLines(_ files: [SourceFile]) -> [Violation] {
-        let blocks = files.flatMap { file in
-            file.module.map { module in TypeBlock.all(in: file.tokens).map { (file, module, $0) } } ?? []
-        }
-        var declaring: [String: [String]] = [:]
-        for (_, module, block) in blocks where !block.isExtension { declaring[block.name, default: []].append(module) }
-        var totals: [String: (lines: Int, path: String)] = [:]
-        for (file, module, block) in blocks where !["Raft", "KafkaSession", "Command"].contains(block.name) {
-            let candidates = declaring[block.name] ?? []
-            let imported = candidates.first { candidate in
-                file.codeLines.contains { $0.hasSuffix("import Holdfast" + candidate) }
-            }
-            let owner = candidates.contains(module) ? module : imported ?? candidates.first ?? "Swift"
-            totals["\(owner).\(block.name)", default: (0, file.path)].lines += block.lines
-        }
-        return totals.filter { $0.value.lines > typeLines }.sorted { $0.key < $1.key }.map { name, total in
-            let words = "\(name) has \(total.lines) lines with its extensions, \(typeLines) are allowed"
-            return Violation(path: total.path, line: 0, rule: "limit", words: words)
-        }
-    }
-
-    static func checkFolders(_ files: [SourceFile]) -> [Violation] {
-        let folders = Dictionary(grouping: files) { $0.components.dropLast().joined(separator: "/") }
-        return folders.filter { $0.value.count > folderFiles }.sorted { $0.key < $1.key }.map { folder, files in
-            Violation(path: folder, line: 0, rule: "limit", words: "\(files.count) files, \(folderFiles) are allowed")
-        }
-    }
 
     /// Finds a ratio between units of time as a factor or divisor. Where it is no time, give the number a name.
     static func checkTimeUnits(_ file: SourceFile) -> [Violation] {

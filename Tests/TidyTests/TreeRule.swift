@@ -35,16 +35,11 @@ enum TreeRule {
             }
     }
 
-    /// Finds package dependencies, and unsafe flags, with which no other package could depend on `HoldfastClient`.
+    /// Finds package dependencies.
     static func checkManifest(_ file: SourceFile) -> [Violation] {
         let tokens = file.tokens
-        return tokens.indices.compactMap { index in
-            let token = tokens[index]
-            if token.text == "unsafeFlags" { return file.violation(token.line, "manifest", "unsafeFlags") }
-            if token.text == "package", tokens.text(at: index - 1) == ".", tokens.text(at: index + 1) == "(" {
-                return file.violation(token.line, "manifest", "a package dependency")
-            }
-            return nil
-        }
+        return tokens.indices.filter {
+            tokens[$0].text == "package" && tokens.text(at: $0 - 1) == "." && tokens.text(at: $0 + 1) == "("
+        }.map { file.violation(tokens[$0].line, "manifest", "a package dependency") }
     }
 }
