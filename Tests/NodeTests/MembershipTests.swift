@@ -12,114 +12,7 @@ import Testing
 /// Members are added, removed and replaced while the cluster serves.
 @Suite struct MembershipTests {
     private typealias Member = SimulatedCluster.Member
-
-    private static func settings(snapshotEntries: Int = 200_000) -> NodeSettings {
-        var settings = NodeSettings()
-        settings.log.segmentBytes = 16 * 1024
-        settings.snapshotIntervalEntries = snapshotEntries
-        settings.cacheBytes = 8 * 1024
-        settings.maximumFollowerLagEntries = 20
-        settings.raft.promotionLag = 10
-        // Readings of free space would also draw random numbers, and the seeds would reach other cases.
-        settings.spaceMilliseconds = 0
-        return settings
-    }
-
-    /// A cluster with a producer and an operator.
-    private final class Story {
-        let cluster: SimulatedCluster
-        let writer: Writer
-        private(set) var produced: [String] = []
-        var changes = 0
-
-        init(count: Int = 3, seed: UInt64, settings: NodeSettings = MembershipTests.settings()) throws {
-            cluster = try SimulatedCluster(count: count, seed: seed, settings: settings)
-            writer = try Writer(cluster)
-            cluster.run(milliseconds: 100)
-        }
-
-        func produce(_ count: Int) throws {
-            for _ in 0..<count {
-                try #require(cluster.run(until: { self.cluster.leader != nil }))
-                produced.append("record \(produced.count)")
-                try writer.produce(produced[produced.count - 1])
-                cluster.run(milliseconds: 10)
-            }
-        }
-
-        func cut(_ member: Member) { setLinks(of: member, up: false) }
-        func rejoin(_ member: Member) { setLinks(of: member, up: true) }
-
-        private func setLinks(of member: Member, up: Bool) {
-            for other in cluster.members where other.id != member.id {
-                cluster.network.setLink(member.id, other.id, up: up)
-            }
-        }
-
-        func ask(_ change: MembershipChange, of member: Member? = nil) throws -> ChangeOutcome {
-            try #require(cluster.run(until: { self.cluster.leader != nil }))
-            var outcome: ChangeOutcome?
-            let leader = try #require((member ?? cluster.leader)?.node)
-            var record: MemberRecord?
-            if case .addLearner(let id) = change {
-                record = MemberRecord(id: id, peer: Endpoint(host: "n\(id)", port: 7))
-            }
-            leader.replica.change(change, record: record) { outcome = $0 }
-            try #require(cluster.run(until: { outcome != nil }, limit: 3_000))
-            return try #require(outcome)
-        }
-
-        /// Repeats the change while the refusal is temporary.
-        func make(_ change: MembershipChange) throws {
-            for _ in 0..<200 {
-                switch try ask(change) {
-                case .committed: return
-                case .refused(.pending), .refused(.notCaughtUp), .refused(.notReady): cluster.run(milliseconds: 20)
-                case .refused(let refusal):
-                    Issue.record("\(change): \(refusal)")
-                    return
-                case .unknown: cluster.run(milliseconds: 20)
-                }
-            }
-            Issue.record("\(change) was not made")
-        }
-
-        func add(_ member: Member) throws {
-            try make(.addLearner(member.id.rawValue))
-            try make(.promote(member.id.rawValue))
-        }
-
-        var voters: [MemberID] { cluster.leader?.node?.replica.membership.configuration.membership.voters ?? [] }
-
-        /// Checks that all running members have the same log and state, with every acknowledged record.
-        func checkEqual(_ context: String = "") throws {
-            let cluster = cluster
-            let isEqual = cluster.run(until: {
-                guard let leader = cluster.leader?.node?.replica else { return false }
-                return cluster.members.allSatisfy { member in
-                    guard let replica = member.node?.replica else { return true }
-                    let hasAll =
-                        replica.appliedIndex == leader.log.lastIndex
-                        && replica.log.lastChainChecksum == leader.log.lastChainChecksum
-                    return hasAll || !leader.membership.configuration.membership.contains(member.id.rawValue)
-                }
-            })
-            let states = cluster.members.map { member in
-                "\(member.id) \(member.fault as Any) \(member.node?.replica.raft.description ?? "down")"
-            }
-            try #require(isEqual, "\(context) \(states)")
-            let leader = try #require(cluster.leader)
-            let membership = try #require(leader.node?.replica.membership.configuration.membership)
-            for member in cluster.members where member.node != nil && membership.contains(member.id.rawValue) {
-                #expect(member.node?.replica.broker.digest() == leader.node?.replica.broker.digest(), "\(context)")
-                #expect(try writer.readAll(at: member, cluster) == produced, "\(context) at \(member.id)")
-                #expect(
-                    member.node?.replica.membership.configurations.newest
-                        == leader.node?.replica.membership.configurations.newest)
-            }
-            #expect(writer.acknowledged == produced.count, "\(context)")
-        }
-    }
+    private typealias Story = MembershipStory
 
     /// The members' data directories are recorded once, not after every restart.
     @Test func directoriesAreRecordedOnce() throws {
@@ -341,7 +234,7 @@ import Testing
     /// Simulator seed 91372: a node learns of a removal by a snapshot, while the link to the removed machine still
     /// seems to be up. It must not take that machine for the next one with the same id.
     @Test func aSnapshotWithARemovalMakesTheDirectoryForgotten() throws {
-        let story = try Story(count: 5, seed: 16, settings: Self.settings(snapshotEntries: 20))
+        let story = try Story(count: 5, seed: 16, settings: Story.settings(snapshotEntries: 20))
         let cluster = story.cluster
         try story.produce(40)
         let others = cluster.members.filter { $0.id != cluster.leader?.id }
@@ -370,7 +263,7 @@ import Testing
     /// Simulator seed 746356: the machine that has joined under the removed member's id is connected already. It has to
     /// introduce itself again, or its acknowledgements would never count.
     @Test func theNextMachineOfTheSameIDIntroducesItselfAgain() throws {
-        let story = try Story(count: 3, seed: 17, settings: Self.settings())
+        let story = try Story(count: 3, seed: 17, settings: Story.settings())
         let cluster = story.cluster
         let member = try #require(cluster.leader)
         let replica = try #require(member.node?.replica)
@@ -406,7 +299,7 @@ import Testing
 
     /// A member with a lost disk is removed, and added again under its old id. It gets a snapshot and the live entries.
     @Test(arguments: [true, false]) func aLostDiskIsSeededAgain(_ isUpWhenAdded: Bool) throws {
-        let story = try Story(seed: 10, settings: Self.settings(snapshotEntries: 20))
+        let story = try Story(seed: 10, settings: Story.settings(snapshotEntries: 20))
         let cluster = story.cluster
         try story.produce(40)
         try story.writer.recreateTopic()
@@ -494,7 +387,7 @@ import Testing
     /// The cluster began as one node. Another machine gets that node's id and the beginning of its log, by which it is
     /// the only voter. It must not elect itself.
     @Test func theNextMachineWithTheFirstNodesIDDoesNotLeadAlone() throws {
-        var settings = Self.settings()
+        var settings = Story.settings()
         settings.raft.maximumAppendBytes = 100
         settings.raft.maximumInflightAppends = 1
         let story = try Story(count: 1, seed: 19, settings: settings)
@@ -547,7 +440,7 @@ import Testing
 
     /// Members change while links break and nodes lose power. In the end all members have the same log.
     @Test(arguments: 0..<40) func changesUnderFaults(_ seed: UInt64) throws {
-        let story = try Story(seed: 1_000 + seed, settings: Self.settings(snapshotEntries: 15))
+        let story = try Story(seed: 1_000 + seed, settings: Story.settings(snapshotEntries: 15))
         let cluster = story.cluster
         var dice = SimulationRandom(seed: seed)
         for _ in 0..<2 { _ = try cluster.addMachine() }

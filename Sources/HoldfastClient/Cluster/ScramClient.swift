@@ -10,8 +10,8 @@
             var description: String { reason }
         }
 
-        /// Accepted range of hash iterations. With fewer, an eavesdropper could guess the password from a recorded login
-        /// (RFC 7677, section 4). More iterations would keep the client busy for seconds.
+        /// Accepted range of hash iterations. With fewer, an eavesdropper could guess the password from a recorded
+        /// login (RFC 7677, section 4). More iterations would keep the client busy for seconds.
         static let iterations: ClosedRange<UInt32> = 4096...1_000_000
 
         private let digest: Digest
@@ -35,7 +35,7 @@
 
         var firstMessage: ByteSlice { ByteSlice(utf8: "n,," + opening) }
 
-        /// Returns the client's proof. `challenge` has the broker's nonce, the user's salt and the number of iterations.
+        /// Returns the client's proof. `challenge` has the broker's nonce, the user's salt and the iteration count.
         mutating func finalMessage(for challenge: ByteSlice) throws(ScramError) -> ByteSlice {
             let text = challenge.text
             let fields = ScramMessage.attributes(text)

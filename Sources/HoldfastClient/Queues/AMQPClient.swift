@@ -37,7 +37,7 @@ package final class AMQPClient: @unchecked Sendable {
                         let channel = try connection.openChannel()
                         channel.call(method) { result in
                             channel.close()
-                            // Each retry would close the connection again, and its consumers would lose their deliveries.
+                            // Each retry would close the connection again, and its consumers would lose deliveries.
                             let isCause = connection.unsupportedMethod == method.id
                             done(result.mapError { isCause ? HoldfastError(.unsupported, $0.description) : $0 })
                         }

@@ -70,7 +70,10 @@ final class Startup {
             [self] reply in
             isAsking = false
             guard let reply else { return }
-            if reply.count >= 8 { return goal = reply.uint64(at: 0) }
+            if reply.count >= 8 {
+                goal = reply.uint64(at: 0)
+                return
+            }
             // An older build does not know the request.
             context.channel.gather("/entry", [:], from: [leader]) { [self] documents in
                 goal = UInt64(clamping: documents[0]?["applied"]?.int ?? 0)

@@ -82,18 +82,14 @@ struct EventLogger {
                 "copies of damaged entries do not match the log", ["first": first, "last": last, "from": peer])
         case .fileDamaged(let name): logger.error("file was damaged; it is rewritten", ["file": name])
         case .chainDiffers(let peer, let index):
-            logger.error(
-                "log differs from a peer's; stop both nodes and compare them with 'holdfast verify'",
-                ["peer": peer, "index": index])
+            let text = "log differs from a peer's; stop both nodes and compare them with 'holdfast verify'"
+            logger.error(text, ["peer": peer, "index": index])
         case .unreadable(let first): logger.error("entry cannot be read for a peer", ["index": first])
         case .diskLow(let space) where configuration.spoolBytes != nil:
             logger.error("the spool is full; raise --max-bytes, or free disk space", ["free": space.free])
         case .diskLow(let space):
-            logger.error(
-                "disk is low on space; free some, or lower min-free-bytes",
-                [
-                    "free": space.free, "total": space.total, "minimum": configuration.minimumFreeBytes,
-                ])
+            let text = "disk is low on space; free some, or lower min-free-bytes"
+            logger.error(text, ["free": space.free, "total": space.total, "minimum": configuration.minimumFreeBytes])
         case .diskHasCapacity(let space):
             logger.info("disk has enough free space again", ["free": space.free, "total": space.total])
         case .writesBlocked(let low):

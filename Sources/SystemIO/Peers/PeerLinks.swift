@@ -46,7 +46,10 @@ package final class PeerLinks: Transport {
         unauthenticated = FairConnectionLimiter(limit: settings.maximumUnauthenticated)
         acceptor = try Acceptor(loop: loop, host: settings.listenHost, port: settings.listenPort)
         acceptor.onAccept = { [weak self] descriptor, address in
-            guard let self else { return _ = holdfast_close(descriptor) }
+            guard let self else {
+                _ = holdfast_close(descriptor)
+                return
+            }
             accept(descriptor, from: address.description)
         }
         acceptor.onFailure = { [weak self] error in

@@ -187,9 +187,7 @@ struct SessionTests {
             IncrementalAlterConfigsRequest(resources: [
                 .init(
                     resourceType: 2, resourceName: "t",
-                    configs: [
-                        .init(name: "cleanup.policy", operation: 2, value: "compact")
-                    ])
+                    configs: [.init(name: "cleanup.policy", operation: 2, value: "compact")])
             ]))
         add(
             DeleteRecordsRequest(
@@ -217,10 +215,7 @@ struct SessionTests {
             ]))
         add(ListPartitionReassignmentsRequest(topics: [.init(name: "t", partitions: [0])]))
         add(AlterReplicaLogDirsRequest(dirs: [.init(path: "/", topics: [.init(name: "t", partitions: [0])])]))
-        add(
-            DescribeQuorumRequest(topics: [
-                .init(name: "__cluster_metadata", partitions: [.init(partitionIndex: 0)])
-            ]))
+        add(DescribeQuorumRequest(topics: [.init(name: "__cluster_metadata", partitions: [.init(partitionIndex: 0)])]))
         add(ListConfigResourcesRequest(resourceTypes: [2, 4]))
         return frames
     }

@@ -10,7 +10,8 @@ struct GoldenFrameTests {
             + goldenTransactionRequests + goldenPlacementRequests + goldenAccessRequests + goldenKafka4Requests
             + goldenShareRequests)
     static let responses = inOrder(
-        goldenResponses + goldenGroupResponses + goldenAdminResponses + goldenConsumerGroupResponses
+        goldenResponses + goldenFetchResponses + goldenGroupResponses + goldenAdminResponses
+            + goldenConsumerGroupResponses
             + goldenTransactionResponses + goldenPlacementResponses + goldenAccessResponses + goldenKafka4Responses
             + goldenShareResponses)
 

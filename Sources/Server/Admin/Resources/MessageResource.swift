@@ -96,7 +96,7 @@ final class MessageResource: AdminHandler {
             MessageSearch(replica, query, ranges) { [self] found in
                 let leftOut = requested.count - bounds.count
                 send(found + ["topic": name, "partitions": bounds, "partitionsLeftOut": leftOut], respond)
-                // Start the next search in a later event loop turn. Otherwise searches that finish at once would recurse.
+                // Start the next search in a later event loop turn. Searches that finish at once would recurse.
                 context.loop.soon { [self] in
                     searches.removeFirst()
                     searches.first?.run()
