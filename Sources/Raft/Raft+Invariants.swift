@@ -1,5 +1,5 @@
 extension Raft {
-    /// Aborts with the whole state if an invariant is broken. Debug builds call this after every input.
+    /// Aborts with the whole state if an invariant is broken.
     package func checkInvariants() {
         guard let violation = invariantViolation else { return }
         fatalError("invariant broken: \(violation): \(description)")

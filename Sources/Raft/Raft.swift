@@ -98,7 +98,7 @@ package struct Raft: ~Copyable, Sendable {
         // no vote in the newer term, because votes wait for that write. So it may still vote.
         if log.lastPosition.term > term { enterTerm(log.lastPosition.term, vote: nil) }
         announce()
-        // Release builds check this, too: a member that was restored wrongly must not vote.
+        // Real nodes check this, too: a member that was restored wrongly must not vote.
         checkInvariants()
     }
 }
@@ -209,11 +209,9 @@ extension Raft {
         return .accepted(first: first, last: log.lastPosition)
     }
 
-    /// Called at the end of every method that reports an event. Debug builds check the invariants here.
+    /// Called at the end of every method that reports an event.
     mutating func finishInput() {
-        #if DEBUG
-            checkInvariants()
-        #endif
+        if settings.checksInvariants { checkInvariants() }
     }
 
     mutating func announce() {

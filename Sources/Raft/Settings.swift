@@ -12,6 +12,8 @@ package struct RaftSettings: Hashable, Sendable {
     package var promotionLag: LogIndex
     /// Decides when followers learn of a commit if there is no append that can carry the commit index.
     package var commitUpdate: CommitUpdate
+    /// Whether the invariants are checked after every input. Tests and the simulator do so; a real node saves the time.
+    package var checksInvariants = true
 
     package enum CommitUpdate: Hashable, Sendable {
         case atOnce

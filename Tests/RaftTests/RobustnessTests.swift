@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    /// Debug builds check the invariants after every step.
+    /// `Raft` checks its invariants after every step.
     @Test func arbitraryMessagesNeverTrap() {
         var dice = SplitMix64(seed: 11)
         var passed = 0

@@ -11,6 +11,7 @@ extension Configuration {
         var settings = NodeSettings()
         settings.raft.electionTicks = max(electionMilliseconds / settings.tickMilliseconds, 2)
         settings.raft.heartbeatTicks = max(heartbeatMilliseconds / settings.tickMilliseconds, 1)
+        settings.raft.checksInvariants = false
         settings.log = LogStoreSettings(segmentBytes: UInt64(segmentBytes))
         settings.minimumFreeBytes = UInt64(minimumFreeBytes)
         settings.maximumLogBytes = UInt64(spoolBytes ?? 0)
