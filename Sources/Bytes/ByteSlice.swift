@@ -73,6 +73,11 @@
     /// Returns a copy with its own memory, so that a small slice does not keep a large receive buffer alive.
     package func detached() -> ByteSlice { withUnsafeBytes { ByteSlice($0) } }
 
+    /// Position of the first `byte` at or after `start`; nil if there is none.
+    package func firstIndex(of byte: UInt8, from start: Int) -> Int? {
+        withUnsafeBytes { $0[start...].firstIndex(of: byte) }
+    }
+
     /// Big-endian integer at `offset`, which must lie inside the slice.
     @inlinable package func load<Integer: FixedWidthInteger>(_ offset: Int, as type: Integer.Type) -> Integer {
         let width = MemoryLayout<Integer>.size

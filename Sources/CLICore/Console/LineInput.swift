@@ -40,7 +40,7 @@ struct LineInput {
     static func cut(_ bytes: ByteSlice, from start: Int) -> (lines: [ByteSlice], end: Int) {
         var lines: [ByteSlice] = []
         var lineStart = 0
-        for position in start..<bytes.count where bytes[position] == UInt8(ascii: "\n") {
+        while let position = bytes.firstIndex(of: UInt8(ascii: "\n"), from: max(start, lineStart)) {
             lines.append(bytes.slice(lineStart, position - lineStart))
             lineStart = position + 1
         }
