@@ -336,10 +336,14 @@ import Testing
         _ = (second, fourth)
     }
 
-    /// This test takes every descriptor of the process, so it must run alone: HOLDFAST_EXHAUST=1 swift test --filter
-    /// thisName.
-    @Test(.enabled(if: getenv("HOLDFAST_EXHAUST") != nil, "must run alone, with HOLDFAST_EXHAUST=1"))
-    func aListenerOutlivesTheLackOfDescriptors() throws {
+    /// This test takes every descriptor of its process, so it gets a process of its own.
+    @Test func aListenerOutlivesTheLackOfDescriptors() async {
+        await #expect(processExitsWith: .success) { try ConnectionTests().acceptWithoutDescriptors() }
+    }
+
+    private func acceptWithoutDescriptors() throws {
+        var limit = rlimit(rlim_cur: 100, rlim_max: 100)
+        try #require(setrlimit(Int32(RLIMIT_NOFILE.rawValue), &limit) == 0)
         let loop = try EventLoop()
         let server = try echo(loop, frames())
         defer { server.close() }

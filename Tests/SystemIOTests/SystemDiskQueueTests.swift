@@ -319,34 +319,4 @@ import Testing
         }
         _ = client
     }
-
-    /// Measurement instead of a test: prints the cost of the way to the log writer and back. Runs only on request.
-    @Test(.enabled(if: getenv("HOLDFAST_MEASURE") != nil, "a measurement; HOLDFAST_MEASURE=1 runs it"))
-    func appendLatency() throws {
-        let bench = try Bench(directory.path + "/d")
-        let file = try bench.disk.open("log", .createNew)
-        try bench.disk.preallocate(file, size: 64 << 20)
-        try bench.disk.sync(file)
-        let piece = ByteSlice(randomBytes(1024, seed: 1))
-        let rounds = 4000
-        for name in ["bare", "queued", "bare", "queued"] {
-            var times: [Int64] = []
-            for round in 0..<rounds {
-                let offset = UInt64(round) * 1024
-                let start = SystemClock.now
-                if name == "bare" {
-                    try bench.disk.write(file, offset: offset, [piece])
-                    try bench.disk.sync(file)
-                } else {
-                    bench.completions = []
-                    bench.queue.submit([.write(file, offset: offset, [piece]), .sync(file)], token: 1)
-                    while bench.completions.isEmpty { bench.loop.turn() }
-                }
-                times.append((SystemClock.now - start).wholeNanoseconds)
-            }
-            times.sort()
-            let mean = times.reduce(0, +) / Int64(rounds)
-            print("append 1 KiB \(name): p50 \(times[rounds / 2]) p90 \(times[rounds * 9 / 10]) mean \(mean) ns")
-        }
-    }
 }

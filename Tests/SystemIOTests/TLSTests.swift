@@ -51,7 +51,15 @@ import Testing
         #expect(wrongKey == "tls-key: \(otherKey) is not the key of the certificate in \(certificate)")
     }
 
-    @Test(.enabled(if: getuid() != 0, "root may read every file")) func unreadableFilesAreNamed() throws {
+    /// Root may read every file, so this test gets a process of its own that can become another user.
+    @Test func unreadableFilesAreNamed() async {
+        await #expect(processExitsWith: .success) {
+            if getuid() == 0 { try #require(setuid(65_534) == 0) }
+            try TLSTests().useAnUnreadableKey()
+        }
+    }
+
+    private func useAnUnreadableKey() throws {
         let (certificate, key) = (try file("certificate", Self.certificate), try file("key", Self.key))
         #expect(chmod(key, 0) == 0)
         let expected = "tls-key: \(key) cannot be read: Permission denied"
