@@ -241,8 +241,8 @@ class Node:
         return self._document("/status")
 
     def digest(self):
-        """Hashes of the applied log and of the state (/api/v1/digest), or None if the node does not serve them."""
-        return self._document("/api/v1/digest")
+        """Hashes of the applied log and of the state (/api/v1/digest). Raises ClusterError if the node gives none."""
+        return wait_until(lambda: self._document("/api/v1/digest"), 30, f"the digest of node {self.number}")
 
     def _document(self, path):
         answer = self.get(path)

@@ -161,7 +161,7 @@ def test_a_leader_with_a_full_disk_is_replaced(small_disk, new_cluster):
     subprocess.run(["mount", "-o", "remount,size=400m", str(disk)], check=True)
     victim.start()
     cluster.wait_ready(120)
-    assert all(code == 0 for code in cluster.stop_all().values())
+    assert cluster.stop_all() == {1: 0, 2: 0, 3: 0}
     code, words = run("verify", *(node.data for node in cluster.nodes))
     assert code == 0, words
 
@@ -236,7 +236,7 @@ def test_a_damaged_segment_is_repaired(new_cluster, damage):
     """`verify` and the node itself name the damaged file. The other nodes keep serving and send the lost entries."""
     cluster = new_cluster()
     fill(cluster)
-    assert all(code == 0 for code in cluster.stop_all().values())
+    assert cluster.stop_all() == {1: 0, 2: 0, 3: 0}
     victim = cluster.node(1)
     code, words = run("verify", victim.data)
     assert code == 0, words
@@ -260,7 +260,7 @@ def test_a_damaged_segment_is_repaired(new_cluster, damage):
     shared = set(range(1, max(map(last_entry, others)) + 1))
     wait_until(lambda: damaged(victim) & shared <= repaired(victim), 60, "the damaged node to be repaired")
     cluster.wait_ready(60)
-    assert all(code == 0 for code in cluster.stop_all().values())
+    assert cluster.stop_all() == {1: 0, 2: 0, 3: 0}
     code, words = run("verify", victim.data)
     assert code == 0, words
 
@@ -281,7 +281,7 @@ def test_damage_that_hides_terms_is_repaired(new_cluster):
         target = next(node for node in cluster.nodes if node is not cluster.leader())
         cluster.change("transfer", "--to", target.number)
     fill(cluster, 100, "later")
-    assert all(code == 0 for code in cluster.stop_all().values())
+    assert cluster.stop_all() == {1: 0, 2: 0, 3: 0}
     victim = cluster.node(1)
     segment = log_files(victim.data)[-1]
     starts = noops(segment)
@@ -296,7 +296,7 @@ def test_damage_that_hides_terms_is_repaired(new_cluster):
     assert victim.pid == process and " repaired" in victim.log_tail(400)
     for topic in "marked", "later":
         assert [int(key) for _, key, _ in read_all(cluster.bootstrap, topic, 1)[0]] == list(range(100))
-    assert all(code == 0 for code in cluster.stop_all().values())
+    assert cluster.stop_all() == {1: 0, 2: 0, 3: 0}
     code, words = run("verify", victim.data)
     assert code == 0, words
 
@@ -319,6 +319,6 @@ def test_verify_accepts_the_logs_of_all_nodes(new_cluster):
         node.start()
     cluster.wait_ready(60)
     fill(cluster, 500)
-    assert all(code == 0 for code in cluster.stop_all().values())
+    assert cluster.stop_all() == {1: 0, 2: 0, 3: 0}
     code, words = run("verify", *(node.data for node in cluster.nodes))
     assert code == 0, words

@@ -62,7 +62,7 @@ def test_three_replicas_need_three_nodes(new_cluster):
                                  epoch, "--sequence", sequence, "--topic", "three", "--partition", 0, "--json")
             assert code == 0, err
             status = cluster.leader().status()
-            assert all(one["matched"] >= json.loads(out)["index"] for one in status["followers"])
+            assert [one["matched"] >= json.loads(out)["index"] for one in status["followers"]] == [True, True]
     lost = followers(cluster)[0]
     lost.kill()
     in_touch(cluster, 2)

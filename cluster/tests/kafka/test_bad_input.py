@@ -8,6 +8,7 @@ import socket
 import struct
 import subprocess
 from contextlib import ExitStack
+from contextlib import suppress
 
 import pytest
 
@@ -168,18 +169,20 @@ def test_an_array_longer_than_its_frame_closes_the_connection(cluster, topic, co
         connection.wait_closed()
 
 
+def send_until_closed(connection, garbage):
+    """Fails if the node keeps the connection open. It may close it before everything is sent."""
+    with suppress(OSError):
+        connection.send(garbage)
+        connection.socket.shutdown(socket.SHUT_WR)
+    connection.wait_closed()
+
+
 def test_garbage_on_the_kafka_port_is_refused(cluster, topic):
     noise = random.Random(7)
     with neighbour(cluster, topic()) as port:
         for _ in range(50):
             with Connection(port) as connection:
-                try:
-                    connection.send(noise.randbytes(noise.randrange(1, 5000)))
-                    connection.socket.shutdown(socket.SHUT_WR)
-                    connection.wait_closed()
-                except OSError:
-                    # The broker has closed the connection before everything was sent.
-                    pass
+                send_until_closed(connection, noise.randbytes(noise.randrange(1, 5000)))
         tls = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc"
         for text in (b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", b"AMQP\0\0\x09\x01", tls):
             with Connection(port) as connection:
@@ -197,13 +200,7 @@ def test_garbage_on_the_peer_port_is_refused(cluster, topic, kind):
     with neighbour(cluster, topic()):
         for node in cluster.nodes:
             with Connection(node.peer_port) as connection:
-                try:
-                    connection.send(sent)
-                    connection.socket.shutdown(socket.SHUT_WR)
-                    connection.wait_closed()
-                except OSError:
-                    # The node has closed the connection before everything was sent.
-                    pass
+                send_until_closed(connection, sent)
 
 
 def test_garbage_on_the_admin_port_is_refused(cluster, topic):
@@ -216,13 +213,7 @@ def test_garbage_on_the_admin_port_is_refused(cluster, topic):
         for node in cluster.nodes:
             for request in requests:
                 with Connection(node.admin_port) as connection:
-                    try:
-                        connection.send(request)
-                        connection.socket.shutdown(socket.SHUT_WR)
-                        connection.wait_closed()
-                    except OSError:
-                        # The node has closed the connection before everything was sent.
-                        pass
+                    send_until_closed(connection, request)
             assert node.get("/no/such/page")[0] == 404
             assert node.get("/health/live")[0] == 200
             assert node.ready()

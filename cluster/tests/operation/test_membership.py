@@ -168,12 +168,7 @@ def test_a_reseeded_node_gets_a_snapshot_for_deleted_entries(new_cluster):
     assert "snapshot received" in node.log_tail(1000) and has_lost_beginning(node)
     wait_more(writer)
     finish_and_judge(cluster, writer)
-
-    def are_equal():
-        first, *others = [node.digest() for node in cluster.nodes]
-        return first is not None and all(other == first for other in others)
-
-    wait_until(are_equal, 30, "equal logs and states")
+    wait_until(lambda: len({str(node.digest()) for node in cluster.nodes}) == 1, 30, "equal logs and states")
 
 
 @pytest.mark.slow(seconds=10)

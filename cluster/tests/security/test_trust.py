@@ -230,4 +230,4 @@ def test_nodes_with_tls_replicate_and_accept_only_the_certificate_of_each_node(e
             silent.enter_context(call(other))
         cluster.node(1).start()
         cluster.wait_ready(60)
-    wait_until(lambda: node.digest() == cluster.node(1).digest() is not None, 30, "equal logs")
+    wait_until(lambda: node.digest() == cluster.node(1).digest(), 30, "equal logs")

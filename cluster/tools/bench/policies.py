@@ -36,7 +36,8 @@ class Policies:
 
         def set_policy():
             assert ask("policy", "set", "all", ".", '{"max-length": 5, "message-ttl": 60000}')["queues"] == count
-            wait_until(lambda: all(queue["policy"] for queue in ask("queue", "list")), 120, "the policy in all queues")
+            wait_until(lambda: sum(bool(queue["policy"]) for queue in ask("queue", "list")) == count, 120,
+                       "the policy in all queues")
 
         def list_by_management_api():
             request = urllib.request.Request(f"http://{leader.host}:{leader.management_port}/api/queues")

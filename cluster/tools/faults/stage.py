@@ -173,12 +173,8 @@ class Stage:
         def answers():
             return [node.digest() for node in self.cluster.running()]
 
-        def are_equal():
-            found = answers()
-            return found[0] is not None and all(answer == found[0] for answer in found)
-
         try:
-            wait_until(are_equal, seconds, "the nodes to agree")
+            wait_until(lambda: len(set(map(str, answers()))) == 1, seconds, "the nodes to agree")
         except ClusterError as error:
             raise ClusterError(f"{error}: {answers()}") from error
 
