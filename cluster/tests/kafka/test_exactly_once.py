@@ -17,7 +17,7 @@ from port_blocks import next_offset
 from wire import create_topic
 
 PARTITIONS = 3
-KILL_EVERY, KILLS = 5, 12
+KILL_EVERY = 5
 # Short, because the group must be complete between two kills. A new leader waits a whole session for lost members.
 SESSION_MS, HEARTBEAT_MS = 3000, 1000
 QUICK_GROUPS = ("--group-min-session-ms", "1000", "--group-rebalance-delay-ms", "0")
@@ -44,7 +44,7 @@ class Confluent(threading.Thread):
             while not self.ending.is_set():
                 self.lives += 1
                 self.live()
-        except Exception as error:  # pylint: disable=broad-except
+        except Exception as error:
             self.failure = error
 
     def live(self):
@@ -152,7 +152,7 @@ class Worker(threading.Thread):
                     self.copy_records(read)
         except kafka_errors.KafkaError:
             self.failed = True
-        except Exception as error:  # pylint: disable=broad-except
+        except Exception as error:
             if not self.is_left:
                 self.copy.failure = error
 
@@ -169,6 +169,24 @@ class Worker(threading.Thread):
         self.copy.copied += sum(map(len, read.values()))
 
 
+class TransactionGuard(aiokafka.ConsumerRebalanceListener):
+    """Delays a rebalance until the open transaction has ended.
+
+    aiokafka rejoins its group in the background, for example after a stall, and goes back to the committed offsets.
+    During a transaction those are too low, so the same records would be copied again.
+    """
+
+    def __init__(self):
+        self.lock = asyncio.Lock()
+
+    async def on_partitions_revoked(self, revoked):
+        async with self.lock:
+            pass
+
+    def on_partitions_assigned(self, assigned):
+        pass
+
+
 class Aiokafka(Confluent):
     name_of_client = "aiokafka"
     # aiokafka does not send the group's generation (KIP-447), so a member that has lost a partition cannot be fenced.
@@ -180,10 +198,12 @@ class Aiokafka(Confluent):
     async def copy_all(self):
         producer = aiokafka.AIOKafkaProducer(bootstrap_servers=self.bootstrap, linger_ms=1,
                                              transactional_id=self.transactional_id)
-        consumer = aiokafka.AIOKafkaConsumer(self.source, bootstrap_servers=self.bootstrap, group_id=self.group,
+        consumer = aiokafka.AIOKafkaConsumer(bootstrap_servers=self.bootstrap, group_id=self.group,
                                              auto_offset_reset="earliest", enable_auto_commit=False,
                                              isolation_level="read_committed",
                                              session_timeout_ms=SESSION_MS, heartbeat_interval_ms=HEARTBEAT_MS)
+        guard = TransactionGuard()
+        consumer.subscribe([self.source], listener=guard)
         try:
             await producer.start()
             await consumer.start()
@@ -191,7 +211,7 @@ class Aiokafka(Confluent):
                 read = await consumer.getmany(timeout_ms=200, max_records=20)
                 if not read:
                     continue
-                async with producer.transaction():
+                async with guard.lock, producer.transaction():
                     for messages in read.values():
                         for message in messages:
                             await producer.send(self.target, message.value, partition=message.partition)
@@ -260,8 +280,8 @@ def read_committed(bootstrap, topic):
 CLIENTS = {client.name_of_client: client for client in (Confluent, KafkaPython, Aiokafka)}
 
 
-@pytest.fixture(scope="module")
-def after_kills():
+@pytest.fixture(scope="module", params=(4, pytest.param(12, marks=pytest.mark.long)), ids="{} kills".format)
+def after_kills(request):
     """A cluster on which all clients have copied during the kills, and {name of client: (source, copies)}."""
     cluster = ephemeral_cluster("test-exactly-once", next_offset(), require_binary(), serve_options=QUICK_GROUPS)
     pipelines, threads = {}, []
@@ -278,7 +298,7 @@ def after_kills():
             thread.start()
         wait_until(lambda: all(copy.copied or copy.failure for _, copies in pipelines.values() for copy in copies),
                    SECONDS, "every copy to be at work")
-        for _ in range(KILLS):
+        for _ in range(request.param):
             source.ending.wait(KILL_EVERY)
             leader = wait_until(cluster.leader, 20, "a leader")
             leader.kill()
