@@ -34,59 +34,146 @@ let package = Package(
         .target(name: "Compaction", dependencies: ["Bytes", "Records", "Compression"]),
         .target(name: "Broker", dependencies: ["Bytes", "Records"]),
         .target(name: "LogStore", dependencies: ["Bytes", "Ports"]),
-        .target(name: "Node", dependencies: ["Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore"]),
+        .target(
+            name: "Node",
+            dependencies: ["Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore"]),
         .target(name: "Founding", dependencies: ["Bytes", "Ports", "Raft", "LogStore", "Node"]),
-        .target(name: "Queues", dependencies: ["Bytes", "Ports", "Records", "NamePatterns", "Compression", "Broker", "Node"]),
+        .target(
+            name: "Queues",
+            dependencies: ["Bytes", "Ports", "Records", "NamePatterns", "Compression", "Broker", "Node"]),
         .target(name: "KafkaWire", dependencies: ["Bytes", "Records"]),
         .target(name: "AMQPWire", dependencies: ["Bytes", "Records"]),
         .target(name: "RocketMQWire", dependencies: ["Bytes"]),
-        .target(name: "GatewayCore", dependencies: ["Bytes", "Ports", "Records", "NamePatterns", "Digests", "Compression", "Broker", "Node", "Queues"]),
-        .target(name: "KafkaGateway", dependencies: ["KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node", "Queues"]),
-        .target(name: "AMQPGateway", dependencies: ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"]),
-        .target(name: "RocketMQGateway", dependencies: ["RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node", "Queues"]),
-        .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
+        .target(
+            name: "GatewayCore",
+            dependencies: [
+                "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Compression", "Broker", "Node", "Queues",
+            ]),
+        .target(
+            name: "KafkaGateway",
+            dependencies: [
+                "KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node",
+                "Queues",
+            ]),
+        .target(
+            name: "AMQPGateway",
+            dependencies: ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"]),
+        .target(
+            name: "RocketMQGateway",
+            dependencies: [
+                "RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node",
+                "Queues",
+            ]),
+        .systemLibrary(
+            name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         .target(name: "Digests", dependencies: ["COpenSSL", "Bytes"]),
         .target(name: "SystemIO", dependencies: ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"]),
         .systemLibrary(name: "CNghttp2", providers: [.apt(["libnghttp2-dev"])]),
         .target(name: "HTTP2", dependencies: ["CNghttp2", "RocketMQWire", "Bytes"]),
+        .target(name: "ClientSockets", dependencies: ["HTTP2", "SystemIO", "GatewayCore", "Node", "Ports", "Bytes"]),
         .target(name: "CPage", exclude: ["files"]),
         .target(name: "CPageAccess", dependencies: ["CPage"]),
-        .target(name: "Server", dependencies: ["Founding", "CPageAccess", "HTTP2", "NamePatterns", "AMQPWire", "Digests", "Compression", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "Node", "LogStore", "Broker", "Records", "Raft", "Ports", "Bytes"]),
+        .target(
+            name: "Server",
+            dependencies: [
+                "Founding", "CPageAccess", "ClientSockets", "NamePatterns", "AMQPWire", "Digests", "Compression",
+                "SystemIO",
+                "GatewayCore", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "Node", "LogStore", "Broker",
+                "Records", "Raft", "Ports", "Bytes",
+            ]),
         .target(name: "CPosix"),
-        .target(name: "HoldfastClient", dependencies: ["CPosix", "COpenSSL", "KafkaWire", "AMQPWire", "Records", "Compression", "Digests", "Bytes"]),
-        .target(name: "Spool", dependencies: ["Server", "HoldfastClient", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "KafkaWire", "AMQPWire", "Node", "LogStore", "Broker", "Compression", "Records", "Raft", "Ports", "Bytes"]),
+        .target(
+            name: "HoldfastClient",
+            dependencies: ["CPosix", "COpenSSL", "KafkaWire", "AMQPWire", "Records", "Compression", "Digests", "Bytes"]),
+        .target(
+            name: "Spool",
+            dependencies: [
+                "Server", "HoldfastClient", "SystemIO", "GatewayCore", "KafkaGateway", "AMQPGateway", "RocketMQGateway",
+                "KafkaWire", "AMQPWire", "Node", "LogStore", "Broker", "Compression", "Records", "Raft", "Ports",
+                "Bytes",
+            ]),
         .target(name: "SimulatedIO", dependencies: ["Bytes", "Ports", "LogStore"]),
-        .target(name: "Simulator", dependencies: ["Founding", "SimulatedIO", "Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Node", "KafkaWire", "GatewayCore", "KafkaGateway", "AMQPWire", "AMQPGateway", "RocketMQWire", "RocketMQGateway"]),
+        .target(
+            name: "Simulator",
+            dependencies: [
+                "Founding", "SimulatedIO", "Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore",
+                "Node", "KafkaWire", "GatewayCore", "KafkaGateway", "AMQPWire", "AMQPGateway", "RocketMQWire",
+                "RocketMQGateway",
+            ]),
         .target(name: "SpoolSimulator", dependencies: ["Simulator", "Spool"]),
-        .target(name: "CLICore", dependencies: ["HoldfastClient", "Digests", "KafkaWire", "SystemIO", "Ports", "Bytes"]),
-        .target(name: "CLI", dependencies: ["CLICore", "Compression", "Records", "Server", "Spool", "HoldfastClient", "Node", "Raft", "Broker", "LogStore", "SystemIO", "Bytes", "Ports"]),
+        .target(
+            name: "CLICore", dependencies: ["HoldfastClient", "Digests", "KafkaWire", "SystemIO", "Ports", "Bytes"]),
+        .target(
+            name: "CLI",
+            dependencies: [
+                "CLICore", "Compression", "Records", "Server", "Spool", "HoldfastClient", "Node", "Raft", "Broker",
+                "LogStore", "SystemIO", "Bytes", "Ports",
+            ]),
         .executableTarget(name: "holdfast", dependencies: ["CLI"]),
-        .executableTarget(name: "holdfast-devtools", dependencies: ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO", "HoldfastClient"]),
+        .executableTarget(
+            name: "holdfast-devtools",
+            dependencies: ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO", "HoldfastClient"]),
         .target(name: "TestSupport", dependencies: ["Bytes", "Records"], path: "Tests/TestSupport"),
         .testTarget(name: "BytesTests", dependencies: ["Bytes", "CChecksum", "TestSupport"]),
         .testTarget(name: "RaftTests", dependencies: ["Raft", "TestSupport"], exclude: ["Scripts"]),
         .testTarget(name: "RecordsTests", dependencies: ["Records", "Bytes", "TestSupport"]),
         .testTarget(name: "NamePatternsTests", dependencies: ["NamePatterns"]),
         .testTarget(name: "DigestsTests", dependencies: ["Digests", "Bytes"]),
-        .testTarget(name: "CompactionTests", dependencies: ["Compaction", "Compression", "Records", "Bytes", "TestSupport"]),
+        .testTarget(
+            name: "CompactionTests", dependencies: ["Compaction", "Compression", "Records", "Bytes", "TestSupport"]),
         .testTarget(name: "CompressionTests", dependencies: ["Compression", "Records", "Bytes"]),
         .testTarget(name: "BrokerTests", dependencies: ["Broker", "Records", "Bytes", "TestSupport"]),
         .testTarget(name: "LogStoreTests", dependencies: ["LogStore", "SimulatedIO", "SystemIO", "Ports", "Bytes"]),
-        .testTarget(name: "NodeTests", dependencies: ["Node", "Queues", "Simulator", "SimulatedIO", "Raft", "Broker", "LogStore", "Ports", "Bytes", "Records", "TestSupport"]),
+        .testTarget(
+            name: "NodeTests",
+            dependencies: [
+                "Node", "Queues", "Simulator", "SimulatedIO", "Raft", "Broker", "LogStore", "Ports", "Bytes", "Records",
+                "TestSupport",
+            ]),
         .testTarget(name: "KafkaWireTests", dependencies: ["KafkaWire", "Records", "Bytes", "TestSupport"]),
-        .testTarget(name: "GatewayCoreTests", dependencies: ["GatewayCore", "Queues", "KafkaGateway", "KafkaWire", "Node", "Raft", "Simulator", "SimulatedIO", "Broker", "Records", "Bytes", "Ports", "TestSupport"]),
-        .testTarget(name: "KafkaGatewayTests", dependencies: ["KafkaGateway", "GatewayCore", "KafkaWire", "Node", "Simulator", "SimulatedIO", "Broker", "Records", "Digests", "Bytes", "Ports", "TestSupport"]),
+        .testTarget(
+            name: "GatewayCoreTests",
+            dependencies: [
+                "GatewayCore", "Queues", "KafkaGateway", "KafkaWire", "Node", "Raft", "Simulator", "SimulatedIO",
+                "Broker", "Records", "Bytes", "Ports", "TestSupport",
+            ]),
+        .testTarget(
+            name: "KafkaGatewayTests",
+            dependencies: [
+                "KafkaGateway", "GatewayCore", "KafkaWire", "Node", "Simulator", "SimulatedIO", "Broker", "Records",
+                "Digests", "Bytes", "Ports", "TestSupport",
+            ]),
         .testTarget(name: "AMQPWireTests", dependencies: ["AMQPWire", "Records", "Bytes", "TestSupport"]),
-        .testTarget(name: "AMQPGatewayTests", dependencies: ["AMQPGateway", "AMQPWire", "GatewayCore", "Node", "Simulator", "Broker", "Records", "Digests", "Bytes", "TestSupport"]),
+        .testTarget(
+            name: "AMQPGatewayTests",
+            dependencies: [
+                "AMQPGateway", "AMQPWire", "GatewayCore", "Node", "Simulator", "Broker", "Records", "Digests", "Bytes",
+                "TestSupport",
+            ]),
         .testTarget(name: "RocketMQWireTests", dependencies: ["RocketMQWire", "Digests", "Bytes"]),
-        .testTarget(name: "RocketMQGatewayTests", dependencies: ["RocketMQGateway", "RocketMQWire", "GatewayCore", "Node", "Simulator", "SimulatedIO", "Broker", "Records", "Compression", "Digests", "Bytes", "TestSupport"]),
+        .testTarget(
+            name: "RocketMQGatewayTests",
+            dependencies: [
+                "RocketMQGateway", "RocketMQWire", "GatewayCore", "Node", "Simulator", "SimulatedIO", "Broker",
+                "Records", "Compression", "Digests", "Bytes", "TestSupport",
+            ]),
         .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "Bytes", "Ports", "TestSupport"]),
-        .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "AMQPWire", "KafkaWire", "Records", "Compression", "Digests", "CPosix", "Bytes", "TestSupport"]),
-        .testTarget(name: "CLITests", dependencies: ["CLI", "CLICore", "Server", "HoldfastClient", "SystemIO", "Bytes"]),
+        .testTarget(
+            name: "HoldfastClientTests",
+            dependencies: [
+                "HoldfastClient", "AMQPWire", "KafkaWire", "Records", "Compression", "Digests", "CPosix", "Bytes",
+                "TestSupport",
+            ]),
+        .testTarget(
+            name: "CLITests", dependencies: ["CLI", "CLICore", "Server", "HoldfastClient", "SystemIO", "Bytes"]),
         .testTarget(
             name: "SimulatorTests",
-            dependencies: ["Simulator", "KafkaGateway", "KafkaWire", "Node", "Records", "Ports", "Bytes", "TestSupport"]),
-        .testTarget(name: "SpoolTests", dependencies: ["SpoolSimulator", "Simulator", "HoldfastClient", "Broker", "CPosix", "Bytes"]),
+            dependencies: [
+                "Simulator", "KafkaGateway", "KafkaWire", "Node", "Records", "Ports", "Bytes", "TestSupport",
+            ]),
+        .testTarget(
+            name: "SpoolTests",
+            dependencies: ["SpoolSimulator", "Simulator", "HoldfastClient", "Broker", "CPosix", "Bytes"]),
         .testTarget(name: "ServerTests", dependencies: ["Server", "SystemIO", "Ports", "KafkaGateway"]),
         .testTarget(name: "TidyTests"),
     ],
@@ -126,6 +213,33 @@ for target in package.targets where target.name != "CPageAccess" && !target.depe
     target.dependencies = names.sorted().map { .byName(name: $0) }
 }
 
+// The scripts in cluster/ set CLUSTER_LOCAL_BUILD. Their release builds do not optimise tests and administration,
+// which compile four times as fast that way. A plain release build optimises everything, as packages do.
+let isLocalBuild = Context.environment["CLUSTER_LOCAL_BUILD"] != nil
+let administration = ["Server", "CLICore", "CLI", "holdfast"]
+
+func compilerFlags(of target: Target) -> [String] {
+    // The compiler checks its own intermediate code after each stage. That takes a third of its time.
+    var flags = ["-Xfrontend", "-sil-verify-none", "-Xfrontend", "-disable-llvm-verify"]
+    // With a section for each function, the linker can drop unused functions and store equal ones once.
+    flags += ["-Xfrontend", "-function-sections"]
+    // A job of its own for the module file only helps the modules above, and a test has none.
+    if target.isTest { flags.append("-no-emit-module-separately-wmo") }
+    // The tidy test reads every file of the repository, and would take ten times as long.
+    if target.name == "TidyTests" { return flags + ["-O"] }
+    return isLocalBuild && (target.isTest || administration.contains(target.name)) ? flags + ["-Onone"] : flags
+}
+
+for target in package.targets where target.type != .system {
+    // A file sees the members of a type only if it imports their module. So the imports show all that a file uses.
+    target.swiftSettings = [
+        .enableUpcomingFeature("MemberImportVisibility"),
+        .unsafeFlags(compilerFlags(of: target), .when(platforms: [.linux])),
+    ]
+    // A program with its own copy of Swift's runtime starts faster. Tests cannot have one.
+    if isLocalBuild, target.type == .executable { target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] }
+}
+
 // SwiftPM wants the names of all targets in an application's packages to differ, and swift-system has a CSystem, too.
 // So the module of the folder Sources/Raft is HoldfastRaft. The table above and CLUSTER_TARGETS use the folders' names.
 func moduleName(ofFolder name: String) -> String { name.lowercased().hasPrefix("holdfast") ? name : "Holdfast" + name }
@@ -142,6 +256,5 @@ for target in package.targets {
         target.path = target.path ?? "Sources/\(target.name)"
         target.name = moduleName(ofFolder: target.name)
     }
-    // A file sees the members of a type only if it imports their module. So the imports show all that a file uses.
-    if target.type != .system { target.swiftSettings = [.enableUpcomingFeature("MemberImportVisibility")] + allLibraries }
+    target.swiftSettings? += allLibraries
 }

@@ -19,10 +19,10 @@ COPY Sources Sources
 # Package.swift names the test targets, so the build needs their folders. Nothing of them gets into the image.
 COPY Tests Tests
 COPY docker/package.d/static.ld /static.ld
-# -function-sections and --icf=all let the linker store equal functions only once. So no code may compare the addresses
-# of functions, or key paths. lld finds more equal ones than gold; nostart-stop-gc makes it keep Swift's metadata.
+# --icf=all lets the linker store equal functions only once. So no code may compare the addresses of functions, or key
+# paths. lld finds more equal ones than gold; nostart-stop-gc makes it keep Swift's metadata.
 RUN swift build -c release --static-swift-stdlib -Xswiftc -static-executable --product holdfast \
-        -Xswiftc -Xfrontend -Xswiftc -function-sections -Xlinker --icf=all -Xlinker --no-eh-frame-hdr \
+        -Xlinker --icf=all -Xlinker --no-eh-frame-hdr \
         -Xswiftc -use-ld=lld -Xlinker -znostart-stop-gc -Xlinker -O2 -Xlinker --script=/static.ld \
     && install -D -m 0755 .build/release/holdfast /out/holdfast \
     && strip /out/holdfast \

@@ -3,6 +3,7 @@ import HoldfastPorts
 import HoldfastSystemIO
 import Testing
 
+@testable import HoldfastClientSockets
 @testable import HoldfastServer
 
 /// Messages for the mistakes that operators make most often.

@@ -45,8 +45,9 @@ enum Layers {
         ],
         "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
         "HTTP2": ["CNghttp2", "RocketMQWire", "Bytes"],
+        "ClientSockets": ["HTTP2", "SystemIO", "GatewayCore", "Node", "Ports", "Bytes"],
         "Server": cores.union(codecs).union(gateways).union([
-            "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess", "NamePatterns", "HTTP2",
+            "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess", "NamePatterns", "ClientSockets",
         ]),
         "CPosix": [],
         "HoldfastClient": codecs.union(["CPosix", "COpenSSL", "Digests", "Compression", "Bytes", "Records"]),

@@ -1,6 +1,7 @@
 """Builds of the Swift package. All of them are incremental; Package.swift says what makes that safe.
 
-Run as a program, this builds the targets that its arguments name in the release build. Uses only the standard library.
+As a program, this takes a name from `BUILDS` and a program, builds that and prints its path.
+Uses only the standard library.
 """
 
 import hashlib
@@ -18,24 +19,9 @@ from pathlib import Path
 from nodes import REPOSITORY, ClusterError, lock, running_as
 from processes import session
 
-FRONT_END = REPOSITORY / "cluster" / "lib" / "compiler.sh"
-# The compiler checks its own intermediate code after each stage. That takes a third of its time, and changes no code.
-WITHOUT_COMPILER_CHECKS = ("-Xswiftc", "-Xfrontend", "-Xswiftc", "-sil-verify-none",
-                           "-Xswiftc", "-Xfrontend", "-Xswiftc", "-disable-llvm-verify")
-# With a section for each function, the linker can drop unused functions and store equal ones once.
-FUNCTION_SECTIONS = ("-Xswiftc", "-Xfrontend", "-Xswiftc", "-function-sections")
-# Options of the builds for tests.
-# - Debug configuration: only debug builds contain the additional checks.
-# - Optimised: many Swift tests simulate clusters and would take seven times as long.
-# - Whole modules: takes three quarters of the processor time that single files take.
-# - One thread: SwiftPM expects an object file for each source file. With whole modules the compiler writes those only
-#   if the number of threads is given.
-# - No debug information: it takes up to a third of the time. Failed checks still print file and line.
-DEBUG_OPTIONS = ("-Xswiftc", "-O", "-Xswiftc", "-whole-module-optimization", "-Xswiftc", "-num-threads", "-Xswiftc",
-                 "1", "-Xswiftc", "-disable-batch-mode", "-debug-info-format", "none")
 # The longest chain of modules begins with Broker, but SwiftPM starts modules in reverse alphabetical order. A first
-# build is a fifth shorter if it begins with Broker and, on the other core, with small modules.
-FIRST_TARGETS = ("Broker", "Compaction", "LogStore", "Raft", "AMQPWire", "Digests")
+# build is a fifth shorter if it begins with Broker and, on the other core, with the other modules here.
+FIRST_TARGETS = ("Broker", "Compaction", "LogStore", "Raft", "KafkaWire")
 
 
 def module_name(folder):
@@ -45,30 +31,29 @@ def module_name(folder):
 
 def folder_name(module):
     """Name of the folder that holds `module`."""
-    return module if module.startswith("HoldfastClient") else module.removeprefix("Holdfast")
+    return module if module in ("HoldfastClient", "HoldfastClientTests") else module.removeprefix("Holdfast")
 
 
 @dataclass(frozen=True)
 class Build:
-    """One way to build the package in `package`, with its results below `folder`.
+    """A release build of the package in `package`, with its results below `folder`.
 
-    `purpose` tells compiler.sh which modules to optimise; None compiles all of them as `options` say.
+    Package.swift has the flags of each target, and says what `is_local` changes. `options` apply to all targets.
     """
     folder: Path
-    configuration: str
     options: tuple
-    purpose: str | None = None
+    is_local: bool = True
     package: Path = REPOSITORY
 
     @property
     def products(self):
         """Folder with the programs, modules and object files."""
-        return self.folder / self.configuration
+        return self.folder / "release"
 
     @property
     def log(self):
         """File with the output of the last build."""
-        return self.folder / f"{self.configuration}.log"
+        return self.folder / "release.log"
 
     def of_copy(self, package):
         """The same build for a copy of the package."""
@@ -76,19 +61,15 @@ class Build:
 
     @property
     def command(self):
-        words = ["swift", "build", "--package-path", str(self.package), "--scratch-path", str(self.folder),
-                 "-c", self.configuration, *self.options, "-Xswiftc", f"-DUNTRACKED_{self.untracked_inputs()}"]
-        for word in front_end_options(self.purpose) if self.purpose else ():
-            words += ["-Xswiftc", word]
-        return words
+        return ["swift", "build", "--package-path", str(self.package), "--scratch-path", str(self.folder),
+                "-c", "release", *self.options, "-Xswiftc", f"-DUNTRACKED_{self.untracked_inputs()}"]
 
     def untracked_inputs(self):
         """Hash of the inputs that SwiftPM does not watch. It is part of the options, so a change rebuilds all."""
         headers = [path for found in self.package.glob("Sources/*/module.modulemap") for path in found.parent.iterdir()]
         # SwiftPM notices a header of a C target only if a C file includes it.
         headers += self.package.glob("Sources/*/include/**/*.h")
-        paths = sorted(headers) + ([FRONT_END] if self.purpose else [])
-        return hashlib.sha256(b"".join(path.read_bytes() for path in paths)).hexdigest()[:16]
+        return hashlib.sha256(b"".join(path.read_bytes() for path in sorted(headers))).hexdigest()[:16]
 
     def run(self, *targets, title=None):
         """Builds `targets` and their dependencies, or without any the whole package with its tests.
@@ -98,7 +79,7 @@ class Build:
         """
         has_tests = not targets or any(name.endswith("Tests") for name in targets)
         command = self.command + (["--build-tests", "--disable-xctest"] if has_tests else [])
-        with lock(self.folder / f"{self.configuration}-build"), open(self.log, "wb") as log:
+        with lock(self.folder / "release-build"), open(self.log, "wb") as log:
             is_first = not any(self.products.glob("Modules/*.swiftmodule"))
             progress = Progress(title and title + (" (some minutes the first time)" if is_first else ""))
             try:
@@ -111,6 +92,8 @@ class Build:
 
     def _run(self, command, targets, log, progress):
         environment = {**os.environ, **fast_allocator(), "CLUSTER_TARGETS": " ".join(targets)}
+        if self.is_local:
+            environment["CLUSTER_LOCAL_BUILD"] = "1"
         with session(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0) as process:
             while True:
                 if select.select([process.stdout], [], [], 1)[0]:
@@ -151,11 +134,13 @@ class Build:
                 for target in json.loads(done.stdout)["targets"]}
 
 
-# Line tables are enough for backtraces, breakpoints and profiles. Full debug information takes a tenth longer to build.
-RELEASE = Build(REPOSITORY / ".build", "release",
-                ("--static-swift-stdlib", "-Xswiftc", "-gline-tables-only", *FUNCTION_SECTIONS,
-                 *WITHOUT_COMPILER_CHECKS))
-TESTS = Build(REPOSITORY / ".build" / "tests", "debug", DEBUG_OPTIONS, "tests")
+# The build for clusters and benchmarks. Debug information takes time; `swift build` makes programs that have it.
+LOCAL = Build(REPOSITORY / ".build", ("-debug-info-format", "none"))
+# The build for all tests and for the simulator. Tests reach internal declarations, which makes it a tenth longer.
+TESTS = replace(LOCAL, folder=LOCAL.folder / "tests", options=(*LOCAL.options, "-Xswiftc", "-enable-testing"))
+# The build for docker/package.
+PACKAGED = replace(LOCAL, folder=LOCAL.folder / "packaged", is_local=False)
+BUILDS = {"local": LOCAL, "tests": TESTS, "packaged": PACKAGED}
 
 
 class Progress:
@@ -194,15 +179,6 @@ def minutes(seconds):
 
 
 @cache
-def front_end_options(purpose):
-    """Options with which the compiler's driver calls compiler.sh."""
-    target = json.loads(subprocess.run(["swiftc", "-print-target-info"], capture_output=True, check=True).stdout)
-    # Without -resource-dir, the compiler would look for its libraries beside compiler.sh.
-    return ("-driver-use-frontend-path", str(FRONT_END), "-resource-dir", target["paths"]["runtimeResourcePath"],
-            f"-DPURPOSE_{purpose}")
-
-
-@cache
 def fast_allocator():
     """Environment variables for jemalloc with huge pages, if it is installed. The compiler is an eighth faster."""
     variables = {"LD_PRELOAD": "libjemalloc.so.2",
@@ -230,4 +206,6 @@ def copy_package(folder, changed=None):
 
 if __name__ == "__main__":
     with running_as(os.environ["CLUSTER_COMMAND"]):
-        RELEASE.run(*sys.argv[1:], title=f"building {' and '.join(sys.argv[1:])}")
+        chosen, program = BUILDS[sys.argv[1]], sys.argv[2]
+        chosen.run(program, title=f"building {program}")
+        print(chosen.products / program)

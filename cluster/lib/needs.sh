@@ -121,20 +121,20 @@ require_rabbitmq() {
     touch "$folder/installed"
 }
 
-# Installs Helm and the control plane of Kubernetes from conda-forge into .build/kubernetes. Where that is impossible,
-# the tests of the chart are skipped.
-require_kubernetes() {
-    local folder="$repository/.build/kubernetes"
-    local packages=(kubernetes-server==1.34.3 kubernetes-client==1.34.3 kubernetes-helm==4.2.0 etcd==3.4.16)
-    [ ! -f "$folder/installed" ] || [ "$(cat "$folder/installed")" != "${packages[*]}" ] || return 0
+# install_from_conda NAME PACKAGE...: installs packages of conda-forge into .build/NAME. Where that is impossible, the
+# tests that need them are skipped.
+install_from_conda() {
+    local folder="$repository/.build/$1"
+    shift
+    [ ! -f "$folder/installed" ] || [ "$(cat "$folder/installed")" != "$*" ] || return 0
     command -v micromamba >/dev/null || return 0
-    say "installing Kubernetes and Helm into ${folder#"$repository/"}/"
+    say "installing $* into ${folder#"$repository/"}/"
     rm -rf "$folder"
-    if quietly micromamba create --yes --prefix "$folder" --override-channels -c conda-forge "${packages[@]}"; then
-        echo "${packages[*]}" >"$folder/installed"
+    if quietly micromamba create --yes --prefix "$folder" --override-channels -c conda-forge "$@"; then
+        echo "$*" >"$folder/installed"
     else
         rm -rf "$folder"
-        say "micromamba could not install them; the tests of the Helm chart will be skipped"
+        say "micromamba could not install $*; the tests that need this will be skipped"
     fi
 }
 
@@ -220,7 +220,8 @@ require_venv() {
     ! have_venv || return 0
     say "installing the Python clients into .venv/"
     python3 -m venv --clear "$venv" || fail "python3 -m venv failed"
-    "${pip[@]}" -r "$repository/cluster/lib/requirements.txt" >&2 \
+    # Compiling all files would take half of the time, and the tests import few of them.
+    "${pip[@]}" --no-compile --no-deps -r "$repository/cluster/lib/requirements.txt" >&2 \
         || fail "pip could not install the packages in cluster/lib/requirements.txt"
     # All RocketMQ clients are imported as `rocketmq`, so each remoting client gets a folder for PYTHONPATH.
     for client in $(rocketmq_clients); do
@@ -230,39 +231,44 @@ require_venv() {
     python_clients >"$venv/requirements.installed"
 }
 
-# build TARGET...: builds programs in the release build.
-build() {
-    require_swift
-    CLUSTER_COMMAND="$command_name" python3 "$repository/cluster/lib/builds.py" "$@" || exit $?
-}
+# build local|tests|packaged PROGRAM: builds a program and prints its path.
+build() { CLUSTER_COMMAND="$command_name" python3 "$repository/cluster/lib/builds.py" "$@"; }
 
-# Builds the release program and exports its path as CLUSTER_HOLDFAST. If that is set already, nothing is built.
+# Builds the local program and exports its path as CLUSTER_HOLDFAST. If that is set already, nothing is built.
 require_holdfast() {
     if [ -n "${CLUSTER_HOLDFAST:-}" ]; then
         [ -x "$CLUSTER_HOLDFAST" ] || fail "CLUSTER_HOLDFAST=$CLUSTER_HOLDFAST is not an executable file"
         return 0
     fi
-    build holdfast
-    export CLUSTER_HOLDFAST="$repository/.build/release/holdfast"
+    require_swift
+    CLUSTER_HOLDFAST="$(build local holdfast)"
+    export CLUSTER_HOLDFAST
 }
 
-# Builds the program with the simulator and `fill`, and exports its path as CLUSTER_DEVTOOLS, unless that is set.
+# require_devtools local|tests: builds the program with the simulator and `fill`, and exports its path as
+# CLUSTER_DEVTOOLS, unless that is set.
 require_devtools() {
     [ -z "${CLUSTER_DEVTOOLS:-}" ] || return 0
-    build holdfast-devtools
-    export CLUSTER_DEVTOOLS="$repository/.build/release/holdfast-devtools"
+    require_swift
+    CLUSTER_DEVTOOLS="$(build "$1" holdfast-devtools)"
+    export CLUSTER_DEVTOOLS
 }
 
-# Installs everything that the client tests need. pip uses one core, so it runs beside apt-get.
+# require_test_tools [all]: installs what the client tests need, or with `all` what cluster/test --all needs.
+# pip uses one core, so it runs beside apt-get.
 require_test_tools() {
     require_packages python3 python3-venv
     require_venv &
-    local installing=$! packages=(kcat gcc libc6-dev librdkafka-dev shellcheck openssl adduser binutils curl groff-base
-        procps chromium)
+    local installing=$! packages=(kcat gcc libc6-dev librdkafka-dev shellcheck openssl binutils curl git groff-base
+        procps chromium zsh fish)
     [ "$(id -u)" -ne 0 ] || packages+=("${fault_packages[@]}")
+    [ "${1:-}" != all ] || packages+=(adduser)
     require_packages "${packages[@]}"
     require_prometheus
-    require_kubernetes
+    install_from_conda helm kubernetes-helm==4.2.0
+    if [ "${1:-}" = all ]; then
+        install_from_conda kubernetes kubernetes-server==1.34.3 kubernetes-client==1.34.3 etcd==3.4.16
+    fi
     wait "$installing"
 }
 

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastClientSockets
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastSystemIO

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastClientSockets
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastClientSockets
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
@@ -138,5 +139,5 @@ struct RocketMQConfiguration: ProtocolConfiguration {
 }
 
 extension RocketMQGateway: HTTP2Gateway {
-    var callGateway: (any Gateway)? { grpc.acceptsClients ? grpc : nil }
+    package var callGateway: (any Gateway)? { grpc.acceptsClients ? grpc : nil }
 }

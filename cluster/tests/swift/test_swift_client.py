@@ -20,7 +20,7 @@ import pika
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from builds import WITHOUT_COMPILER_CHECKS, fast_allocator
+from builds import copy_package, fast_allocator
 from certificates import SASL_SSL, TLSNode, make_certificates, secure_options
 from clusters import addresses
 from commands import tool
@@ -28,12 +28,29 @@ from nodes import REPOSITORY, wait_until
 
 pytestmark = [pytest.mark.slow(seconds=200), pytest.mark.xdist_group("swift-client"), pytest.mark.timeout(1800)]
 GUIDE = REPOSITORY / "Sources/Handbook/Use/SwiftClient.md"
+BY_PATH = 'name: "Holdfast", path: "../holdfast"'
 MORE_TARGETS = """
 package.targets += [
     .target(name: "CSystem"),
     .executableTarget(name: "Server", dependencies: ["CSystem"] + package.targets[0].dependencies),
 ]
 """
+
+
+def tag_a_copy(folder):
+    """Commits a copy of Holdfast to a repository in `folder`. Returns the version of its tag, which a change raises."""
+    def git(*words):
+        return subprocess.check_output(["git", "-c", "user.name=test", "-c", "user.email=test@localhost", *words],
+                                       cwd=folder, text=True, env=os.environ | {"GIT_CONFIG_GLOBAL": os.devnull})
+
+    copy_package(folder)
+    git("init", "--quiet", "--initial-branch=main")
+    git("add", ".")
+    if git("status", "--porcelain"):
+        git("commit", "--message=A release")
+    version = f"1.0.{int(git('rev-list', '--count', 'HEAD'))}"
+    git("tag", "--force", version)
+    return version
 
 
 @pytest.fixture(scope="module")
@@ -46,13 +63,16 @@ def programs():
     shutil.copytree(Path(__file__).with_name("application"), package / "Sources")
     (package / "Sources/Billing").mkdir()
     (package / "Sources/Billing/Billing.swift").write_text(service)
-    (package / "Package.swift").write_text(manifest.replace("../holdfast", str(REPOSITORY)) + MORE_TARGETS)
+    # SwiftPM has more rules for a dependency on a version than on a path, for example about unsafe flags.
+    tagged = f'url: "{package}/Holdfast", exact: "{tag_a_copy(package / "Holdfast")}"'
+    assert BY_PATH in manifest
+    (package / "Package.swift").write_text(manifest.replace(BY_PATH, tagged) + MORE_TARGETS)
     guide = re.sub(r"(?m)^import .*", "", "".join(examples))
     (package / "Sources/Server/Guide.swift").write_text("import HoldfastClient\n" + guide)
     options = [f"--sanitize={sanitizer}"] if sanitizer else ["-debug-info-format", "none"]
     for word in ("-whole-module-optimization", "-num-threads", "1", "-disable-batch-mode"):
         options += ["-Xswiftc", word]
-    done = subprocess.run(["swift", "build", "--disable-index-store", *WITHOUT_COMPILER_CHECKS, *options], cwd=package,
+    done = subprocess.run(["swift", "build", "--disable-index-store", *options], cwd=package,
                           env=os.environ | fast_allocator(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                           text=True)
     assert done.returncode == 0 and "warning" not in done.stdout, done.stdout

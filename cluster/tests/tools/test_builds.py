@@ -1,12 +1,10 @@
 """Conditions for correct incremental builds. cluster/check-incremental tries real edits, which takes much longer."""
 
 import shutil
-import subprocess
-import sys
 
 import pytest
 
-from builds import RELEASE, TESTS, copy_package
+from builds import LOCAL, copy_package
 from nodes import REPOSITORY
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("builds")]
@@ -14,7 +12,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("builds")]
 
 @pytest.fixture(scope="module")
 def dependencies():
-    return RELEASE.dependencies()
+    return LOCAL.dependencies()
 
 
 def test_each_target_lists_the_dependencies_of_its_dependencies(dependencies):
@@ -34,17 +32,11 @@ def test_the_program_has_no_simulator_and_tests_of_the_log_need_no_gateway(depen
 
 @pytest.mark.parametrize("header", ("Sources/COpenSSL/shim.h", "Sources/CSystem/include/constants.h"))
 def test_only_a_changed_c_header_changes_the_options(scratch, header):
-    build, options = RELEASE.of_copy(scratch), []
+    build, options = LOCAL.of_copy(scratch), []
     for path in ("Sources/Raft/Raft.swift", "Sources/Handbook/Changelog.md", header):
         copy_package(scratch, {path: "changed"})
         options.append(build.command)
     assert options[0] == options[1] != options[2]
-
-
-def test_a_test_builds_with_the_same_options_as_a_script():
-    """Otherwise each would compile all modules again after the other."""
-    printed = subprocess.check_output([sys.executable, "-c", "import builds; print(builds.TESTS.command)"], text=True)
-    assert printed == f"{TESTS.command}\n"
 
 
 def test_a_copy_of_the_package_follows_the_sources_and_keeps_unchanged_files(scratch):

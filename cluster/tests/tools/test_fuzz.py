@@ -18,7 +18,8 @@ def fuzz(*words):
     return done.returncode, done.stdout, done.stderr
 
 
-@pytest.mark.test_build
+@pytest.mark.slow(seconds=30)
+@pytest.mark.xdist_group("fuzz")
 @pytest.mark.timeout(SECONDS)
 def test_no_saved_input_is_a_finding():
     code, table, errors = fuzz("--saved")
@@ -32,7 +33,8 @@ def test_no_saved_input_is_a_finding():
             assert ran[path.stem] > len(archive.namelist()), table
 
 
-@pytest.mark.test_build
+@pytest.mark.slow(seconds=30)
+@pytest.mark.xdist_group("fuzz")
 @pytest.mark.timeout(SECONDS)
 def test_a_saved_input_that_traps_is_reported(scratch):
     with zipfile.ZipFile(scratch / f"{PLANTED}.zip", "w") as archive:

@@ -1,4 +1,4 @@
-"""The simulator: many seeds and every link graph in the release build, and some seeds in the test build."""
+"""The simulator: many seeds and every link graph."""
 
 import os
 import re
@@ -6,7 +6,6 @@ import subprocess
 
 import pytest
 
-from builds import TESTS
 from nodes import require_binary
 from planted.main import bugs, planted_files
 
@@ -131,11 +130,3 @@ def test_every_planted_defect_fits_the_sources():
     text = "".join(planted_files().values())
     assert [bug for bug in bugs() if f'Planted.has("{bug}")' not in text] == []
     assert len(bugs()) > 80
-
-
-@pytest.mark.test_build
-def test_no_seed_breaks_an_invariant_of_raft():
-    """The test build checks the invariants of Raft after every call. cluster/planted does so for 200 seeds."""
-    TESTS.run("holdfast-devtools")
-    code, words = simulate("--seeds", "1..50", program=TESTS.products / "holdfast-devtools")
-    assert code == 0, words[-4000:]

@@ -9,6 +9,7 @@ from nodes import ClusterError
 from test_runner.main import workers
 from test_runner.parts import Part
 from test_runner.reports import Counts, count
+from test_runner.skips import unexpected
 
 PASSED, FAILED = '<testcase name="a"/>', '<testcase name="b"><failure message="wrong"/></testcase>'
 
@@ -47,6 +48,11 @@ def test_a_part_without_its_tests_is_shown_as_skipped():
     part = Part("tests", lambda: Counts(skipped=["the clients are missing"]))
     part.run(clock=lambda: 0)
     assert part.result == "skipped"
+
+
+def test_a_skip_is_expected_only_on_a_machine_that_has_its_reason():
+    skipped = ["a: that takes root", "b: no wheel", "c: zsh is not installed"]
+    assert unexpected(skipped, {"takes root": True, "no wheel": False}) == skipped[1:]
 
 
 @pytest.mark.slow

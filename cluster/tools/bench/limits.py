@@ -55,8 +55,8 @@ def exchange(name, kind):
     return method(40, 10, b"\0\0" + short(name) + short(kind) + b"\2" + table({}))
 
 
-def bind(queue, source, key="", arguments=table({})):
-    return method(50, 20, b"\0\0" + short(queue) + short(source) + short(key) + b"\0" + arguments)
+def bind(queue, source, key="", arguments=None):
+    return method(50, 20, b"\0\0" + short(queue) + short(source) + short(key) + b"\0" + (arguments or table({})))
 
 
 def consume(queue, tag):

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 
-from builds import RELEASE, TESTS, copy_package, minutes
+from builds import LOCAL, copy_package, minutes
 from nodes import REPOSITORY, ClusterError, ephemeral_cluster, lock, running_as
 
 COPY = REPOSITORY / ".build" / "incremental"
@@ -21,8 +21,8 @@ PORT_OFFSET = 7000
 
 
 class Check:
-    def __init__(self, build):
-        self.build = build.of_copy(COPY)
+    def __init__(self):
+        self.build = LOCAL.of_copy(COPY)
         # Edits so far, as {path: text}. Each edit stays for the following checks.
         self.edited = {}
         self.failures = 0
@@ -106,8 +106,6 @@ def parse(arguments):
                     "must give a program that works, with the same object files as a clean build. A changed page must "
                     "compile no Swift. Takes about 20 minutes on two cores. Run it after a change of the toolchain or "
                     "of the build options. Exit code 1 if a check fails.")
-    parser.add_argument("--build", choices=("release", "tests"), default="release",
-                        help="the build to check (default release)")
     parser.add_argument("--module", choices=list(STRUCTS), help="add a stored property only in this module")
     parser.add_argument("--direct-dependencies", action="store_true",
                         help="give SwiftPM only the dependencies that Package.swift names: the check must then fail")
@@ -119,7 +117,7 @@ def main():
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0
     with lock(COPY):
-        check = Check(RELEASE if arguments.build == "release" else TESTS)
+        check = Check()
         if arguments.direct_dependencies:
             check.edit("Package.swift", lambda text: re.sub(r"target\.dependencies = .*", "_ = names", text))
         check.compile("a clean build", is_clean=True)

@@ -1,7 +1,7 @@
 """Builds the fuzzer, or the same program without instrumentation, which only replays inputs.
 
 SwiftPM builds the modules. Tests/Fuzz and the samples of other tests are compiled and linked here, because
-Package.swift must not contain such flags and libFuzzer has a main function of its own.
+libFuzzer has a main function of its own.
 """
 
 import hashlib
@@ -13,10 +13,9 @@ from builds import TESTS, Build, fast_allocator
 from nodes import REPOSITORY, ClusterError, lock
 
 CHECKS = "-sanitize=fuzzer,address"
-INSTRUMENTED = Build(REPOSITORY / ".build" / "fuzz", "release", (
+INSTRUMENTED = Build(REPOSITORY / ".build" / "fuzz", (
     "-Xswiftc", "-enable-testing", "-Xswiftc", CHECKS, "-Xcc", "-fsanitize=fuzzer-no-link", "-Xcc",
-    "-fsanitize=address", "-Xswiftc", "-assert-config", "-Xswiftc", "Debug", "-Xswiftc", "-gline-tables-only",
-), "fuzzer")
+    "-fsanitize=address", "-Xswiftc", "-assert-config", "-Xswiftc", "Debug", "-Xswiftc", "-gline-tables-only"))
 TARGETS = ("Server", "Simulator", "TestSupport")
 SOURCES = ("Fuzz/*.swift", "KafkaWireTests/Samples/**/*.swift", "KafkaWireTests/Messages.swift",
            "KafkaWireTests/TestValues.swift", "KafkaGatewayTests/Support/*.swift", "AMQPGatewayTests/Support/*.swift",

@@ -14,12 +14,12 @@ import sys
 from pathlib import Path
 
 from arguments import positive
-from builds import DEBUG_OPTIONS, Build, copy_package
+from builds import LOCAL, copy_package
 from nodes import REPOSITORY, ClusterError, lock, running_as
 
 DEFECTS = Path(__file__).resolve().with_name("defects")
 COPY = REPOSITORY / ".build" / "planted"
-BUILD = Build(COPY / ".build", "debug", DEBUG_OPTIONS, "planted", COPY)
+BUILD = LOCAL.of_copy(COPY)
 FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 # These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}

@@ -8,11 +8,13 @@ import subprocess
 import sys
 
 from arguments import positive
-from builds import RELEASE, TESTS
+from builds import TESTS
 from nodes import REPOSITORY, ClusterError, default_root, lock, running_as
 from processes import session
 from test_runner.parts import Part, run_parts, say
 from test_runner.reports import Counts, count
+from test_runner.skips import unexpected
+from test_runner.style import check_style
 
 PYTHON = REPOSITORY / ".venv" / "bin" / "python3"
 PYTHON_TESTS = REPOSITORY / "cluster" / "tests"
@@ -20,12 +22,9 @@ RESULTS = default_root() / "test-results"
 # A run of tests that takes longer is ended.
 LIMIT_SECONDS = 75 * 60
 PROGRAMS = ("holdfast", "holdfast-devtools")
-# Prefix that runs a command with the lowest priority. Linux may schedule each session as a group with its own priority.
-LOWEST_PRIORITY = ("sh", "-c", '[ ! -w /proc/self/autogroup ] || echo 19 >/proc/self/autogroup; exec nice -n 19 "$@"',
-                   "sh")
 # Modules whose tests are in the test target of another module.
 TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "CSystem": "SystemIO", "Queues": "Node",
-               "CChecksum": "Bytes"}
+               "CChecksum": "Bytes", "ClientSockets": "Server"}
 # Messages of Swift Testing for tests that start or pass. The arguments of a test may contain line breaks.
 ROUTINE = re.compile(r"^◇ (?s:.*?)started\.\n|^✔ .*\n", re.MULTILINE)
 
@@ -39,19 +38,19 @@ def call_needs(function):
     return done.returncode, done.stdout
 
 
-def install():
-    code, output = call_needs("require_test_tools")
+def install(runs_all):
+    code, output = call_needs("require_test_tools all" if runs_all else "require_test_tools")
     if code != 0:
         raise ClusterError(f"something could not be installed:\n{output}")
 
 
-def build_part(name, build, *targets):
+def build_part(build, *targets):
     def work():
         build.run(*targets)
         if warnings := build.messages():
             say(warnings)
 
-    return Part(name, work)
+    return Part("build", work)
 
 
 def run_tests(name, command, report, variables):
@@ -75,21 +74,21 @@ def file_name(name):
     return name.lower().replace(" ", "-")
 
 
-def swift_part(needs, pattern=None):
+def swift_part(build, needs, pattern=None):
     """Runs the program that `swift test` would run. That command would lock the build until the tests have ended."""
     name, report = "Swift tests", RESULTS / "swift-tests.xml"
-    command = [TESTS.products / "HoldfastPackageTests.xctest", "--testing-library", "swift-testing",
+    command = [build.products / "HoldfastPackageTests.xctest", "--testing-library", "swift-testing",
                "--xunit-output", report, *(["--filter", pattern] if pattern else [])]
     return Part(name, lambda: run_tests(name, command, report, {}), needs)
 
 
-def python_part(name, needs, build, markers, *options, prefix=()):
-    """Runs the tests in cluster/tests that have `markers` with the programs of `build`, under the command `prefix`."""
+def python_part(name, needs, build, markers, *options):
+    """Runs the tests in cluster/tests that have `markers` with the programs of `build`."""
     report = RESULTS / f"{file_name(name)}.xml"
-    command = [*prefix, PYTHON, "-m", "pytest", PYTHON_TESTS, "-m", markers, f"--junitxml={report}", *options]
+    command = [PYTHON, "-m", "pytest", PYTHON_TESTS, "-m", markers, f"--junitxml={report}", *options]
     variables = {"CLUSTER_HOLDFAST": str(build.products / "holdfast"),
                  "CLUSTER_DEVTOOLS": str(build.products / "holdfast-devtools")}
-    if build is RELEASE:
+    if build is TESTS:
         variables |= {key: os.environ[key] for key in variables if os.environ.get(key)}
     return Part(name, lambda: run_tests(name, command, report, variables), needs)
 
@@ -101,28 +100,31 @@ def workers(number):
 
 
 def full_parts(arguments):
-    installed, release = Part("installation", install), build_part("release build", RELEASE, *PROGRAMS)
-    if os.environ.get("CLUSTER_HOLDFAST") and os.environ.get("CLUSTER_DEVTOOLS"):
-        release = Part("given programs", lambda: None)
-    tests = build_part("test build", TESTS)
-    swift = swift_part((tests,), arguments.filter)
+    installed = Part("installation", lambda: install(arguments.all))
     if arguments.install:
         return [installed]
+    wants_swift = arguments.only == "swift" or arguments.filter
+    if wants_swift and not arguments.select:
+        build = build_part(TESTS)
+        return [build, swift_part(TESTS, (build,), arguments.filter)]
+    build = build_part(TESTS)
+    if (arguments.select or arguments.only) and not wants_swift:
+        are_given = os.environ.get("CLUSTER_HOLDFAST") and os.environ.get("CLUSTER_DEVTOOLS")
+        build = Part("given programs", lambda: None) if are_given else build_part(TESTS, *PROGRAMS)
+    swift, needs = swift_part(TESTS, (build,), arguments.filter), (installed, build)
+    wanted = "" if arguments.all else "not long"
     if arguments.select:
-        selected = python_part("selected tests", (installed, release), RELEASE, "", "-k", arguments.select,
+        selected = python_part("selected tests", needs, TESTS, wanted, "-k", arguments.select,
                                *workers(arguments.workers or 0))
-        return [installed, release, selected, *([tests, swift] if arguments.filter else [])]
-    if arguments.only == "swift" or arguments.filter:
-        return [tests, swift]
-    clients = python_part("client tests", (installed, release), RELEASE, "not simulator and not test_build",
+        return [*needs, selected, *([swift] if wants_swift else [])]
+    clients = python_part("client tests", needs, TESTS, " and ".join(filter(None, ("not simulator", wanted))),
                           *workers(arguments.workers or 6))
-    if arguments.only == "clients":
-        return [installed, release, clients]
-    simulator = python_part("simulator", (installed, release), RELEASE, "simulator", prefix=LOWEST_PRIORITY)
-    replay = python_part("fuzz inputs and invariants", (installed, tests), RELEASE, "test_build")
-    # Many client tests have deadlines, so the long computations come first. The simulator takes only idle time.
-    clients.after = (swift, replay)
-    return [installed, release, tests, simulator, swift, replay, clients]
+    if arguments.only:
+        return [*needs, clients]
+    # Client tests wait much of their time. The Swift tests and then the simulator use the processors meanwhile.
+    simulator = python_part("simulator", needs, TESTS, "simulator")
+    simulator.after = (swift,)
+    return [*needs, Part("style", check_style, (installed,)), clients, swift, simulator]
 
 
 def quick_parts(arguments):
@@ -134,15 +136,15 @@ def quick_parts(arguments):
             say(f"{arguments.quick} has no Swift tests of its own")
         targets = (arguments.quick, "TidyTests", *([own] if has_tests else []))
         targets += () if arguments.filter else ("holdfast",)
-    build = build_part("test build", TESTS, *targets)
+    build = build_part(TESTS, *targets)
     if arguments.filter:
-        return [build, swift_part((build,), arguments.filter)]
-    clients = python_part("quick client tests", (build,), TESTS, "not slow and not simulator and not test_build",
+        return [build, swift_part(TESTS, (build,), arguments.filter)]
+    clients = python_part("quick client tests", (build,), TESTS, "not slow and not long and not simulator",
                           *workers(arguments.workers or 3))
     if call_needs("have_quick_tools")[0] != 0:
         reason = "all quick client tests: their clients are missing; to install them, run: cluster/test --install"
         clients = Part(clients.name, lambda: Counts(skipped=[reason]))
-    return [build, swift_part((build,)), clients]
+    return [build, Part("style", lambda: check_style(only_changed=True)), swift_part(TESTS, (build,)), clients]
 
 
 def module(text):
@@ -165,6 +167,10 @@ def parse(arguments):
                            "the tidy test, and the client tests that take under a second; installs nothing")
     kind.add_argument("--only", choices=("swift", "clients"), help="run only these tests")
     kind.add_argument("--install", action="store_true", help="only install what the tests need")
+    parser.add_argument("--all", action="store_true",
+                        help="also run the long scenarios, such as the Helm chart and every class of faults")
+    parser.add_argument("--check-skips", action="store_true",
+                        help="fail if a test is skipped although this machine should run it")
     parser.add_argument("--filter", metavar="PATTERN",
                         help="run only the Swift tests that match (swift test --filter); builds the tests of all "
                              "modules, or with --quick MODULE only those of that module")
@@ -174,8 +180,8 @@ def parse(arguments):
     parsed = parser.parse_args(arguments)
     if parsed.install and (parsed.filter or parsed.select):
         parser.error("--filter and --select cannot be combined with --install")
-    if parsed.quick is not None and parsed.select:
-        parser.error("--select cannot be combined with --quick")
+    if parsed.quick is not None and (parsed.select or parsed.all):
+        parser.error("--select and --all cannot be combined with --quick")
     if (parsed.only, True) in (("swift", bool(parsed.select)), ("clients", bool(parsed.filter))):
         parser.error("--filter chooses Swift tests and --select client tests, but --only leaves those out")
     if (parsed.workers or 0) > 16:
@@ -194,6 +200,8 @@ def main():
         counts = run_parts(full_parts(arguments) if arguments.quick is None else quick_parts(arguments))
     for words in counts.skipped:
         print(f"skipped: {words}")
+    if arguments.check_skips:
+        counts.problems += [f"unexpected skip: {words}" for words in unexpected(counts.skipped)]
     for words in counts.problems:
         print(f"failed: {words}")
     if not arguments.install:

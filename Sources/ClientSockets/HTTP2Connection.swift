@@ -5,7 +5,7 @@ import HoldfastNode
 import HoldfastSystemIO
 
 /// A gateway whose ports also serve gRPC. Its port without TLS accepts TLS, too.
-protocol HTTP2Gateway: Gateway {
+package protocol HTTP2Gateway: Gateway {
     /// Gateway for the calls of a new connection; nil while clients should try another node.
     var callGateway: (any Gateway)? { get }
 }
@@ -14,19 +14,19 @@ protocol HTTP2Gateway: Gateway {
 ///
 /// A paused link stops the client by HTTP/2's windows. The socket is still read: the link may wait for its responses to
 /// be sent, and those may wait for a WINDOW_UPDATE.
-final class HTTP2Connection: ConnectionHandler, ClientConnection {
+package final class HTTP2Connection: ConnectionHandler, ClientConnection {
     /// State that all HTTP/2 connections of a node share.
-    final class Shared {
+    package final class Shared {
         let loop: EventLoop
         let hub: GatewayHub
         let logger: LineLogger
-        let memory: HTTP2Memory
+        package let memory: HTTP2Memory
         /// Memory for clients that have not logged in yet. Strangers cannot take it from users.
         let loginMemory = HTTP2Memory()
         /// Number of connections that were closed for a flood, or for an error in HTTP/2.
-        var failedConnections: UInt64 = 0
+        package fileprivate(set) var failedConnections: UInt64 = 0
 
-        init(_ loop: EventLoop, _ hub: GatewayHub, _ logger: LineLogger, memory: HTTP2Memory) {
+        package init(_ loop: EventLoop, _ hub: GatewayHub, _ logger: LineLogger, memory: HTTP2Memory) {
             (self.loop, self.hub, self.logger, self.memory) = (loop, hub, logger, memory)
         }
     }
@@ -47,7 +47,9 @@ final class HTTP2Connection: ConnectionHandler, ClientConnection {
     private var isDeliveryQueued = false
     private var stallTimer: TimerID?
 
-    init(_ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, user: String?, shared: Shared) {
+    package init(
+        _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, user: String?, shared: Shared
+    ) {
         let session = HTTP2Session()
         (self.connection, self.shared, self.session) = (connection, shared, session)
         maximumMessageBytes = session.maximumMessageBytes
@@ -59,7 +61,7 @@ final class HTTP2Connection: ConnectionHandler, ClientConnection {
 
     // MARK: Requests
 
-    func connection(_ connection: Connection, received bytes: ByteSlice) {
+    package func connection(_ connection: Connection, received bytes: ByteSlice) {
         let hadOutput = queuedBytes > 0
         session?.receive(bytes, now: shared.loop.now)
         deliver()
@@ -93,7 +95,7 @@ final class HTTP2Connection: ConnectionHandler, ClientConnection {
         }
     }
 
-    func setReading(_ enabled: Bool) {
+    package func setReading(_ enabled: Bool) {
         isReading = enabled
         if enabled { deliverSoon() } else if let timer = stallTimer.take() { shared.loop.cancel(timer) }
     }
@@ -104,7 +106,7 @@ final class HTTP2Connection: ConnectionHandler, ClientConnection {
         deliverSoon()
     }
 
-    func loginSucceeded() {
+    package func loginSucceeded() {
         memory.release(self)
         memory = shared.memory
         session?.maximumMessageBytes = maximumMessageBytes
@@ -113,7 +115,7 @@ final class HTTP2Connection: ConnectionHandler, ClientConnection {
 
     // MARK: Responses
 
-    func send(_ pieces: [StoredBytes]) {
+    package func send(_ pieces: [StoredBytes]) {
         for piece in pieces {
             guard case .memory(let frame) = piece else { fatalError("HTTP2Connection: output from a file") }
             session?.send(frame)
@@ -133,23 +135,23 @@ final class HTTP2Connection: ConnectionHandler, ClientConnection {
         connection.pauseReading()
     }
 
-    func connectionDrained(_ connection: Connection) {
+    package func connectionDrained(_ connection: Connection) {
         flush()
         if connection.queuedBytes == 0 { link?.drained() }
     }
 
-    var queuedBytes: Int { connection.queuedBytes + (session?.unsentBytes ?? 0) }
-    var clientHost: String { HostLimit.host(of: connection.peer) }
-    var clientAddress: String? { connection.peer }
+    package var queuedBytes: Int { connection.queuedBytes + (session?.unsentBytes ?? 0) }
+    package var clientHost: String { HostLimit.host(of: connection.peer) }
+    package var clientAddress: String? { connection.peer }
 
     // MARK: Closing
 
-    func close(reason: String) {
+    package func close(reason: String) {
         if let session { connection.send(session.takeOutput(limit: .max)) }
         finish(reason)
     }
 
-    func abort(reason: String) {
+    package func abort(reason: String) {
         let canSend = connection.queuedBytes == 0
         finish(reason)
         // Give the GOAWAY frame one turn to leave.
@@ -173,7 +175,7 @@ final class HTTP2Connection: ConnectionHandler, ClientConnection {
         setReading(false)
     }
 
-    func connectionClosed(_ connection: Connection, reason: CloseReason) {
+    package func connectionClosed(_ connection: Connection, reason: CloseReason) {
         if session != nil, reason != .closedByPeer {
             shared.logger.info("client connection closed", ["peer": connection.peer, "reason": reason])
         }

@@ -4,17 +4,17 @@ import HoldfastBytes
 ///
 /// Above the limit, the connection with the oldest request loses its incomplete calls. Waiting, as in `ReceiveMemory`,
 /// could deadlock: a connection interleaves its requests, so it would wait while it holds memory.
-final class HTTP2Memory {
+package final class HTTP2Memory {
     /// Size up to which a connection's requests are not counted, like those in the buffer of any other connection.
     private static let guaranteedBytes = 128 << 10
     /// Smallest limit, which has room for the largest request.
     private static let minimumBytes = 32 << 20
 
     private let limit: Int
-    private(set) var usedBytes = 0
+    package private(set) var usedBytes = 0
     private var claims: [ObjectIdentifier: (owner: HTTP2Connection, bytes: Int, since: Instant)] = [:]
 
-    init(limit: Int = 0) { self.limit = max(limit, Self.minimumBytes) }
+    package init(limit: Int = 0) { self.limit = max(limit, Self.minimumBytes) }
 
     /// Notes that `owner` now holds `bytes`, the oldest of which arrived at `since`.
     func update(_ owner: HTTP2Connection, bytes: Int, since: @autoclosure () -> Instant) {

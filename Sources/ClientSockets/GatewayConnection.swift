@@ -5,7 +5,7 @@ import HoldfastPorts
 import HoldfastSystemIO
 
 /// Connects the socket of a client with its session in the gateway. Serves clients of every protocol.
-final class GatewayConnection: ConnectionHandler, ClientConnection {
+package final class GatewayConnection: ConnectionHandler, ClientConnection {
     private let connection: Connection
     private let descriptor: GatewayDescriptor
     private let logger: LineLogger
@@ -14,13 +14,13 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
     private var isClosingInOrder = false
     private var link: ClientLink?
     /// Gets the client's first byte. Returns an action that passes the connection on, if it is for another protocol.
-    var otherProtocol: ((UInt8) -> (() -> Void)?)?
+    package var otherProtocol: ((UInt8) -> (() -> Void)?)?
 
     /// Memory for the large frames of clients that have logged in.
     private let memory: ReceiveMemory
 
     /// `subject` is the subject of the client's TLS certificate; nil if the client has no certificate.
-    init(
+    package init(
         _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, _ hub: GatewayHub,
         subject: String?, memory: ReceiveMemory, logger: LineLogger
     ) {
@@ -36,23 +36,23 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
         link = hub.open(self, by: listener, of: gateway, user: user)
     }
 
-    func loginSucceeded() {
+    package func loginSucceeded() {
         connection.replaceReceiveMemory(memory)
         if case .lengthPrefixed(let maximum) = descriptor.framing { connection.maximumFrame = maximum }
     }
 
-    func connection(_ connection: Connection, beginsWith byte: UInt8) {
+    package func connection(_ connection: Connection, beginsWith byte: UInt8) {
         guard let passOn = otherProtocol.take()?(byte) else { return }
         link.take()?.connectionEnded()
         passOn()
     }
 
-    func connection(_ connection: Connection, received bytes: ByteSlice) {
+    package func connection(_ connection: Connection, received bytes: ByteSlice) {
         hasReceived = true
         link?.receive(bytes)
     }
 
-    func connectionClosed(_ connection: Connection, reason: CloseReason) {
+    package func connectionClosed(_ connection: Connection, reason: CloseReason) {
         link?.connectionEnded()
         link = nil
         if case .closedByPeer = reason { return }
@@ -70,11 +70,11 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
         }
     }
 
-    func connectionDrained(_ connection: Connection) {
+    package func connectionDrained(_ connection: Connection) {
         link?.drained()
     }
 
-    func send(_ pieces: [StoredBytes]) {
+    package func send(_ pieces: [StoredBytes]) {
         for piece in pieces {
             switch piece {
             case .memory(let slice): connection.send(slice)
@@ -88,11 +88,11 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
         }
     }
 
-    func setReading(_ enabled: Bool) {
+    package func setReading(_ enabled: Bool) {
         if enabled { connection.resumeReading() } else { connection.pauseReading() }
     }
 
-    func close(reason: String) {
+    package func close(reason: String) {
         if descriptor.shutdown == .closeSessions {
             isClosingInOrder = true
             logger.info("closing client connection", ["peer": connection.peer, "reason": reason])
@@ -102,10 +102,10 @@ final class GatewayConnection: ConnectionHandler, ClientConnection {
         connection.closeAfterFlush()
     }
 
-    func abort(reason: String) { connection.close(.closedLocally(reason)) }
+    package func abort(reason: String) { connection.close(.closedLocally(reason)) }
 
-    var queuedBytes: Int { connection.queuedBytes }
+    package var queuedBytes: Int { connection.queuedBytes }
 
-    var clientHost: String { HostLimit.host(of: connection.peer) }
-    var clientAddress: String? { connection.peer }
+    package var clientHost: String { HostLimit.host(of: connection.peer) }
+    package var clientAddress: String? { connection.peer }
 }

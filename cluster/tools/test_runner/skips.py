@@ -1,0 +1,19 @@
+"""The skipped tests that `cluster/test --check-skips` expects. Any other skip hides a test that should run."""
+
+import os
+import platform
+import re
+
+# Each reason with which tests skip, and whether this machine may have it.
+EXPECTED = {
+    r"not root|takes root|only root can": os.geteuid() != 0,
+    r"has no wheel for": platform.machine() != "x86_64",
+    # Only cluster/test --all has this test, and no script installs Docker.
+    r"there is no docker compose 2": True,
+}
+
+
+def unexpected(skipped, expected=EXPECTED):
+    """The lines of `skipped` whose reason this machine must not have."""
+    reasons = [reason for reason, is_possible in expected.items() if is_possible]
+    return [line for line in skipped if not any(re.search(reason, line) for reason in reasons)]

@@ -1,0 +1,42 @@
+"""Checks the Swift sources with the toolchain's formatter, and the Python with ruff."""
+
+import subprocess
+
+from nodes import REPOSITORY
+from processes import session
+from test_runner.parts import say
+from test_runner.reports import Counts
+
+RUFF = REPOSITORY / ".venv" / "bin" / "ruff"
+SWIFT_PATHS = ("Package.swift", "Sources", "Tests", "cluster/tests/swift", "cluster/tools/planted")
+
+
+def changed_swift_files():
+    """Swift files that differ from the last commit, or are new. All of them if Git cannot tell."""
+    done = subprocess.run(["git", "status", "--porcelain", "-z", "--no-renames", "--untracked-files=all"],
+                          cwd=REPOSITORY, capture_output=True, text=True)
+    paths = [entry[len("XY "):] for entry in done.stdout.split("\0")]
+    if done.returncode != 0 or ".swift-format" in paths:
+        return SWIFT_PATHS
+    return [path for path in paths if path.endswith(".swift") and (REPOSITORY / path).exists()]
+
+
+def check(name, command, advice):
+    with session(command, cwd=REPOSITORY, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        output = process.communicate()[0]
+    if process.returncode == 0:
+        return Counts(passed=1)
+    say(f"\nOutput of {name}:\n{output}")
+    return Counts(problems=[f"{name}: see above; {advice}"])
+
+
+def check_style(only_changed=False):
+    """Runs both tools. ruff is so fast that it always reads all files."""
+    counts = Counts(skipped=["ruff: it is missing; to install it, run: cluster/test --install"])
+    if RUFF.exists():
+        counts = check("ruff", [RUFF, "check", "--no-cache", "--output-format=concise", "cluster", "docker"],
+                       "its rules are in .ruff.toml")
+    if paths := changed_swift_files() if only_changed else SWIFT_PATHS:
+        counts += check("swift format", ["swift", "format", "lint", "--strict", "--recursive", *paths],
+                        "most findings go away with: swift format --in-place FILE")
+    return counts
