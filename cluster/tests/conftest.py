@@ -15,6 +15,7 @@ from kafka.protocol.schemas import StructField
 
 from amqp_client import Client
 from clusters import follower, kafka_ports
+from commands import run
 from nodes import REPOSITORY, Cluster, default_root, ephemeral_cluster, require_binary
 from port_blocks import SHARED_OFFSET, next_offset
 from rocketmq_clients import QUICK_TIMERS, Clients
@@ -80,6 +81,14 @@ def pytest_runtest_makereport(item, call):
                 report.sections += [(f"log of {client} ends", client.log_tail()) for client in value.started]
 
 
+def fail_if_crashed(cluster):
+    """The other nodes hide a crash from clients, so a test could pass in spite of it."""
+    for node in cluster.nodes:
+        code = node.child and node.child.poll()
+        if code and -code in (signal.SIGILL, signal.SIGTRAP, signal.SIGABRT, signal.SIGBUS, signal.SIGSEGV):
+            pytest.fail(f"{node} has crashed with {signal.Signals(-code).name}; its log ends:\n{node.log_tail(60)}")
+
+
 @pytest.fixture(scope="session")
 def shared_cluster():
     options = (*QUICK_MEMBERS, *QUICK_TIMERS, "--amqp-vhosts", "/;odd host")
@@ -92,11 +101,12 @@ def shared_cluster():
 
 @pytest.fixture
 def cluster(shared_cluster):
-    """The shared cluster with all nodes ready. Starts nodes that an earlier test has left dead."""
+    """The shared cluster with all nodes ready. Starts nodes that an earlier test has stopped or killed."""
     for node in shared_cluster.nodes:
         node.start()
     shared_cluster.wait_ready(60)
-    return shared_cluster
+    yield shared_cluster
+    fail_if_crashed(shared_cluster)
 
 
 @pytest.fixture
@@ -111,8 +121,12 @@ def new_cluster():
         return cluster
 
     yield make
-    for cluster in started:
-        cluster.delete()
+    try:
+        for cluster in started:
+            fail_if_crashed(cluster)
+    finally:
+        for cluster in started:
+            cluster.delete()
 
 
 @pytest.fixture
@@ -181,6 +195,17 @@ def topic(cluster):
         return name
 
     return make
+
+
+@pytest.fixture
+def cli(cluster):
+    """Function that runs a command and checks its exit code. Returns the output; after a failure, also the errors."""
+    def call(*words, code=0, stdin="", **variables):
+        got, out, err = run(*words, "--bootstrap", cluster.bootstrap, stdin=stdin, **variables)
+        assert got == code, out + err
+        return out + err if code else out
+
+    return call
 
 
 @pytest.fixture

@@ -1,5 +1,6 @@
 """Unmodified clients write with every codec that they have, and read back what they wrote."""
 
+import itertools
 import logging
 import struct
 import time
@@ -57,8 +58,7 @@ def test_idempotent_producers_store_each_record_once(cluster, topic, client):
     check(client.read(cluster.bootstrap, name, PARTITIONS, len(pairs)), pairs)
 
 
-@pytest.mark.parametrize("reader", CLIENTS, ids=lambda client: f"read-by-{client.name}")
-@pytest.mark.parametrize("writer", CLIENTS, ids=lambda client: f"written-by-{client.name}")
+@pytest.mark.parametrize("writer, reader", list(itertools.permutations(CLIENTS, 2)), ids=lambda client: client.name)
 def test_clients_read_records_of_each_other(cluster, topic, writer, reader):
     name, pairs = topic(PARTITIONS), records(500)
     writer.write(cluster.bootstrap, name, pairs, "gzip")

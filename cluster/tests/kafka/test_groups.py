@@ -75,7 +75,8 @@ def shared_out(members):
 
 
 @pytest.mark.slow(seconds=15)
-@pytest.mark.parametrize("assignor", ("range", "roundrobin", "cooperative-sticky"))
+# The members compute the assignment, so the broker sees only whether a rebalance is eager or cooperative.
+@pytest.mark.parametrize("assignor", ("range", "cooperative-sticky"))
 def test_partitions_are_shared_out_when_members_come_and_go(cluster, topic, assignor):
     name, group = topic(PARTITIONS), f"five-{assignor}"
     options = {"partition.assignment.strategy": assignor}

@@ -267,8 +267,8 @@ def test_a_transaction_that_takes_too_long_is_aborted(cluster, topic):
     producer.produce(name, b"too late", partition=1)
     producer.flush(SECONDS)
     admin = KafkaAdminClient(bootstrap_servers=cluster.bootstrap)
-    state = lambda: admin.describe_transactions([f"late-{name}"])[f"late-{name}"]
-    wait_until(lambda: "CompleteAbort" in str(state()), 30, "the transaction to be aborted")
+    late = f"late-{name}"
+    wait_until(lambda: "CompleteAbort" in str(admin.describe_transactions([late])[late]), 30, "the abort")
     admin.close()
     with pytest.raises(KafkaException):
         producer.commit_transaction(SECONDS)

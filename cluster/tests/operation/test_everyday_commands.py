@@ -1,41 +1,11 @@
 """Questions before deleting, corrections of typing errors, and commands for what the page shows."""
 
 import json
-import os
-import pty
-import subprocess
 
-import pytest
 
 from clusters import wait_applied
-from commands import run
-from nodes import require_binary, wait_until
-
-
-@pytest.fixture
-def cli(cluster):
-    """Function that runs a command and checks its exit code. Returns the output; after a failure, also the errors."""
-    def call(*words, code=0, stdin="", **variables):
-        got, out, err = run(*words, "--bootstrap", cluster.bootstrap, stdin=stdin, **variables)
-        assert got == code, out + err
-        return out + err if code else out
-
-    return call
-
-
-def on_terminal(cluster, answer, *words):
-    """Returns the exit code, and what the terminal has shown."""
-    ours, theirs = pty.openpty()
-    os.write(ours, answer.encode() + b"\n")
-    code = subprocess.run([require_binary(), *words, "--bootstrap", cluster.bootstrap], stdin=theirs, stdout=theirs,
-                          stderr=theirs, timeout=60).returncode
-    os.write(theirs, b"\0")
-    shown = b""
-    while not shown.endswith(b"\0"):
-        shown += os.read(ours, 4096)
-    os.close(ours)
-    os.close(theirs)
-    return code, shown.decode()
+from commands import on_terminal
+from nodes import wait_until
 
 
 def test_a_terminal_asks_before_anything_is_deleted(cluster, cli, amqp, topic):

@@ -6,9 +6,8 @@ import subprocess
 
 import confluent_kafka
 import pytest
-from test_everyday_commands import cli, on_terminal  # noqa: F401
 
-from commands import run
+from commands import on_terminal, run
 from nodes import require_binary
 
 

@@ -69,7 +69,16 @@ def test_the_image_is_a_static_binary_and_runs_as_a_user(static_binary):
     # A dynamically linked program would have these two program headers.
     kinds = subprocess.run(["readelf", "-lW", static_binary], capture_output=True, text=True, check=True).stdout
     assert "INTERP" not in kinds and "DYNAMIC" not in kinds
-    assert static_binary.stat().st_size < 24 << 20
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+def test_the_program_of_a_package_is_small(scratch):
+    """The other tests get their packages from the test build, whose program is larger."""
+    variables = {name: value for name, value in os.environ.items() if name != "CLUSTER_HOLDFAST"}
+    deb, _ = subprocess.check_output([DOCKER / "package", scratch], env=variables, text=True).splitlines()
+    subprocess.run(["dpkg-deb", "--extract", deb, scratch / "files"], check=True)
+    assert (scratch / "files/usr/bin/holdfast").stat().st_size < 24 << 20
 
 
 def test_compose_and_image_agree():
@@ -115,6 +124,7 @@ def test_three_nodes_run_with_nothing_but_the_image(static_binary, scratch):
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.long
 def test_docker_accepts_the_compose_file():
     for command in ("docker compose", "docker-compose"):
         try:

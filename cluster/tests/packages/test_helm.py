@@ -11,13 +11,13 @@ import yaml
 from commands import run
 from nodes import REPOSITORY
 
-TOOLS, CHART = REPOSITORY / ".build/kubernetes/bin", REPOSITORY / "docker/helm"
-pytestmark = pytest.mark.skipif(
-    not TOOLS.is_dir(), reason="Helm and Kubernetes are missing; cluster/test --install gets them with micromamba")
+HELM, KUBERNETES = REPOSITORY / ".build/helm/bin", REPOSITORY / ".build/kubernetes/bin"
+CHART = REPOSITORY / "docker/helm"
+pytestmark = pytest.mark.skipif(not HELM.is_dir(), reason="Helm is missing; cluster/test gets it with micromamba")
 
 
 def helm(*words):
-    return subprocess.run([TOOLS / "helm", *words], capture_output=True, text=True, timeout=120)
+    return subprocess.run([HELM / "helm", *words], capture_output=True, text=True, timeout=120)
 
 
 @pytest.mark.slow
@@ -34,6 +34,8 @@ def test_the_chart_passes_lint_and_refuses_wrong_values():
     assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] in run("version")[1]
 
 
+@pytest.mark.long
+@pytest.mark.skipif(not KUBERNETES.is_dir(), reason="Kubernetes is missing; --all gets it with micromamba")
 @pytest.mark.slow(seconds=90)
 @pytest.mark.timeout(780)
 def test_a_release_outlives_upgrades_and_lost_volumes(scratch):
@@ -44,7 +46,7 @@ def test_a_release_outlives_upgrades_and_lost_volumes(scratch):
     try:
         subprocess.run([*namespaces, sys.executable, "-u", Path(__file__).with_name("kubernetes_story.py")], check=True,
                        cwd=scratch, timeout=720,
-                       env={**environment, "PATH": f"{TOOLS}:{os.environ['PATH']}", "HOME": str(scratch)})
+                       env={**environment, "PATH": f"{HELM}:{KUBERNETES}:{os.environ['PATH']}", "HOME": str(scratch)})
     finally:
         for log in [*scratch.glob("*.out"), *sorted(scratch.glob("pods/*/log"))[-6:]]:
             print(f"\n{log.relative_to(scratch)}:", *log.read_text().splitlines()[-10:], sep="\n")

@@ -161,6 +161,7 @@ def checks(level):
     }
 
 
+@pytest.mark.long
 @pytest.mark.timeout(1200)
 def test_every_command_of_three_machines_in_ten_minutes_works(packages, prometheus, scratch):
     """machines.py says what stands in for the machines, for ssh and for systemctl."""

@@ -240,9 +240,10 @@ def test_report_8_a_failed_message_is_lost_when_its_send_back_fails(cluster, top
 
 
 @pytest.mark.slow(seconds=30)
-def test_report_9_delayed_messages_come_twice_or_not_at_all(new_cluster):
+@pytest.mark.parametrize("count", (10_000, pytest.param(100_000, marks=pytest.mark.long)))
+def test_report_9_delayed_messages_come_twice_or_not_at_all(new_cluster, count):
     """#3473, #2259, #8006. Each third of the messages becomes due while a leader is killed."""
-    cluster, count = new_cluster(), 100_000
+    cluster = new_cluster()
     create_topic(kafka_ports(cluster), "due", 1)
     due = {}
     for third in range(3):

@@ -1,6 +1,7 @@
 """Runs commands of the holdfast program."""
 
 import os
+import pty
 import subprocess
 
 from keys import keyed_environment
@@ -21,6 +22,21 @@ def holdfast(cluster, *words, code=0, given=""):
                           env=keyed_environment(cluster))
     assert done.returncode == code, done.stdout + done.stderr
     return done.stdout + done.stderr
+
+
+def on_terminal(cluster, answer, *words):
+    """Returns the exit code, and what the terminal has shown."""
+    ours, theirs = pty.openpty()
+    os.write(ours, answer.encode() + b"\n")
+    code = subprocess.run([require_binary(), *words, "--bootstrap", cluster.bootstrap], stdin=theirs, stdout=theirs,
+                          stderr=theirs, timeout=60).returncode
+    os.write(theirs, b"\0")
+    shown = b""
+    while not shown.endswith(b"\0"):
+        shown += os.read(ours, 4096)
+    os.close(ours)
+    os.close(theirs)
+    return code, shown.decode()
 
 
 def tool(cluster, *words, stdin=None, code=0):

@@ -1,7 +1,7 @@
 """The own integration suites of kafka-python and py-amqp, and how cluster/client-suites judges results.
 
-Only `cluster/client-suites` runs the others. aiokafka's comes from a repository that not every machine can reach, and
-the rest take minutes.
+`cluster/test --all` runs these two. Only `cluster/client-suites` runs the others: aiokafka's comes from a repository
+that not every machine can reach, and the rest take minutes.
 """
 
 import os
@@ -20,6 +20,7 @@ ELSEWHERE = [Known("client", "never", "test_a.py::test_listed*", "we do not have
              Known("client", "alone", "test_a.py::test_single", "wants one broker")]
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=20)
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("client", ("kafka-python", "amqp"))

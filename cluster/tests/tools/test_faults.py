@@ -1,4 +1,4 @@
-"""Plays every fault class that can run on this machine, and checks that the suite leaves nothing behind."""
+"""Plays fault classes, with --all every one that can run here, and checks that the suite leaves nothing behind."""
 
 import os
 import re
@@ -45,21 +45,31 @@ def known():
     return found
 
 
+def play(known, names):
+    """Plays one round of each of these classes that can run here."""
+    names = [name for name in names if known[name] is None]
+    done = subprocess.run(command("--brief", *(word for name in names for word in ("--only", name))),
+                          capture_output=True, text=True, timeout=890)
+    print(done.stdout, done.stderr)
+    assert done.returncode == 0, failures(done)
+    played = re.findall(r"^ *\d+/\d+ (\S+) .* ok ", done.stdout, re.MULTILINE)
+    assert sorted(set(played) - {"read-again"}) == sorted(names)
+
+
+@pytest.mark.slow(seconds=40)
+def test_a_crash_a_cut_a_damaged_log_and_a_power_loss_pass(known):
+    play(known, ("kill-leader", "isolate-leader", "flip-log", "power-loss"))
+
+
+@pytest.mark.long
 @pytest.mark.slow(seconds=65)
 @pytest.mark.timeout(900)
 # One run keeps a core busy, so one worker plays all parts.
 @pytest.mark.xdist_group("faults")
 @pytest.mark.parametrize("part", range(PARTS))
 def test_every_class_passes(known, part):
-    """Plays one round of each. The order of the list keeps classes together that share a cluster."""
-    names = [name for name, reason in known.items() if reason is None]
-    mine = names[part * len(names) // PARTS:(part + 1) * len(names) // PARTS]
-    done = subprocess.run(command("--brief", *(word for name in mine for word in ("--only", name))),
-                          capture_output=True, text=True, timeout=890)
-    print(done.stdout, done.stderr)
-    assert done.returncode == 0, failures(done)
-    played = re.findall(r"^ *\d+/\d+ (\S+) .* ok ", done.stdout, re.MULTILINE)
-    assert sorted(set(played) - {"read-again"}) == sorted(mine)
+    """The order of the list keeps classes together that share a cluster."""
+    play(known, list(known)[part * len(known) // PARTS:(part + 1) * len(known) // PARTS])
 
 
 def test_classes_that_cannot_run_here_say_why(known):
@@ -68,6 +78,7 @@ def test_classes_that_cannot_run_here_say_why(known):
         pytest.skip("; ".join(reasons))
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=15)
 def test_classes_pass_over_the_proxy(known):
     """Users other than root always have the proxy."""
@@ -76,6 +87,7 @@ def test_classes_pass_over_the_proxy(known):
     assert done.returncode == 0, failures(done)
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=35)
 def test_a_lying_disk_is_noticed(known):
     """If syncs do nothing, a power cut loses acknowledged records, and the suite must fail."""
@@ -119,6 +131,7 @@ def processes_of(directory):
     return found
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=10)
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda number: number.name)
 def test_an_interrupted_run_leaves_nothing_behind(known, number):
