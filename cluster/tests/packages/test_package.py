@@ -127,7 +127,7 @@ def checks():
         "10. A lost machine": "replace-machine node3",
         "What the package contains": """
             [ "$(holdfast status --json | grep -o '"level": *1' | wc -l)" = 3 ]
-            [ "$(holdfast consume orders | xargs)" = 'kafka kafka rocketmq rocketmq later later' ]
+            [ "$(holdfast consume orders | xargs)" = 'kafka rocketmq kafka rocketmq later later' ]
             [ "$(ssh root@node3 'ps -o user= -p "$(cat node)"')" = holdfast ]
             until curl -fsS http://127.0.0.1:9091/api/v1/query?query=holdfast_ready | grep -q node1; do sleep 0.2; done
             # The test runs as root. Other users cannot write to the folder that Debian's Prometheus has by default.
