@@ -34,13 +34,13 @@ import Testing
         let own = cluster.clock.wallMilliseconds
         let others = replica.consensus.otherMembers
         replica.onFrame(.clock(milliseconds: own - 7_000), from: others[0])
-        #expect(replica.clusterClock.latestMilliseconds == nil)
+        #expect(replica.clusterClock.plausibleMilliseconds?.upperBound == nil)
         replica.onFrame(.clock(milliseconds: own - 5_000), from: others[1])
-        #expect(replica.clusterClock.latestMilliseconds == own, "two of the three may be behind")
+        #expect(replica.clusterClock.plausibleMilliseconds?.upperBound == own, "two of the three may be behind")
         replica.onFrame(.clock(milliseconds: own + 1 << 40), from: others[2])
-        #expect(replica.clusterClock.latestMilliseconds == own)
+        #expect(replica.clusterClock.plausibleMilliseconds?.upperBound == own)
         replica.onFrame(.clock(milliseconds: own + 1 << 39), from: others[3])
-        #expect(replica.clusterClock.latestMilliseconds == own)
+        #expect(replica.clusterClock.plausibleMilliseconds?.upperBound == own)
     }
 
     /// Seed 703499: the slow clock of one of two voters made the leader refuse good timestamps.

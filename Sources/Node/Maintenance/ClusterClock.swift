@@ -36,15 +36,8 @@ package final class ClusterClock {
         return knownTimes.map { times, needed in times[times.count - needed] }
     }
 
-    /// Upper bound of `agreedMilliseconds`: its value if all unknown clocks were ahead of the known clocks. Nil unless
-    /// a majority of the clocks is known.
-    package var latestMilliseconds: Int64? {
-        knownTimes.map { times, needed in times[consensus.raft.membership.voters.count - needed] }
-    }
-
     /// Range that contains the true time if a majority of the voters' clocks is right; nil unless a majority of the
-    /// clocks is known. With an even number of voters, the range may extend beyond `latestMilliseconds`: half of the
-    /// clocks may be slow.
+    /// clocks is known. With an even number of voters, it also does if half of the clocks are wrong.
     package var plausibleMilliseconds: ClosedRange<Int64>? {
         knownTimes.map { times, needed in times[times.count - needed]...times[needed - 1] }
     }

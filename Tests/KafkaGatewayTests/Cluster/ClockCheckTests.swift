@@ -26,6 +26,18 @@ struct ClockCheckTests {
         #expect(cluster.gateways.allSatisfy { $0.broker.unconfirmedSince == nil }, "the other clocks agree again")
     }
 
+    /// A third voter would make a majority for the later time, and the leader's offsets would expire by it.
+    @Test func aLeaderThatIsBehindItsOnlyFollowerDoubtsItsTimestamps() throws {
+        let cluster = try TestCluster.ready(nodes: 2)
+        let replica = cluster.gateways[try cluster.elect()].node.replica
+        cluster.run(milliseconds: 1_500)
+        #expect(replica.broker.unconfirmedSince == nil)
+        let later = cluster.cluster.clock.wallMilliseconds + 3_600_000
+        replica.onFrame(.clock(milliseconds: later), from: replica.consensus.otherMembers[0])
+        cluster.run(milliseconds: 100)
+        #expect(replica.broker.unconfirmedSince != nil)
+    }
+
     @Test func producersAreForgottenAfterADay() throws {
         let cluster = try TestCluster.ready(nodes: 3, node: { $0.tasks.expirationCheckMilliseconds = 500 })
         let client = try cluster.connect()

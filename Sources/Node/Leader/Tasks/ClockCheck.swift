@@ -16,7 +16,8 @@ struct ClockCheck {
 
     /// Command that tells the broker that the clock has become right or wrong; nil if the broker knows it already.
     mutating func command(_ replica: Replica) -> Command? {
-        guard let latest = replica.clusterClock.latestMilliseconds else { return nil }
+        // One slow clock of two has no majority against it, but has one as soon as a third voter joins.
+        guard let latest = replica.clusterClock.plausibleMilliseconds?.upperBound else { return nil }
         let isUnconfirmed = replica.broker.unconfirmedSince != nil
         if replica.context.clock.wallMilliseconds >= latest - Self.tolerance {
             lastVerifiedTime = replica.broker.clock
