@@ -45,6 +45,8 @@ package final class Machine {
     /// No disk work runs before this time, in microseconds.
     var stalledUntil: UInt64 = 0
     var health = MachineHealth()
+    /// Peers that the running process has refused as members of another cluster.
+    var foreignPeers: Set<NodeID> = []
 
     init(id: NodeID, disk: SimulatedDisk, time: VirtualClock, entropy: SeededEntropy, data: MachineData = .own) {
         self.id = id

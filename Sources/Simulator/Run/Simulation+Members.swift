@@ -62,11 +62,13 @@ extension Simulation {
         }
     }
 
-    /// Whether all removed nodes have stopped. Excepts a node that was removed before it learned of its membership.
+    /// Whether all removed nodes have stopped. Excepts a node that was removed before it learned of its membership, and
+    /// one that takes all voters for another cluster, because all members that it knew have been replaced.
     var haveRemovedEnded: Bool {
         machines.allSatisfy { machine in
             !machine.isUp || machine.data != .own || !clusterOperator.hasRemoved(machine)
                 || machine.node?.replica.membership.awaitsMembership == true
+                || clusterOperator.membership.voters.allSatisfy { machine.foreignPeers.contains(NodeID($0)) }
         }
     }
 }

@@ -208,6 +208,7 @@ package final class Simulation {
         guard !machine.health.isKeptDown, machine.data != .none else { return }
         machine.incarnation += 1
         machine.isLeaving = false
+        machine.foreignPeers = []
         machine.isThreadBusy = Array(repeating: false, count: DiskThread.allCases.count)
         machine.disk.hasFailedPartialWrite = false
         trace.event(now, 2, machine.number, machine.incarnation)
@@ -259,6 +260,7 @@ package final class Simulation {
         node.replica.callbacks.onEvent = { [unowned self, unowned machine] event in
             switch event {
             case .writesBlocked: self.coverage[.lowSpace] += 1
+            case .otherClusterRefused(let peer): machine.foreignPeers.insert(peer)
             case .rejoined: self.coverage[.rejoined] += 1
             case .cleaned: self.coverage[.partitionCleaned] += 1
             case .rewritten: self.coverage[.segmentsRewritten] += 1
