@@ -42,7 +42,10 @@ def receipts(messages):
     return [one.system_properties.receipt_handle for one in messages]
 
 
-def test_messages_of_each_type_reach_a_simple_consumer(cluster, clients):
+def test_messages_of_each_type_reach_a_simple_consumer(new_cluster, clients):
+    # The client sometimes reads a check 5 s after it has arrived. The shared cluster has parked the message by then.
+    cluster = new_cluster(serve_options=("--rocketmq-first-check-ms=1500", "--rocketmq-check-interval-ms=1000",
+                                         "--rocketmq-max-checks=100"))
     nodes, name = [follower(cluster)], "made-by-its-route"
     checker = SimpleNamespace(check=lambda half: COMMIT if half.body == b"checked" else 0)
     producer, consumer = clients.producer(nodes, name, checker=checker), clients.simple(nodes, name, name)
@@ -151,7 +154,10 @@ def test_lost_answers_changed_times_and_cancelled_calls_hide_nothing(cluster, na
     assert bodies(first.receive(name, name, wait=30)) == [b"3"]
 
 
-def test_clients_go_on_when_the_leader_is_killed_and_leave_a_node_without_a_leader(new_cluster, clients):
+# The messages must stay invisible until the test has acknowledged half of them, also on a busy machine.
+@pytest.mark.parametrize("count, invisible", ((1000, 20), pytest.param(10_000, 50, marks=pytest.mark.long)))
+def test_clients_go_on_when_the_leader_is_killed_and_leave_a_node_without_a_leader(
+        new_cluster, clients, count, invisible):
     """#7914, #7724, #3787: exactly the unacknowledged messages return. #8714, #9128: any node takes the calls."""
     cluster, listener = new_cluster(), Listener()
     leader, node, other = leader_and_followers(cluster)
@@ -159,25 +165,26 @@ def test_clients_go_on_when_the_leader_is_killed_and_leave_a_node_without_a_lead
     consumer = clients.push([node], "pushed", "pushed", listener)
     create_topic(kafka_ports(cluster), "jobs", 4)
     old, new = clients.calls(leader), clients.calls(node)
-    for start in range(0, 10_000, 1000):
+    for start in range(0, count, 1000):
         assert old.send("jobs", *(b"%d" % n for n in range(start, start + 1000))).status.code == Code.OK
     producer.send(message("pushed", b"before"))
     wait_until(lambda: listener.seen, SECONDS, "the push consumer")
-    due = time.time() + 15
-    taken = collect(lambda: old.receive("workers", "jobs", 1000, invisible=15), 10_000)
+    due = time.time() + invisible
+    taken = collect(lambda: old.receive("workers", "jobs", 1000, invisible=invisible), count)
     random.Random(1).shuffle(taken)
-    for start in range(0, 5000, 500):
-        if start == 2500:
+    half, step = count // 2, count // 20
+    for start in range(0, half, step):
+        if start == half // 2:
             leader.kill()
-        some = receipts(taken[start:start + 500])
+        some = receipts(taken[start:start + step])
         wait_until(lambda: new.ack("workers", "jobs", *some).status.code == Code.OK, SECONDS, "the acknowledgement")
     for one in (producer, roaming):
         one.send(message("pushed", b"after"))
     wait_until(lambda: bodies(listener.seen) == [b"before", b"after", b"after"], SECONDS, "the push consumer")
-    again = new.receive("workers", "jobs", wait=50)
+    again = collect(lambda: new.receive("workers", "jobs", wait=30), 1)
     assert time.time() >= due
-    again += collect(lambda: new.receive("workers", "jobs", 1000), 5000 - len(again)) + new.receive("workers", "jobs")
-    assert sorted(bodies(again)) == sorted(bodies(taken[5000:]))
+    again += collect(lambda: new.receive("workers", "jobs", 1000), half - len(again)) + new.receive("workers", "jobs")
+    assert sorted(bodies(again)) == sorted(bodies(taken[half:]))
     assert {one.system_properties.delivery_attempt for one in again} == {2}
 
     consumer.shutdown()
