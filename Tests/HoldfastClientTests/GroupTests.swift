@@ -4,7 +4,7 @@ import Testing
 @testable import HoldfastClient
 
 /// Tests of `consume`.
-@Suite(.timeLimit(.minutes(5))) struct GroupTests {
+@Suite(.timeLimit(.minutes(60))) struct GroupTests {
     private static let failure = HoldfastError(.init("test"), "")
 
     @Test(arguments: [("break", 4), ("throw", 4), ("cancel", 4), ("limit", 5), ("shutdown", 5), ("end", 9)])

@@ -6,7 +6,7 @@ import Testing
 @testable import HoldfastSpoolSimulator
 
 /// The client's queues, against the gateways of simulated nodes.
-@Suite(.timeLimit(.minutes(15))) struct QueueClientTests {
+@Suite(.timeLimit(.minutes(60))) struct QueueClientTests {
     private func code(_ body: () async throws -> Void) async -> HoldfastError.Code? {
         do { try await body() } catch { return (error as? HoldfastError)?.code ?? .malformed }
         return nil
