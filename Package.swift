@@ -195,9 +195,15 @@ func allDependencies(of target: Target, in package: Package) -> Set<String> {
     return names
 }
 
+/// The words of an environment variable.
+func words(of variable: String) -> [String] {
+    Context.environment[variable]?.split(separator: " ").map(String.init) ?? []
+}
+
 // CLUSTER_TARGETS names the targets that a script in cluster/ needs, with spaces between them. The package then has
 // only these and their dependencies. Without it, SwiftPM could not run the tests of one module without building all.
-if let wanted = Context.environment["CLUSTER_TARGETS"]?.split(separator: " ").map(String.init), !wanted.isEmpty {
+let wanted = words(of: "CLUSTER_TARGETS")
+if !wanted.isEmpty {
     let chosen = package.targets.filter { wanted.contains($0.name) }
     let needed = Set(wanted + chosen.flatMap { allDependencies(of: $0, in: package) })
     package.targets.removeAll { !needed.contains($0.name) }
@@ -217,6 +223,10 @@ for target in package.targets where target.name != "CPageAccess" && !target.depe
 // which compile four times as fast that way. A plain release build optimises everything, as packages do.
 let isLocalBuild = Context.environment["CLUSTER_LOCAL_BUILD"] != nil
 let administration = ["Server", "CLICore", "CLI", "holdfast"]
+// `cluster/test --quick` names the edited modules. They and all modules above them are not optimised either.
+let edited = Set(words(of: "CLUSTER_EDITED"))
+// These small modules work byte by byte. Without optimisation, `swift test` would take three times as long.
+let alwaysOptimised = ["Bytes", "SimulatedIO", "TidyTests"]
 
 func compilerFlags(of target: Target) -> [String] {
     // The compiler checks its own intermediate code after each stage. That takes a third of its time.
@@ -225,9 +235,10 @@ func compilerFlags(of target: Target) -> [String] {
     flags += ["-Xfrontend", "-function-sections"]
     // A job of its own for the module file only helps the modules above, and a test has none.
     if target.isTest { flags.append("-no-emit-module-separately-wmo") }
-    // The tidy test reads every file of the repository, and would take ten times as long.
-    if target.name == "TidyTests" { return flags + ["-O"] }
-    return isLocalBuild && (target.isTest || administration.contains(target.name)) ? flags + ["-Onone"] : flags
+    if alwaysOptimised.contains(target.name) { return flags + ["-O"] }
+    let isEdited = !edited.isDisjoint(with: target.dependencies.map(name(of:)) + [target.name])
+    return isLocalBuild && (target.isTest || administration.contains(target.name) || isEdited)
+        ? flags + ["-Onone"] : flags
 }
 
 for target in package.targets where target.type != .system {

@@ -38,11 +38,13 @@ def folder_name(module):
 class Build:
     """A release build of the package in `package`, with its results below `folder`.
 
-    Package.swift has the flags of each target, and says what `is_local` changes. `options` apply to all targets.
+    Package.swift has the flags of each target, and says what `is_local` and `edited` change.
+    `options` apply to all targets.
     """
     folder: Path
     options: tuple
     is_local: bool = True
+    edited: tuple = ()
     package: Path = REPOSITORY
 
     @property
@@ -93,7 +95,7 @@ class Build:
     def _run(self, command, targets, log, progress):
         environment = {**os.environ, **fast_allocator(), "CLUSTER_TARGETS": " ".join(targets)}
         if self.is_local:
-            environment["CLUSTER_LOCAL_BUILD"] = "1"
+            environment |= {"CLUSTER_LOCAL_BUILD": "1", "CLUSTER_EDITED": " ".join(self.edited)}
         with session(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0) as process:
             while True:
                 if select.select([process.stdout], [], [], 1)[0]:

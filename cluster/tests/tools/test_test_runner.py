@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from nodes import ClusterError
-from test_runner.main import workers
+from test_runner.main import modules_of, workers
 from test_runner.parts import Part
 from test_runner.reports import Counts, count
 from test_runner.skips import unexpected
@@ -48,6 +48,11 @@ def test_a_part_without_its_tests_is_shown_as_skipped():
     part = Part("tests", lambda: Counts(skipped=["the clients are missing"]))
     part.run(clock=lambda: 0)
     assert part.result == "skipped"
+
+
+def test_quick_chooses_a_module_whose_sources_or_tests_have_changed():
+    paths = ["Sources/CLICore/A.swift", "Tests/RaftTests/B.swift", "Sources/Handbook/README.md", "cluster/up"]
+    assert modules_of(paths) == ["CLICore", "Raft"]
 
 
 def test_a_skip_is_expected_only_on_a_machine_that_has_its_reason():

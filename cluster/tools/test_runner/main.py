@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import sys
+from dataclasses import replace
 
 from arguments import positive
 from builds import TESTS
@@ -14,17 +15,21 @@ from processes import session
 from test_runner.parts import Part, run_parts, say
 from test_runner.reports import Counts, count
 from test_runner.skips import unexpected
-from test_runner.style import check_style
+from test_runner.style import changed_paths, check_style
 
 PYTHON = REPOSITORY / ".venv" / "bin" / "python3"
 PYTHON_TESTS = REPOSITORY / "cluster" / "tests"
 RESULTS = default_root() / "test-results"
 # A run of tests that takes longer is ended.
 LIMIT_SECONDS = 75 * 60
-PROGRAMS = ("holdfast", "holdfast-devtools")
+# The programs, by the variable with which a user can give others.
+PROGRAMS = {"CLUSTER_HOLDFAST": "holdfast", "CLUSTER_DEVTOOLS": "holdfast-devtools"}
 # Modules whose tests are in the test target of another module.
 TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "CSystem": "SystemIO", "Queues": "Node",
                "CChecksum": "Bytes", "ClientSockets": "Server"}
+# Folder of the client tests for each module that serves only one protocol.
+PROTOCOL_FOLDERS = {"KafkaGateway": "kafka", "KafkaWire": "kafka", "AMQPGateway": "amqp", "AMQPWire": "amqp",
+                    "RocketMQGateway": "rocketmq", "RocketMQWire": "rocketmq", "HTTP2": "rocketmq"}
 # Messages of Swift Testing for tests that start or pass. The arguments of a test may contain line breaks.
 ROUTINE = re.compile(r"^◇ (?s:.*?)started\.\n|^✔ .*\n", re.MULTILINE)
 
@@ -74,22 +79,19 @@ def file_name(name):
     return name.lower().replace(" ", "-")
 
 
-def swift_part(build, needs, pattern=None):
+def swift_part(needs, pattern=None):
     """Runs the program that `swift test` would run. That command would lock the build until the tests have ended."""
     name, report = "Swift tests", RESULTS / "swift-tests.xml"
-    command = [build.products / "HoldfastPackageTests.xctest", "--testing-library", "swift-testing",
+    command = [TESTS.products / "HoldfastPackageTests.xctest", "--testing-library", "swift-testing",
                "--xunit-output", report, *(["--filter", pattern] if pattern else [])]
     return Part(name, lambda: run_tests(name, command, report, {}), needs)
 
 
-def python_part(name, needs, build, markers, *options):
-    """Runs the tests in cluster/tests that have `markers` with the programs of `build`."""
+def python_part(name, needs, markers, *options, folders=(PYTHON_TESTS,)):
+    """Runs the client tests in `folders` that have `markers`."""
     report = RESULTS / f"{file_name(name)}.xml"
-    command = [PYTHON, "-m", "pytest", PYTHON_TESTS, "-m", markers, f"--junitxml={report}", *options]
-    variables = {"CLUSTER_HOLDFAST": str(build.products / "holdfast"),
-                 "CLUSTER_DEVTOOLS": str(build.products / "holdfast-devtools")}
-    if build is TESTS:
-        variables |= {key: os.environ[key] for key in variables if os.environ.get(key)}
+    command = [PYTHON, "-m", "pytest", *folders, "-m", markers, f"--junitxml={report}", *options]
+    variables = {key: os.environ.get(key) or str(TESTS.products / program) for key, program in PROGRAMS.items()}
     return Part(name, lambda: run_tests(name, command, report, variables), needs)
 
 
@@ -100,58 +102,72 @@ def workers(number):
 
 
 def full_parts(arguments):
-    installed = Part("installation", lambda: install(arguments.all))
+    installed, build = Part("installation", lambda: install(arguments.all)), build_part(TESTS)
+    swift, wanted = swift_part((build,), arguments.filter), ["not long"] * (not arguments.all)
     if arguments.install:
         return [installed]
-    wants_swift = arguments.only == "swift" or arguments.filter
-    if wants_swift and not arguments.select:
-        build = build_part(TESTS)
-        return [build, swift_part(TESTS, (build,), arguments.filter)]
-    build = build_part(TESTS)
-    if (arguments.select or arguments.only) and not wants_swift:
-        are_given = os.environ.get("CLUSTER_HOLDFAST") and os.environ.get("CLUSTER_DEVTOOLS")
-        build = Part("given programs", lambda: None) if are_given else build_part(TESTS, *PROGRAMS)
-    swift, needs = swift_part(TESTS, (build,), arguments.filter), (installed, build)
-    wanted = "" if arguments.all else "not long"
+    if arguments.only == "swift" or arguments.filter and not arguments.select:
+        return [build, swift]
+    if (arguments.only or arguments.select) and not arguments.filter:
+        are_given = all(map(os.environ.get, PROGRAMS))
+        build = Part("given programs", lambda: None) if are_given else build_part(TESTS, *PROGRAMS.values())
+    needs = (installed, build)
     if arguments.select:
-        selected = python_part("selected tests", needs, TESTS, wanted, "-k", arguments.select,
+        selected = python_part("selected tests", needs, "".join(wanted), "-k", arguments.select,
                                *workers(arguments.workers or 0))
-        return [*needs, selected, *([swift] if wants_swift else [])]
-    clients = python_part("client tests", needs, TESTS, " and ".join(filter(None, ("not simulator", wanted))),
+        return [*needs, selected, *([swift] if arguments.filter else [])]
+    clients = python_part("client tests", needs, " and ".join(["not simulator", *wanted]),
                           *workers(arguments.workers or 6))
     if arguments.only:
         return [*needs, clients]
     # Client tests wait much of their time. The Swift tests and then the simulator use the processors meanwhile.
-    simulator = python_part("simulator", needs, TESTS, "simulator")
+    simulator = python_part("simulator", needs, "simulator")
     simulator.after = (swift,)
     return [*needs, Part("style", check_style, (installed,)), clients, swift, simulator]
 
 
 def quick_parts(arguments):
-    targets = ()
-    if arguments.quick:
-        own = f"{TESTED_WITH.get(arguments.quick, arguments.quick)}Tests"
-        has_tests = (REPOSITORY / "Tests" / own).is_dir()
-        if not has_tests:
-            say(f"{arguments.quick} has no Swift tests of its own")
-        targets = (arguments.quick, "TidyTests", *([own] if has_tests else []))
-        targets += () if arguments.filter else ("holdfast",)
-    build = build_part(TESTS, *targets)
+    changed = changed_paths()
+    modules = [arguments.quick] if arguments.quick else modules_of(changed or [])
+    edited = modules_of([path for path in changed or [] if path.startswith("Sources/") and path.endswith(".swift")])
+    say(f"testing {', '.join(modules) or 'all modules'}")
+    targets = [*modules, *sorted(set(filter(None, map(test_target, modules))))]
+    if modules:
+        targets += ["TidyTests"] if arguments.filter else ["TidyTests", "holdfast"]
+    build = build_part(replace(TESTS, edited=tuple(edited)), *targets)
+    swift = swift_part((build,), arguments.filter)
     if arguments.filter:
-        return [build, swift_part(TESTS, (build,), arguments.filter)]
-    clients = python_part("quick client tests", (build,), TESTS, "not slow and not long and not simulator",
-                          *workers(arguments.workers or 3))
+        return [build, swift]
+    folders = {PYTHON_TESTS / PROTOCOL_FOLDERS.get(name, "") for name in modules} or {PYTHON_TESTS}
+    clients = python_part("quick client tests", (build,), "not slow and not long and not simulator",
+                          *workers(arguments.workers or 4),
+                          folders=[PYTHON_TESTS] if PYTHON_TESTS in folders else sorted(folders))
     if call_needs("have_quick_tools")[0] != 0:
         reason = "all quick client tests: their clients are missing; to install them, run: cluster/test --install"
         clients = Part(clients.name, lambda: Counts(skipped=[reason]))
-    return [build, Part("style", lambda: check_style(only_changed=True)), swift_part(TESTS, (build,)), clients]
+    return [build, Part("style", lambda: check_style(changed)), swift, clients]
+
+
+def all_modules():
+    folders = (path for path in (REPOSITORY / "Sources").iterdir() if any(path.rglob("*.*")))
+    return sorted(path.name for path in folders if path.name != "Handbook")
+
+
+def test_target(name):
+    """Name of the target with the Swift tests of a module; None if it has none."""
+    own = f"{TESTED_WITH.get(name, name)}Tests"
+    return own if (REPOSITORY / "Tests" / own).is_dir() else None
+
+
+def modules_of(paths):
+    """Modules that have one of `paths` among their sources or their tests."""
+    return [name for name in all_modules()
+            if any(path.startswith((f"Sources/{name}/", f"Tests/{name}Tests/")) for path in paths)]
 
 
 def module(text):
-    names = sorted(path.name for path in (REPOSITORY / "Sources").iterdir() if any(path.rglob("*.*")))
-    names.remove("Handbook")
-    if text and text not in names:
-        raise argparse.ArgumentTypeError(f"there is no module {text!r}; the modules are: {', '.join(names)}")
+    if text and text not in all_modules():
+        raise argparse.ArgumentTypeError(f"there is no module {text!r}; the modules are: {', '.join(all_modules())}")
     return text
 
 
@@ -163,8 +179,9 @@ def parse(arguments):
                     "is in .cluster/test-results.")
     kind = parser.add_mutually_exclusive_group()
     kind.add_argument("--quick", nargs="?", const="", type=module, metavar="MODULE",
-                      help="after an edit: one build, the Swift tests of MODULE (a folder of Sources; default all), "
-                           "the tidy test, and the client tests that take under a second; installs nothing")
+                      help="after an edit: the Swift tests of MODULE (a folder of Sources), its client tests that take "
+                           "under a second, the tidy test and the style. Without MODULE: the modules that differ from "
+                           "the last commit, or all if none does. Installs nothing")
     kind.add_argument("--only", choices=("swift", "clients"), help="run only these tests")
     kind.add_argument("--install", action="store_true", help="only install what the tests need")
     parser.add_argument("--all", action="store_true",
@@ -173,10 +190,10 @@ def parse(arguments):
                         help="fail if a test is skipped although this machine should run it")
     parser.add_argument("--filter", metavar="PATTERN",
                         help="run only the Swift tests that match (swift test --filter); builds the tests of all "
-                             "modules, or with --quick MODULE only those of that module")
+                             "modules, or with --quick only those of its modules")
     parser.add_argument("--select", metavar="PATTERN", help="run only the client tests that match (pytest -k)")
     parser.add_argument("--workers", type=positive, metavar="N",
-                        help="client tests that run at once (default 6; 3 with --quick, 1 with --select)")
+                        help="client tests that run at once (default 6; 4 with --quick, 1 with --select)")
     parsed = parser.parse_args(arguments)
     if parsed.install and (parsed.filter or parsed.select):
         parser.error("--filter and --select cannot be combined with --install")

@@ -11,14 +11,11 @@ RUFF = REPOSITORY / ".venv" / "bin" / "ruff"
 SWIFT_PATHS = ("Package.swift", "Sources", "Tests", "cluster/tests/swift", "cluster/tools/planted")
 
 
-def changed_swift_files():
-    """Swift files that differ from the last commit, or are new. All of them if Git cannot tell."""
+def changed_paths():
+    """Files that differ from the last commit, or are new. None if Git cannot tell."""
     done = subprocess.run(["git", "status", "--porcelain", "-z", "--no-renames", "--untracked-files=all"],
                           cwd=REPOSITORY, capture_output=True, text=True)
-    paths = [entry[len("XY "):] for entry in done.stdout.split("\0")]
-    if done.returncode != 0 or ".swift-format" in paths:
-        return SWIFT_PATHS
-    return [path for path in paths if path.endswith(".swift") and (REPOSITORY / path).exists()]
+    return [entry[len("XY "):] for entry in done.stdout.split("\0") if entry] if done.returncode == 0 else None
 
 
 def check(name, command, advice):
@@ -30,13 +27,16 @@ def check(name, command, advice):
     return Counts(problems=[f"{name}: see above; {advice}"])
 
 
-def check_style(only_changed=False):
-    """Runs both tools. ruff is so fast that it always reads all files."""
+def check_style(changed=None):
+    """Runs both tools, the formatter only on the files `changed` if they are given. ruff always reads all files."""
     counts = Counts(skipped=["ruff: it is missing; to install it, run: cluster/test --install"])
     if RUFF.exists():
         counts = check("ruff", [RUFF, "check", "--no-cache", "--output-format=concise", "cluster", "docker"],
                        "its rules are in .ruff.toml")
-    if paths := changed_swift_files() if only_changed else SWIFT_PATHS:
+    paths = SWIFT_PATHS
+    if changed is not None and ".swift-format" not in changed:
+        paths = [path for path in changed if path.endswith(".swift") and (REPOSITORY / path).exists()]
+    if paths:
         counts += check("swift format", ["swift", "format", "lint", "--strict", "--recursive", *paths],
                         "most findings go away with: swift format --in-place FILE")
     return counts
