@@ -28,7 +28,7 @@ enum PeerFrame {
     /// The sender's clock, milliseconds since 1970.
     case clock(milliseconds: Int64)
     case space(SpaceReport)
-    /// The leader's view of the voters. Only builds that support `ClusterLevel.transactionsV2` get this frame.
+    /// The leader's view of the voters.
     case voters(VoterStatus)
     /// The first frame on a link. It has the id of the sender's data directory, and its addresses for clients.
     case hello(Hello)
@@ -39,9 +39,8 @@ enum PeerFrame {
     case bootEpochs(BootEpochReport)
     /// The cluster's level, for a receiver that does not support it.
     case level(ClusterLevel)
-    /// Message of the relay, which carries client connections to the leader. The relay has no Raft group, so the
-    /// frame's group field holds `position`.
-    case relay(RelayMessage, position: RelayPosition)
+    /// Message of the relay, which carries the streams of a node's proxy to the leader.
+    case relay(position: RelayPosition, RelayMessage)
 
     /// Term that the receiver may enter because of this frame; 0 if the frame has none.
     var term: Term {
@@ -64,5 +63,5 @@ enum PeerFrameKind: UInt8 {
     case hello = 37
     case notMember, incarnationMismatch, bootEpochs, level, relay
     case repairRead = 48
-    case repairEntries, repairAbsent, repairDamaged, chain, clock, space, repairDeleted, voters
+    case repairEntries, repairAbsent, repairDamaged, chain, clock, space, voters
 }

@@ -212,12 +212,6 @@ struct QueueTests {
         #expect(try leader.run(.topics(.delete(0))) == .refused(.unknownTopic))
     }
 
-    @Test func queuesNeedTheirLevel() {
-        var leader = Leader()
-        leader.broker.level = .quotas
-        #expect(throws: TestError.self) { try leader.declare("q") }
-    }
-
     @Test func aNewLeaderFlagsWhatMayHaveBeenDelivered() throws {
         var leader = Leader()
         let queue = try leader.declare("q")
@@ -251,13 +245,12 @@ struct QueueTests {
         }
     }
 
-    @Test func anIndexOfPrioritiesNeedsItsLevel() throws {
+    @Test func anIndexOfPrioritiesSurvivesEncoding() throws {
         var step = QueueUpdate.Step(queue: 0)
         step.priorities = PriorityIndex()
         step.priorities?.extend(to: 9)
         step.priorities?.read(0..<1, priority: 3)
         let delivery = QueueUpdate(steps: [step])
-        #expect(Command.queues(.update(delivery)).refusal(at: .queues) != nil)
         #expect(try QueueUpdate(payload: delivery.encode()) == delivery)
     }
 

@@ -20,8 +20,8 @@ final class ProxyServer {
 
     /// Whether sessions may handle their input. False while a term begins, and while leadership is transferred.
     var isReady: Bool {
-        guard let leader = hub.replica.leader, leader.acceptsProposals else { return false }
-        return leader.queueService != nil || hub.broker.level < .queues
+        guard let leader = hub.replica.leader else { return false }
+        return leader.acceptsProposals && leader.queueService != nil
     }
 
     /// Accepts or refuses a stream from another node. A stream that arrives after a newer one is refused, because
@@ -29,7 +29,7 @@ final class ProxyServer {
     func accept(_ number: UInt64, term: UInt64, lane: String, over link: RelayLink) {
         guard hub.replica.isLeader, term == hub.replica.term, number > link.lastProxyStream,
             let lane = ProxyChannel.Lane(rawValue: lane)
-        else { return link.send(.close(stream: number, isAbort: true, reason: "this node does not lead")) }
+        else { return link.send(.close(stream: number, reason: "this node does not lead")) }
         link.lastProxyStream = number
         add(.accept(lane, number, over: link, hub.proxy), lane)
     }

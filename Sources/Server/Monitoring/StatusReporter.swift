@@ -114,7 +114,8 @@ final class StatusReporter: AdminHandler {
             "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": groupCount,
             "queues": queuesDocument(queues), "waiting": waitingDocument, "spool": context.spool?.document,
         ]
-        return identity + nodeDocument + rest + (context.credentials?.document ?? [:])
+        let testMark: Document = broker.testMark.map { ["testMark": $0] } ?? [:]
+        return identity + nodeDocument + rest + testMark + (context.credentials?.document ?? [:])
     }
 
     /// Totals of all queues, and the first queues by name; nil on a node that does not lead.
@@ -122,7 +123,9 @@ final class StatusReporter: AdminHandler {
         guard let totals, let manager = replica.leader?.queues else { return nil }
         let first = manager.reports(host: nil, from: "", limit: Self.maximumQueues).map { Document($0.members) }
         let count: Document = ["count": totals.queues]
-        let rest: Document = ["first": first, "alarms": manager.alarmsDocument, "expiryHeld": broker.hold != nil]
+        let rest: Document = [
+            "first": first, "alarms": manager.alarmsDocument, "expiryHeld": broker.backups.expiryHold != nil,
+        ]
         return count + Document(totals.statistics) + rest
     }
 

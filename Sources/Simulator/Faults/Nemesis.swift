@@ -101,7 +101,7 @@ final class Nemesis {
             disturbLinks(fault, in: simulation)
         case .killOne, .killSeveral, .killAll, .pause, .pauseAndKill, .powerOne, .powerAll:
             stopProcesses(fault, in: simulation)
-        case .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection, .crashInSegmentRoll:
+        case .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection, .crashInSegmentRoll, .crashInSync:
             armCrashPoint(fault, in: simulation)
         case .syncError, .writeError, .readError, .noSpace, .stall, .slowDisk: disturbDisk(fault, in: simulation)
         case .damagedSegmentIndex where random.chance(perMille: 500): damageIndexFiles(in: simulation)
@@ -315,8 +315,14 @@ extension Nemesis {
             let isNewTerm = view.term != term && path.hasSuffix("term-and-vote")
             if isNewTerm { term = view.term }
             let hasTruncated = view.logGeneration != generation
-            guard fault == .crashInElection ? isNewTerm : Self.isAt(fault, operation, path, hasTruncated: hasTruncated)
-            else { return false }
+            let isDue =
+                switch fault {
+                case .crashInElection: isNewTerm
+                // Only several writes can reach the disk in another order.
+                case .crashInSync: operation == "sync" && machine.disk.unsyncedChanges(of: path) > 1
+                default: Self.isAt(fault, operation, path, hasTruncated: hasTruncated)
+                }
+            guard isDue else { return false }
             skip -= 1
             guard skip < 0 else { return false }
             self.recordFault(fault, in: simulation, "node \(machine.id), \(operation) of \(path)")
@@ -519,7 +525,7 @@ extension Nemesis {
         if fault == .clockJump {
             // Clocks jump on a minority of the voters. In runs with membership changes, that is limited to one machine.
             let most = plan.spares == 0 ? (plan.machines - 1) / 2 : 1
-            let isAhead = plan.rocketMQ?.hasOnlyFastClocks == true || plan.subscriptions?.hasOnlyFastClocks == true
+            let isAhead = plan.hasOnlyFastClocks
             if clockJumpMachines.count < most {
                 let leader = isAhead ? simulation.machines.first(where: \.isLeader) : nil
                 clockJumpMachines.append(leader ?? random.pick(simulation.machines))
@@ -548,7 +554,7 @@ extension Nemesis {
         let target = random.pick(others)
         if replica.transferLeadership(to: NodeID(target)) == .started {
             recordFault(.transferToMember, in: simulation, "from node \(leader.id) to \(target)")
-            if plan.rocketMQ?.hasOnlyTransfers == true, let late = others.first(where: { $0 != target }) {
+            if plan.hasOnlyTransfers, let late = others.first(where: { $0 != target }) {
                 simulation.workload.rocketMQ?.weather.delayFrames(from: Int(late) - 1, to: Int(target) - 1)
             }
         }
