@@ -170,7 +170,7 @@ let package = Package(
             name: "SimulatorTests",
             dependencies: [
                 "Simulator", "KafkaGateway", "KafkaWire", "Node", "Records", "Ports", "Bytes", "TestSupport",
-            ]),
+            ], exclude: ["Plans"]),
         .testTarget(
             name: "SpoolTests",
             dependencies: ["SpoolSimulator", "Simulator", "HoldfastClient", "Broker", "CPosix", "Bytes"]),

@@ -30,7 +30,8 @@ extension Command {
             often each fault took effect, and which pairs of features never met on one message.
 
             The exit code is 1 if a seed fails. The output then has the command that repeats it. With
-            \(Campaign.seedsForCoverage) seeds or more and no fixed choice, it is also 1 if a fault or a possible pair is missing.
+            \(Campaign.seedsForCoverage) seeds or more and no fixed choice, it is also 1 if a fault or a possible
+            pair is missing.
             """
     ) { arguments throws(CommandError) in
         if arguments.has("link-graphs") { return try linkGraphs() }

@@ -5,8 +5,8 @@ import Testing
 /// Histories of two messages with one id, for the queue and the stream of a run with dead letters.
 struct MixedHistoryTests {
     /// An event is a letter, the number of a message, and for a queue the number of its moves:
-    /// `c` confirm, `n` nack, `d` delivery, `f` delivery with the flag, `a` ack, `A` committed ack, `r` reject, and `s` read
-    /// at the stream's next offset. `R` is a redrive. The message `x` is not committed, and `w` is not due.
+    /// `c` confirm, `n` nack, `d` delivery, `f` delivery with the flag, `a` ack, `A` committed ack, `r` reject, and
+    /// `s` read at the stream's next offset. `R` is a redrive. The message `x` is not committed, and `w` is not due.
     private func verdict(_ script: String, features: String) -> String {
         let choices = "features = stream dead-letters \(features); mixed.deduplicated = mixed-stream"
         let history = MixedHistory(

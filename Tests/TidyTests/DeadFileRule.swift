@@ -92,6 +92,7 @@ enum DeadFileRule {
     static func checkScripts(_ files: [SourceFile]) -> [Violation] {
         let outside = files.filter { $0.module == nil && !$0.path.hasPrefix("Tests/") }
         let mentions = outside.map(mentions(in:))
+        let paths = Set(outside.map { $0.path[...] })
         return outside.indices.compactMap { index in
             let file = outside[index]
             guard ["cluster", "docker"].contains(file.components[0]) else { return nil }
@@ -99,8 +100,9 @@ enum DeadFileRule {
             if file.name.hasPrefix("test_") || foundByName.contains(file.name) { return nil }
             // Helm reads all files of a chart.
             if file.path.hasPrefix("docker/helm/") { return nil }
-            // cluster/planted applies each of these.
-            if file.name.hasSuffix(".patch") { return nil }
+            // cluster/planted applies each patch, and reads the plan of that name or of the folder.
+            if file.name.hasSuffix(".patch") || file.name == "folder.plan" { return nil }
+            if file.name.hasSuffix(".plan"), paths.contains(file.path.dropLast("plan".count) + "patch") { return nil }
             let isCommand = file.components.count == 2 && !file.name.contains(".")
             let wanted = isCommand ? file.path : file.name
             let isNamed = mentions.indices.contains { $0 != index && mentions[$0].contains(wanted) }

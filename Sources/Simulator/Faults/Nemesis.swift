@@ -101,7 +101,8 @@ final class Nemesis {
             disturbLinks(fault, in: simulation)
         case .killOne, .killSeveral, .killAll, .pause, .pauseAndKill, .powerOne, .powerAll:
             stopProcesses(fault, in: simulation)
-        case .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection, .crashInSegmentRoll, .crashInSync:
+        case .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection, .crashInSegmentRoll,
+            .crashInSync:
             armCrashPoint(fault, in: simulation)
         case .syncError, .writeError, .readError, .noSpace, .stall, .slowDisk: disturbDisk(fault, in: simulation)
         case .damagedSegmentIndex where random.chance(perMille: 500): damageIndexFiles(in: simulation)

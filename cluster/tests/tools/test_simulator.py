@@ -10,7 +10,7 @@ from nodes import REPOSITORY, require_binary
 from planted.main import DEFECTS, bugs, planted_files
 
 SEEDS = 500
-PLANS = REPOSITORY / "Tests" / "Plans"
+PLANS = REPOSITORY / "Tests" / "SimulatorTests" / "Plans"
 # The simulator gets only the processor time that the other tests leave, so each test may wait for all of them.
 pytestmark = pytest.mark.timeout(4500)
 

@@ -4,7 +4,7 @@ import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// AMQP consumer of a queue of the `MixedWorkload`. Each of its channels consumes or gets, with or without transactions.
+/// AMQP consumer of a queue of the `MixedWorkload`. Each channel consumes or gets, with or without transactions.
 final class MixedConsumer: AMQPClient {
     private typealias Delivery = (tag: UInt64, copy: MixedHistory.Copy)
 

@@ -7,8 +7,8 @@ import HoldfastRecords
 import HoldfastRocketMQGateway
 import HoldfastSimulatedIO
 
-/// Operator of the `MixedWorkload`. It sets policies, imports definitions and redrives dead letters. It calls the leader
-/// as the admin API does.
+/// Operator of the `MixedWorkload`. It sets policies, imports definitions and redrives dead letters. It calls the
+/// leader as the admin API does.
 final class MixedOperator {
     private static let name = "mixed operator"
     private static let policyName: ByteString = "mixed"

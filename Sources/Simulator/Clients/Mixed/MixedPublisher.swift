@@ -5,7 +5,8 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulatedIO
 
-/// Client that declares the queues, exchanges and bindings of the `MixedWorkload`. After a lost connection it starts over.
+/// Client that declares the queues, exchanges and bindings of the `MixedWorkload`.
+/// After a lost connection it starts over.
 final class MixedDeclarer: AMQPClient {
     private unowned let workload: MixedWorkload
 

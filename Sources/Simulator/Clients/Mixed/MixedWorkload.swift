@@ -64,7 +64,8 @@ package final class MixedWorkload {
         }
     }
 
-    /// Called when the queues and exchanges exist, with or without the queue `copies`. The first call starts the clients.
+    /// Called when the queues and exchanges exist, with or without the queue `copies`.
+    /// The first call starts the clients.
     func onDefined(withCopies: Bool) {
         if withCopies, plan.has(.fanOut), !exchange(&hasCopies, with: true) {
             addConsumer(of: MixedStore.copies.rawValue)

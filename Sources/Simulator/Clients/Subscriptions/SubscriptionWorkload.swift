@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastNode
 import HoldfastSimulatedIO
 
-/// Kafka's share consumers and RocketMQ's gRPC and POP consumers on the topic of the `MixedWorkload`, with their operator.
+/// Share consumers, gRPC consumers and POP consumers on the topic of the `MixedWorkload`, with their operator.
 final class SubscriptionWorkload {
     unowned let mixed: MixedWorkload
     let plan: SubscriptionPlan
