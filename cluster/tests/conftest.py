@@ -14,7 +14,7 @@ import pytest
 from kafka.protocol.schemas import StructField
 
 from amqp_client import Client
-from clusters import follower, kafka_ports
+from clusters import delete_checked, fail_if_crashed, follower, kafka_ports
 from commands import run
 from nodes import REPOSITORY, Cluster, default_root, ephemeral_cluster, require_binary
 from port_blocks import SHARED_OFFSET, next_offset
@@ -81,14 +81,6 @@ def pytest_runtest_makereport(item, call):
                 report.sections += [(f"log of {client} ends", client.log_tail()) for client in value.started]
 
 
-def fail_if_crashed(cluster):
-    """The other nodes hide a crash from clients, so a test could pass in spite of it."""
-    for node in cluster.nodes:
-        code = node.child and node.child.poll()
-        if code and -code in (signal.SIGILL, signal.SIGTRAP, signal.SIGABRT, signal.SIGBUS, signal.SIGSEGV):
-            pytest.fail(f"{node} has crashed with {signal.Signals(-code).name}; its log ends:\n{node.log_tail(60)}")
-
-
 @pytest.fixture(scope="session")
 def shared_cluster():
     options = (*QUICK_MEMBERS, *QUICK_TIMERS, "--amqp-vhosts", "/;odd host")
@@ -102,8 +94,11 @@ def shared_cluster():
 @pytest.fixture
 def cluster(shared_cluster):
     """The shared cluster with all nodes ready. Starts nodes that an earlier test has stopped or killed."""
-    for node in shared_cluster.nodes:
-        node.start()
+    try:
+        fail_if_crashed(shared_cluster)
+    finally:
+        for node in shared_cluster.nodes:
+            node.start()
     shared_cluster.wait_ready(60)
     yield shared_cluster
     fail_if_crashed(shared_cluster)
@@ -121,12 +116,7 @@ def new_cluster():
         return cluster
 
     yield make
-    try:
-        for cluster in started:
-            fail_if_crashed(cluster)
-    finally:
-        for cluster in started:
-            cluster.delete()
+    delete_checked(*started)
 
 
 @pytest.fixture

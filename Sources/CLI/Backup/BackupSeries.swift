@@ -15,10 +15,11 @@ struct BackupSeries {
 
     private let disk: SystemDisk
 
-    /// Opens and locks the directory. Refuses the backups of another build, which new backups would displace.
+    /// Opens and locks the directory. Refuses the data of another build: new backups would displace its backups.
     init(_ path: String) throws {
         disk = try SystemDisk(root: path)
         try BackupFiles.requireKnownVersion(on: disk)
+        try Node.requireKnownVersion(on: disk)
         if try BackupFiles.exists(on: disk) {
             throw BackupError("it holds a single backup; choose an empty directory for --keep")
         }

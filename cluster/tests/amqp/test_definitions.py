@@ -16,7 +16,7 @@ from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker
 from amqp_client import SECONDS, Client, Consumer, bodies, refused
 from api_client import Api
 from certificates import SASL
-from clusters import follower, metric
+from clusters import delete_checked, follower, metric
 from commands import allow, holdfast, run, tool
 from keys import admin_token
 from nodes import ephemeral_cluster, require_binary, wait_until
@@ -67,7 +67,7 @@ def secured(tmp_path_factory):
         "--authorization=true", "--super-users=User:ANONYMOUS", f"--sasl-port-offset={SASL}",
         f"--definitions-file={first}"))
     yield cluster
-    cluster.delete()
+    delete_checked(cluster)
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import KafkaException, TopicPartition
 from kafka import errors as kafka_errors
 
-from clusters import kafka_ports
+from clusters import delete_checked, kafka_ports
 from nodes import ephemeral_cluster, require_binary, wait_until
 from port_blocks import next_offset
 from wire import create_topic
@@ -310,7 +310,7 @@ def after_kills(request):
     finally:
         for thread in threads:
             thread.ending.set()
-        cluster.delete()
+        delete_checked(cluster)
 
 
 @pytest.mark.slow(seconds=80)

@@ -54,6 +54,7 @@ def test_a_data_directory_is_refused(cluster, old, state):
     check_refusal(cluster, old, "verify", data)
     check_refusal(cluster, old, "verify", data / "group-0")
     check_refusal(cluster, old, "recover", "--data", data, "--accept-loss", "--give-up-damaged")
+    check_refusal(cluster, old, "backup", "--to", data, "--keep", 1, "--admin", cluster.admin)
     (data / "dev").touch()
     check_refusal(cluster, old, "dev", "--data", data)
     (data / "spool.json").write_text("{}\n")

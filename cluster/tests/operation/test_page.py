@@ -20,7 +20,7 @@ from bench.open_pages import POLLS, POLL_SECONDS
 from browser import SECONDS, address, chromium
 from api_client import Api
 from clients import CODECS, Confluent
-from clusters import QUICK_PARKING, follower, kafka_ports
+from clusters import QUICK_PARKING, delete_checked, follower, kafka_ports
 from keys import admin_token, key_file
 from nodes import ephemeral_cluster, require_binary, wait_until
 from page_tab import Tab
@@ -58,7 +58,7 @@ def own_cluster():
                                       "timestamp": 1000 * (BEGINNING + n)} for n in range(ORDERS)))
         yield cluster
     finally:
-        cluster.delete()
+        delete_checked(cluster)
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 from amqp_client import Client, Consumer, bodies
 from api_client import Api, ClosedNode
 from browser import chromium
-from clusters import follower
+from clusters import delete_checked, follower
 from commands import allow, tool
 from keys import admin_token
 from nodes import ephemeral_cluster, require_binary, wait_until
@@ -36,7 +36,7 @@ def cluster():
         reader.close()
         yield cluster
     finally:
-        cluster.delete()
+        delete_checked(cluster)
 
 
 @pytest.fixture(scope="module")

@@ -15,7 +15,7 @@ import remoting
 import wire
 from api_client import Api
 from browser import chromium
-from clusters import follower, kafka_ports, wait_applied
+from clusters import delete_checked, follower, kafka_ports, wait_applied
 from commands import holdfast
 from keys import admin_token, keyed_environment
 from nodes import REPOSITORY, ephemeral_cluster, require_binary
@@ -32,7 +32,7 @@ DELETE_RECORDS = 21
 def cluster():
     cluster = ephemeral_cluster("test-share-operation", next_offset(), require_binary())
     yield cluster
-    cluster.delete()
+    delete_checked(cluster)
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 import remoting
 import wire
 from api_client import Api
-from clusters import QUICK_PARKING, follower
+from clusters import QUICK_PARKING, delete_checked, follower
 from commands import holdfast
 from keys import admin_token
 from nodes import ephemeral_cluster, require_binary
@@ -27,7 +27,7 @@ def api():
         next(node for node in cluster.nodes if node not in (serving, cluster.leader())).kill()
         yield Api(serving, admin_token(cluster))
     finally:
-        cluster.delete()
+        delete_checked(cluster)
 
 
 @pytest.fixture

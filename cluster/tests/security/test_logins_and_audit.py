@@ -7,7 +7,7 @@ from test_renewal import load
 
 import remoting
 from api_client import Api, ClosedNode
-from clusters import follower, metric
+from clusters import delete_checked, follower, metric
 from commands import allow, tool
 from keys import admin_token
 from management import Management, permission
@@ -44,7 +44,7 @@ def cluster():
         settle(cluster)
         yield cluster
     finally:
-        cluster.delete()
+        delete_checked(cluster)
 
 
 def login(node, user):

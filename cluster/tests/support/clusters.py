@@ -1,12 +1,33 @@
 """Looks at a running cluster: its addresses, its metrics, and whether its other clients are disturbed."""
 
+import signal
 from contextlib import contextmanager
+
+import pytest
 
 from nodes import wait_until
 from wire import NO_ERROR, Connection, batch, leader_port
 
 # Options of a cluster that parks a half message after one check.
 QUICK_PARKING = ("--rocketmq-first-check-ms=100", "--rocketmq-check-interval-ms=100", "--rocketmq-max-checks=1")
+
+
+def fail_if_crashed(cluster):
+    """The other nodes hide a crash from clients, so a test could pass in spite of it."""
+    for node in cluster.nodes:
+        code = node.child and node.child.poll()
+        if code and -code in (signal.SIGILL, signal.SIGTRAP, signal.SIGABRT, signal.SIGBUS, signal.SIGSEGV):
+            pytest.fail(f"{node} has crashed with {signal.Signals(-code).name}; its log ends:\n{node.log_tail(60)}")
+
+
+def delete_checked(*clusters):
+    """Deletes the clusters, and fails if one of their nodes has crashed."""
+    try:
+        for cluster in clusters:
+            fail_if_crashed(cluster)
+    finally:
+        for cluster in clusters:
+            cluster.delete()
 
 
 def kafka_ports(cluster):

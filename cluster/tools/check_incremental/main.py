@@ -87,7 +87,7 @@ class Check:
 
     def check_stored_property(self, module, struct, events):
         self.edit(f"Sources/{module}/{struct}.swift", lambda text: re.sub(
-            rf"^package struct {struct}\b.*\n", r"\g<0>    package var added: UInt64 = 7\n", text, flags=re.MULTILINE))
+            rf"\bpackage struct {struct}\b.*\n", r"\g<0>    package var added: UInt64 = 7\n", text, count=1))
         self.compile(f"a new stored property in {module}.{struct}")
         self.expect(self.event_hash() == events, "20 simulated clusters have the same events as before")
         self.expect(self.serves_a_record(), "three nodes store a record and give it back")
@@ -119,7 +119,7 @@ def main():
     with lock(COPY):
         check = Check()
         if arguments.direct_dependencies:
-            check.edit("Package.swift", lambda text: re.sub(r"target\.dependencies = .*", "_ = names", text))
+            check.edit("Package.swift", lambda text: re.sub(r"target\.dependencies = .*", "_ = names", text, count=1))
         check.compile("a clean build", is_clean=True)
         events = check.event_hash()
         if events is None:

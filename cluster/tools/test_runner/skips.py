@@ -7,9 +7,11 @@ import re
 # Each reason with which tests skip, and whether this machine may have it.
 EXPECTED = {
     r"not root|takes root|only root can": os.geteuid() != 0,
+    # The scripts install these tools only for root, and only root can always mount.
+    r"no strace|no libfuse3-dev|cannot mount|allows no namespace": os.geteuid() != 0,
     r"has no wheel for": platform.machine() != "x86_64",
-    # Only cluster/test --all has this test, and no script installs Docker.
-    r"there is no docker compose 2": True,
+    # No script installs Docker or systemd, because they change how a machine starts.
+    r"there is no docker compose 2|there is no systemd-analyze": True,
 }
 
 
