@@ -182,7 +182,10 @@ def minutes(seconds):
 
 @cache
 def fast_allocator():
-    """Environment variables for jemalloc with huge pages, if it is installed. The compiler is an eighth faster."""
+    """Environment variables for jemalloc with huge pages, if it is installed.
+
+    The compiler is an eighth faster with it, and the simulator a twelfth.
+    """
     variables = {"LD_PRELOAD": "libjemalloc.so.2",
                  "MALLOC_CONF": "thp:always,metadata_thp:always,dirty_decay_ms:-1"}
     refusal = subprocess.run(["true"], env={**os.environ, **variables}, capture_output=True).stderr

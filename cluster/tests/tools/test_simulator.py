@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 
+from builds import fast_allocator
 from nodes import REPOSITORY, require_binary
 from planted.main import DEFECTS, bugs, planted_files
 
@@ -17,8 +18,9 @@ pytestmark = pytest.mark.timeout(4500)
 
 def simulate(*arguments, program=None):
     """Runs `holdfast-devtools simulate`. Returns its exit code and output."""
+    environment = dict(os.environ | fast_allocator(), SWIFT_BACKTRACE="enable=no")
     result = subprocess.run([program or require_binary("CLUSTER_DEVTOOLS"), "simulate", *arguments],
-                            capture_output=True, text=True, env=dict(os.environ, SWIFT_BACKTRACE="enable=no"))
+                            capture_output=True, text=True, env=environment)
     return result.returncode, result.stdout + result.stderr
 
 

@@ -16,7 +16,7 @@ import sys
 from pathlib import Path
 
 from arguments import positive
-from builds import LOCAL, copy_package
+from builds import LOCAL, copy_package, fast_allocator
 from nodes import REPOSITORY, ClusterError, lock, running_as
 
 DEFECTS = Path(__file__).resolve().with_name("defects")
@@ -118,7 +118,7 @@ def build():
 def check_without_defect(program, jobs):
     """Fails if the program reports a violation without any defect: then finding one would prove nothing."""
     done = subprocess.run([program, "simulate", "--seeds", "1..100", "--jobs", str(jobs)], capture_output=True,
-                          text=True, env=dict(os.environ, HOLDFAST_PLANTED=""))
+                          text=True, env=dict(os.environ | fast_allocator(), HOLDFAST_PLANTED=""))
     if done.returncode != 0:
         raise ClusterError(f"a seed fails without any defect:\n{done.stdout[-4000:]}{done.stderr[-2000:]}")
 
@@ -148,7 +148,7 @@ def find(program, bug, skipped, limit, jobs):
         arguments = ["--seeds", f"{first}..{first + limit - 1}", "--stop-after", "1", "--jobs", str(jobs)]
         arguments += ["--first-start"] if patch.parent.name == FIRST_START_FOLDER else []
         arguments += ["--plan", plan] if plan else []
-    environment = dict(os.environ, SWIFT_BACKTRACE="enable=no", HOLDFAST_PLANTED=bug)
+    environment = dict(os.environ | fast_allocator(), SWIFT_BACKTRACE="enable=no", HOLDFAST_PLANTED=bug)
     try:
         result = subprocess.run([program, "simulate", *arguments], capture_output=True, text=True,
                                 env=environment, timeout=1200)
