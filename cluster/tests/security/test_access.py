@@ -99,6 +99,8 @@ def test_clients_log_in_by_every_mechanism(secure, certificates):
             "ways", bootstrap_servers=addresses(secure, SASL_SSL), security_protocol="SASL_SSL", ssl_context=context,
             sasl_mechanism=mechanism, sasl_plain_username="alice", sasl_plain_password="alice-secret",
             auto_offset_reset="earliest", consumer_timeout_ms=SECONDS * 1000)
+        # kafka-python forgets a topic that is added during a request for metadata. This makes it ask again.
+        assert "ways" in consumer.topics()
         assert [next(consumer).value for _ in sent] == sent
         consumer.close()
 

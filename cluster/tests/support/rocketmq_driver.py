@@ -10,6 +10,7 @@ import sys
 import threading
 import time
 from collections import Counter
+from pathlib import Path
 
 from rocketmq import client as package
 from rocketmq.exceptions import RocketMQException
@@ -103,10 +104,26 @@ def _message(topic, body, tags=None, keys=None, level=None, properties=None):
     return message
 
 
+def _lock_failures():
+    return sum(log.read_bytes().count(b"get timed_mutex timeout") for log in Path.home().glob("logs/*/*.log*"))
+
+
+def _send_one(method, *arguments):
+    """The library does not wait while another of its threads connects, but fails. Such a send is repeated."""
+    failures = 0
+    while True:
+        try:
+            return getattr(client, method)(*arguments)
+        except RocketMQException as error:
+            before, failures = failures, _lock_failures()
+            if "No route info" not in str(error) or failures == before:
+                raise
+
+
 def send(topic, bodies, method="send_sync", argument=None, **details):
     """Sends each body with this method of the producer. Returns the results, which some methods lack."""
     arguments = () if argument is None else (argument,)
-    return [getattr(client, method)(_message(topic, body, **details), *arguments) for body in bodies]
+    return [_send_one(method, _message(topic, body, **details), *arguments) for body in bodies]
 
 
 def send_batch(topic, bodies, **details):
