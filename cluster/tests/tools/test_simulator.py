@@ -10,7 +10,8 @@ from builds import fast_allocator
 from nodes import REPOSITORY, require_binary
 from planted.main import DEFECTS, bugs, planted_files
 
-SEEDS = 500
+# The rarest planted defect without a stored plan first shows in seed 229.
+SEEDS = 300
 PLANS = REPOSITORY / "Tests" / "SimulatorTests" / "Plans"
 # The simulator gets only the processor time that the other tests leave, so each test may wait for all of them.
 pytestmark = pytest.mark.timeout(4500)
@@ -25,8 +26,15 @@ def simulate(*arguments, program=None):
 
 
 @pytest.mark.simulator
-def test_no_seed_fails_and_every_fault_and_pair_of_features_occurs():
+def test_no_seed_fails():
     code, words = simulate("--seeds", f"1..{SEEDS}")
+    assert code == 0, words[-4000:]
+
+
+@pytest.mark.long
+@pytest.mark.simulator
+def test_every_fault_and_pair_of_features_occurs():
+    code, words = simulate("--seeds", f"{SEEDS + 1}..1000")
     assert code == 0 and "never met, without a reason: 0\n" in words, words[-4000:]
 
 

@@ -121,7 +121,7 @@ def full_parts(arguments):
     if arguments.only:
         return [*needs, clients]
     # Client tests wait much of their time. The Swift tests and then the simulator use the processors meanwhile.
-    simulator = python_part("simulator", needs, "simulator")
+    simulator = python_part("simulator", needs, " and ".join(["simulator", *wanted]))
     simulator.after = (swift,)
     return [*needs, Part("style", check_style, (installed,)), clients, swift, simulator]
 
