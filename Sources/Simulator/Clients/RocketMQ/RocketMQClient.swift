@@ -36,7 +36,7 @@ class RocketMQClient: RemotingClient {
 
     // MARK: Routes and heartbeats
 
-    private func requestRoute(of topic: String, template: String? = nil) {
+    private func requestRoute(of topic: String, template: String? = nil, attempt: Int = 1) {
         let request = RemotingCommand(.getRouteInfoByTopic, fields: TopicRequest(topic: template ?? topic).fields)
         call(request, at: nameServer) { [unowned self] response in
             if response?.responseCode == .topicNotExist, template == nil, self is RocketMQProducer,
@@ -47,7 +47,9 @@ class RocketMQClient: RemotingClient {
             // Real clients change their name server only if it does not respond.
             guard let response else {
                 nameServer = (nameServer + 1) % connections.count
-                return
+                // A real client without a route asks the next name server at once, not at its next regular update.
+                guard routes[topic] == nil, attempt < connections.count, !isAway else { return }
+                return requestRoute(of: topic, template: template, attempt: attempt + 1)
             }
             guard response.responseCode == .success else { return }
             var brokers = try TopicRoute(body: response.body).brokers
