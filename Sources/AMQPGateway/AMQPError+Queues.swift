@@ -10,7 +10,7 @@ extension AMQPError {
         case .locked: self.init(.resourceLocked, refusal.text)
         case .conflict: self.init(.preconditionFailed, refusal.text)
         case .forbidden: self.init(.accessRefused, refusal.text)
-        case .notLeading: self.init(.connectionForced, refusal.text)
+        case .notLeading, .unavailable: self.init(.connectionForced, refusal.text)
         }
     }
 }

@@ -14,7 +14,7 @@ extension KafkaGateway {
     }
 
     package func settings(of topic: Topic) -> [TopicSettingReport] {
-        TopicConfig.all(overrides: topic.overrides, brokers: broker.configs.brokers).map {
+        TopicConfig.all(overrides: hub.replica.ownSettings(of: topic), brokers: broker.configs.brokers).map {
             let fallback = $0.candidates[$0.source == .topic ? 1 : 0].value
             return ($0.definition.name, $0.value, fallback, $0.definition.documentation)
         }

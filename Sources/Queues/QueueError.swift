@@ -75,6 +75,10 @@ package enum QueueError: Error, Equatable, Sendable {
     /// The target of a move is a compacted topic, and the record has no key.
     case missingRecordKey
     case lowDisk
+    /// Fewer nodes answer than a queue of the transaction needs. Nothing was committed.
+    case notEnoughReplicas
+    /// A majority has the transaction, but fewer nodes than one of its queues needs.
+    case notEnoughReplicasAfterCommit
     case invalidPolicy(QueueResource, String)
     /// The patterns of the policies need too many steps for this name.
     case costlyPolicies(QueueResource)
@@ -91,6 +95,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .notFound, .broker(.unknownTopic), .broker(.unknownExchange): .notFound
         case .locked, .disconnected: .locked
         case .exclusiveConsumer, .defaultExchange, .reservedName, .standardExchange, .internalExchange: .forbidden
+        case .notEnoughReplicas, .notEnoughReplicasAfterCommit: .unavailable
         default: .conflict
         }
     }
@@ -137,6 +142,9 @@ package enum QueueError: Error, Equatable, Sendable {
         case .targetIsQueue: "the partition belongs to a queue; publish the message to that queue instead"
         case .missingRecordKey: "the topic is compacted, so the record needs a key"
         case .lowDisk: UnroutedReason.lowDisk.rawValue
+        case .notEnoughReplicas: "fewer nodes answer than min.insync.replicas requires; nothing was committed"
+        case .notEnoughReplicasAfterCommit:
+            "the transaction is committed, but has fewer copies than min.insync.replicas requires"
         case .invalidPolicy(let resource, let reason): "\(resource) is invalid: \(reason)"
         case .costlyPolicies(let resource):
             "the patterns of the policies take too long to match \(resource); begin them with ^, and repeat less"

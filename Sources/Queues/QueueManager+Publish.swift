@@ -29,8 +29,10 @@ extension QueueManager {
     }
 
     /// Adds a message to its queues, in one log entry. Returns false if a queue is full; the other queues get their
-    /// copies.
-    package func publish(_ publication: Publication, as operation: OperationID? = nil) -> Bool {
+    /// copies. Otherwise `success` is logged as the outcome of `operation`.
+    package func publish(
+        _ publication: Publication, as operation: OperationID? = nil, success: OperationOutcome.Kind? = nil
+    ) -> Bool {
         guard isOpen else { return false }
         log.ensureCapacity(for: publication.byteCount)
         var full: [LeaderQueue] = []
@@ -49,7 +51,7 @@ extension QueueManager {
             }
         }
         writer.finish(publication, copies)
-        log.record(operation, full.isEmpty ? nil : .refused)
+        log.record(operation, full.isEmpty ? success : .refused)
         // The dead letters come last, because they get only the space that is left in the entry.
         for queue in full where queue.settings.overflow == .rejectAndDeadLetter {
             deadLetters.add(refused: publication, by: queue)
@@ -59,6 +61,45 @@ extension QueueManager {
 
     /// Counts a published message that was dropped, because it reached no queue and no client.
     package func countDrop(_ reason: DropReason, at exchange: QueueName) { monitor.countDrop(reason, at: exchange) }
+
+    // MARK: Copies
+
+    /// Finds a policy that applies to some queue, and whose `min-insync-replicas` passes the test. Of several, it returns
+    /// the first by name.
+    package func policy(whereMinimumCopies isWanted: (Int) -> Bool) -> Policy? {
+        guard registry.policies.highestMinimumCopies.map(isWanted) == true else { return nil }
+        // Each queue with a policy is loaded.
+        var found: Policy?
+        for queue in registry.loaded.values where queue.owner == nil {
+            guard let policy = queue.policy.match.policy, policy.minimumCopies.map(isWanted) == true else { continue }
+            if found.map({ policy.name < $0.name }) ?? true { found = policy }
+        }
+        return found
+    }
+
+    /// The `min.insync.replicas` of a queue: that of its policy, or else that of the cluster. An exclusive queue ends
+    /// with its connection, so a majority is always enough for it.
+    package func minimumCopies(ofQueue id: QueueID) -> Int {
+        let usual = context.broker.configs.minimumInsyncReplicas
+        let highest = max(usual, registry.policies.highestMinimumCopies ?? 1)
+        guard highest > 1, let queue = registry.queue(id), queue.owner == nil else { return 1 }
+        // If this turn has no budget left to find the queue's policy, assume the strictest.
+        return registry.hasOldPolicy(queue) ? highest : queue.policy.match.policy?.minimumCopies ?? usual
+    }
+
+    /// Number of nodes that must have a message before it is confirmed; 0 if the commit is enough. A delayed message
+    /// has no queue yet, so the cluster's setting applies.
+    package func neededCopies(of publication: Publication) -> Int {
+        let usual = context.broker.configs.minimumInsyncReplicas
+        guard usual > 1 || registry.policies.highestMinimumCopies != nil else { return 0 }
+        let minimum = publication.queues.reduce(publication.delayed == nil ? 1 : usual) {
+            max($0, minimumCopies(ofQueue: $1))
+        }
+        return context.replica.membership.copiesBeyondMajority(minimum)
+    }
+
+    /// Whether enough voters answer to store `copies` copies.
+    package func canStore(copies: Int) -> Bool { copies == 0 || context.leader.availableVoterCount >= copies }
 
     // MARK: Transactions
 

@@ -214,6 +214,13 @@ struct CommandCodingTests {
         return update
     }()
 
+    @Test(arguments: [OperationOutcome.Kind.needsCopies(3), .commitNeedsCopies(3, unrouted: [1])])
+    func outcomesThatNeedCopiesAreDecoded(_ kind: OperationOutcome.Kind) throws {
+        var update = QueueUpdate(steps: [])
+        update.sessions = [SessionChange(1, .progress(4, [OperationOutcome(4, kind)]))]
+        #expect(try Command.decode(Command.queues(.update(update)).encode()) == .queues(.update(update)))
+    }
+
     private static let withSessions: QueueUpdate = {
         let kinds: [OperationOutcome.Kind] = [
             .unrouted, .refused, .failed(QueueRefusal(.locked, "é")), .committed(unrouted: [1]),

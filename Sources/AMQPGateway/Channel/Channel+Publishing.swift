@@ -102,7 +102,8 @@ extension Channel {
         gateway.metrics.published += 1
         gateway.metrics.publishedBytes += UInt64(body.count)
         if transaction != nil { try countMessage(message, properties) }
-        let options: PublishOptions = head.isMandatory ? .mandatory : []
+        var options: PublishOptions = head.isMandatory ? .mandatory : []
+        if confirmed != nil { options.insert(.confirmed) }
         if gateway.settings.isSpool {
             queues.publish(Outbox.record(of: message, head.isMandatory ? .mandatory : .publish), options)
         } else if Self.isReply(message) {

@@ -58,7 +58,7 @@ package enum ConfigCatalog {
             documentation: "The shortest a record of a compacted topic stays uncompacted."),
         ConfigDefinition(
             name: "min.insync.replicas", type: .int, defaultValue: "1", rule: .integer(1...2_147_483_647),
-            documentation: "Nodes that have a record on disk before acks=all is answered; the majority is the floor."),
+            documentation: "Nodes that have a record on disk before acks=all or a confirm; at least a majority."),
         ConfigDefinition(
             name: "retention.bytes", type: .long, defaultValue: "-1", rule: .integer(-1...Int64.max),
             documentation: "Bytes of a partition above which its oldest records go; -1 for no limit."),

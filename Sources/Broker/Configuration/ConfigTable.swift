@@ -21,6 +21,8 @@ package struct ConfigTable: Sendable {
 
     package private(set) var brokers: [ConfigEntry] = []
     package private(set) var groups: [Group] = []
+    /// The brokers' `min.insync.replicas`. Each confirmed publish needs it, so it is parsed only when it changes.
+    package private(set) var minimumInsyncReplicas = 1
 
     package subscript(owner: ConfigOwner) -> [ConfigEntry] {
         switch owner {
@@ -44,7 +46,9 @@ package struct ConfigTable: Sendable {
 
     private mutating func set(_ entries: [ConfigEntry], of owner: ConfigOwner) {
         switch owner {
-        case .brokers: brokers = entries
+        case .brokers:
+            brokers = entries
+            minimumInsyncReplicas = TopicSettings([], defaults: topicDefaults).minimumInsyncReplicas
         case .group(let name):
             let position = groups.lowerBound { $0.name < name }
             if position < groups.count, groups[position].name == name { groups.remove(at: position) }
@@ -70,7 +74,7 @@ extension ConfigTable {
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        brokers = try reader.read()
+        set(try reader.read(), of: .brokers)
         groups = try reader.read()
         if !groups.isAscending({ $0.name < $1.name }) { throw .badValue("order of groups", 0) }
     }

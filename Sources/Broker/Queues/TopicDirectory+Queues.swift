@@ -8,7 +8,6 @@ extension Topic {
         ConfigEntry(name: "cleanup.policy", value: "delete"),
         ConfigEntry(name: "max.message.bytes", value: "\(16 << 20)"),
         ConfigEntry(name: "message.timestamp.type", value: "LogAppendTime"),
-        ConfigEntry(name: "min.insync.replicas", value: "1"),
         ConfigEntry(name: "retention.bytes", value: "-1"),
         ConfigEntry(name: "retention.ms", value: "-1"),
     ]

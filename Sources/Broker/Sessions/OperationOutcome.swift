@@ -11,6 +11,8 @@ package struct QueueRefusal: Error, Equatable, Sendable {
         case conflict
         case forbidden
         case notLeading
+        /// Too few nodes answer at the moment. The client should try again.
+        case unavailable
     }
 
     package let kind: Kind
@@ -33,22 +35,51 @@ package struct OperationOutcome: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
         /// The message has reached no queue.
         case unrouted
-        /// A full queue has refused the message.
+        /// A queue has refused the message: it is full, or the message has too few copies.
         case refused
         /// The operation has failed. The later operations of its channel have no effect.
         case failed(QueueRefusal)
         /// The transaction is committed. Its messages at these positions have reached no queue.
         case committed(unrouted: [UInt32])
         case removed(QueueRemoval)
+        /// The message is stored, but may be confirmed only when this many nodes have it.
+        case needsCopies(UInt8)
+        /// Like `committed`, but the client may learn that only when this many nodes have the transaction.
+        case commitNeedsCopies(UInt8, unrouted: [UInt32])
     }
 
     package fileprivate(set) var numbers: ClosedRange<UInt64>
-    package let kind: Kind
+    package fileprivate(set) var kind: Kind
 
     package init(_ number: UInt64, _ kind: Kind) { (numbers, self.kind) = (number...number, kind) }
 }
 
 extension [OperationOutcome] {
+    /// Highest number of copies that one of the outcomes waits for; 0 if the commit is enough for all.
+    package var neededCopies: Int {
+        reduce(0) { most, outcome in
+            switch outcome.kind {
+            case .needsCopies(let copies), .commitNeedsCopies(let copies, _): Swift.max(most, Int(copies))
+            default: most
+            }
+        }
+    }
+
+    /// Returns the outcomes for the client, now that the operations have `copies` copies. A publish that needs more is
+    /// refused, and a transaction fails with `refusal`. Both stay stored.
+    package func resolved(copies: Int, refusal: @autoclosure () -> QueueRefusal) -> Self {
+        map { outcome in
+            var result = outcome
+            switch outcome.kind {
+            case .needsCopies(let needed) where needed > copies: result.kind = .refused
+            case .commitNeedsCopies(let needed, let unrouted):
+                result.kind = needed > copies ? .failed(refusal()) : .committed(unrouted: unrouted)
+            default: break
+            }
+            return result
+        }
+    }
+
     /// Appends an outcome, or joins it with an equal outcome just before it.
     package mutating func add(_ outcome: OperationOutcome) {
         guard let last, last.kind == outcome.kind, last.numbers.upperBound < .max,
@@ -61,7 +92,7 @@ extension [OperationOutcome] {
 extension OperationOutcome: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
         case unrouted = 1
-        case refused, failed, committed, removed
+        case refused, failed, committed, removed, needsCopies, commitNeedsCopies
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -72,6 +103,8 @@ extension OperationOutcome: BinaryCodable {
         case .failed(let refusal): writer.write(Tag.failed, refusal)
         case .committed(let unrouted): writer.write(Tag.committed, unrouted)
         case .removed(let removal): writer.write(Tag.removed, removal)
+        case .needsCopies(let copies): writer.write(Tag.needsCopies, copies)
+        case .commitNeedsCopies(let copies, let unrouted): writer.write(Tag.commitNeedsCopies, copies, unrouted)
         }
     }
 
@@ -83,6 +116,8 @@ extension OperationOutcome: BinaryCodable {
         case .failed: kind = .failed(try reader.read())
         case .committed: kind = .committed(unrouted: try reader.read())
         case .removed: kind = .removed(try reader.read())
+        case .needsCopies: kind = .needsCopies(try reader.read())
+        case .commitNeedsCopies: kind = .commitNeedsCopies(try reader.read(), unrouted: try reader.read())
         }
     }
 }

@@ -27,6 +27,8 @@ package struct Policy: Equatable, Sendable {
     /// Types of queues to which the policy can apply. A key that a type does not support excludes that type.
     package let queueTypes: [QueueType]
     package let alternateExchange: ByteString?
+    /// Value of `min-insync-replicas`; nil if the cluster's `min.insync.replicas` applies.
+    package let minimumCopies: Int?
 
     package init(name: ByteString, pattern: String, priority: Int64, target: Target, definition: FieldTable) {
         (self.name, self.pattern, self.priority, self.target) = (name, pattern, priority, target)
@@ -43,6 +45,7 @@ package struct Policy: Equatable, Sendable {
             definition.fields.allSatisfy { PolicyKey(named: $0.name)?.types.contains(type) ?? true }
         }
         alternateExchange = definition[ExchangeDeclaration.alternateArgument]?.text
+        minimumCopies = definition["min-insync-replicas"]?.integer.map { Int(clamping: $0) }
     }
 
     /// Keys and their values. Each access decodes them.
@@ -71,6 +74,9 @@ package struct Policy: Equatable, Sendable {
             if key.types == [.stream] { arguments = [QueueType.argument: .text("stream")] }
             if key.rule != .ignored { arguments[key.argument] = field.value }
             if key.name == "consumer-timeout", arguments.consumerTimeout == nil {
+                return field.invalid(expected: "a positive integer")
+            }
+            if key.name == "min-insync-replicas", field.value.integer ?? 0 < 1 {
                 return field.invalid(expected: "a positive integer")
             }
             if let error = QueueSettings(arguments).invalidArgument { return field.invalid(expected: error.expected) }

@@ -10,6 +10,8 @@ struct PolicyKey: Sendable {
         /// The policy wins in a quorum queue, and the argument in a classic queue.
         case byQueueType
         case forExchanges
+        /// No argument of a queue has this meaning.
+        case policyOnly
         /// The key tunes RabbitMQ's replication or storage.
         case ignored
     }
@@ -24,6 +26,7 @@ struct PolicyKey: Sendable {
             (.byQueueType, queues, "overflow"),
             (.argumentWins, queues, "dead-letter-exchange dead-letter-routing-key"),
             (.argumentWins, [.quorum], "dead-letter-strategy"),
+            (.policyOnly, any, "min-insync-replicas"),
             (.forExchanges, any, "alternate-exchange"),
             (.ignored, any, "queue-version queue-leader-locator ha-sync-batch-size"),
             (.ignored, [.classic], "ha-mode ha-params ha-sync-mode ha-promote-on-shutdown ha-promote-on-failure"),
@@ -48,6 +51,7 @@ struct PolicyKey: Sendable {
     func prefers(_ value: FieldValue, over arguments: FieldTable) -> Bool {
         switch rule {
         case .forExchanges, .ignored: return false
+        case .policyOnly: return true
         case .argumentWins: return arguments[argument] == nil
         case .byQueueType: return arguments[argument] == nil || QueueType(arguments) == .quorum
         case .lower:

@@ -32,7 +32,8 @@ extension Command {
         ] + policyFlags,
         details: """
             The keys are message-ttl, expires, max-length, max-length-bytes, max-age, overflow, dead-letter-exchange,
-            dead-letter-routing-key, dead-letter-strategy, delivery-limit, consumer-timeout and alternate-exchange.
+            dead-letter-routing-key, dead-letter-strategy, delivery-limit, consumer-timeout, alternate-exchange and
+            min-insync-replicas (nodes that must have a message before its confirm).
             A policy also applies to the messages that wait already. If some would leave, the command needs --yes.
 
             Example: holdfast policy set retry '^jobs' '{"message-ttl": 60000, "dead-letter-exchange": "late"}'

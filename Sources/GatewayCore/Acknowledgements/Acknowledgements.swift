@@ -10,6 +10,7 @@ import HoldfastQueues
 /// | records | `WriteTracker` | their `AcknowledgementCondition` is met |
 /// | commands | `CommandBatch` | they are committed and applied |
 /// | changes of queues | `whenAcknowledged` | they are committed and applied, and no spool holds them back |
+/// | `min.insync.replicas` of queues and waiting messages | `whenCopied` | enough nodes have them |
 /// | ends of transactions | `whenReleased` | they are applied, and no spool holds them back |
 package final class Acknowledgements {
     private unowned let hub: GatewayHub
@@ -21,6 +22,7 @@ package final class Acknowledgements {
     private var knownFlushes: [UInt64] = []
     private var batches: [CommandBatch] = []
     private var applyWaiters: [(index: UInt64, deadline: Instant, completion: (Bool) -> Void)] = []
+    private var copyWaiters: [(wait: CopyWait, completion: (Int?) -> Void)] = []
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
@@ -52,6 +54,13 @@ package final class Acknowledgements {
     package func whenApplied(_ index: UInt64, deadline: Instant, _ completion: @escaping (Bool) -> Void) {
         if index <= hub.replica.appliedIndex { return completion(true) }
         applyWaiters.append((index, deadline, completion))
+    }
+
+    /// Calls `completion` at the end of `wait` with the number of copies, or with nil if leadership ends first. Waits
+    /// that end in the same turn of the event loop complete in the order of these calls.
+    func whenCopied(_ wait: CopyWait, _ completion: @escaping (Int?) -> Void) {
+        copyWaiters.append((wait, completion))
+        hub.requestTurn?()
     }
 
     func add(_ batch: CommandBatch) {
@@ -100,6 +109,7 @@ package final class Acknowledgements {
     func endTurn() {
         if !awaitingFlush.isEmpty { checkFlushes() }
         if !applyWaiters.isEmpty { checkApplyWaiters() }
+        if !copyWaiters.isEmpty { checkCopyWaiters() }
     }
 
     func abandon() {
@@ -107,6 +117,7 @@ package final class Acknowledgements {
         awaitingFlush = []
         batches = []
         applyWaiters = []
+        copyWaiters = []
     }
 
     /// Wakes the writes that wait for a flush, if any node has flushed more since the last call.
@@ -117,6 +128,19 @@ package final class Acknowledgements {
         if flushes == knownFlushes { return }
         knownFlushes = flushes
         for tracker in awaitingFlush { tracker.delegate?.onWriteProgress() }
+    }
+
+    private func checkCopyWaiters() {
+        let (replica, now) = (hub.replica, hub.now)
+        var due: [(completion: (Int?) -> Void, copies: Int?)] = []
+        for waiter in exchange(&copyWaiters, with: []) {
+            switch waiter.wait.state(replica, now: now) {
+            case .waiting: copyWaiters.append(waiter)
+            case .ended(let copies): due.append((waiter.completion, copies))
+            case .notLeader: due.append((waiter.completion, nil))
+            }
+        }
+        for (completion, copies) in due { completion(copies) }
     }
 
     private func checkApplyWaiters() {

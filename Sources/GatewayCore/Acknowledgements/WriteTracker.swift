@@ -80,8 +80,7 @@ package final class WriteTracker: CommitWaiter {
     /// Whether enough nodes have the committed entry at `index` for the `min.insync.replicas` of `topic`. A write to
     /// several topics may satisfy only some of these topics.
     package func hasEnoughCopies(of index: UInt64, topic: UInt32) -> Bool {
-        let minimum = replica.broker.settings(ofTopic: topic).minimumInsyncReplicas
-        let copies = replica.membership.copiesBeyondMajority(minimum)
+        let copies = replica.neededCopies(ofTopic: topic, replica.broker.settings(ofTopic: topic))
         return copies == 0 || replica.leader?.hasCopies(copies, of: index) == true
     }
 

@@ -54,7 +54,7 @@ package struct Write {
         earlier: EarlierBatches = .unknown, mayJoin: Bool = false
     ) -> Result<AppendedRecords, OperationError> {
         let settings = replica.broker.settings(ofTopic: key.topic)
-        let copies = level == .quorum ? replica.membership.copiesBeyondMajority(settings.minimumInsyncReplicas) : 0
+        let copies = level == .quorum ? replica.neededCopies(ofTopic: key.topic, settings) : 0
         if copies > 0 {
             if replica.membership.activeVoterCount < copies { return .failure(.notEnoughReplicas) }
             required.copies = max(required.copies, copies)
@@ -89,8 +89,8 @@ package struct Write {
 
     /// Extends the condition for records of `topic` that an earlier write has stored, and that are applied.
     mutating func requireApplied(topic: UInt32) {
-        let minimum = replica.broker.settings(ofTopic: topic).minimumInsyncReplicas
-        required.copies = max(required.copies, replica.membership.copiesBeyondMajority(minimum))
+        let copies = replica.neededCopies(ofTopic: topic, replica.broker.settings(ofTopic: topic))
+        required.copies = max(required.copies, copies)
         require(replica.appliedIndex)
     }
 

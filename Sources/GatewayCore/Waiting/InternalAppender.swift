@@ -52,19 +52,7 @@ final class InternalAppender {
         let completion: WaitingCompletion
     }
 
-    private struct CopyWait {
-        let index: UInt64
-        let count: Int
-        let end: Instant
-        let respond: (Result<EmptyResponse, OperationError>) -> Void
-    }
-
-    /// Time after which the leader no longer waits for the copies of a record.
-    private static let copyTimeout = Duration.seconds(2)
-
     private unowned let hub: GatewayHub
-    /// On the leader, the calls that wait for copies.
-    private var copyWaits: [CopyWait] = []
     /// Queues that are being created, each with the appends that wait for it, in order.
     private var declaring: [(name: ByteString, appends: [Append])] = []
 
@@ -87,8 +75,10 @@ final class InternalAppender {
                 return respond(.failure(call.waits ? .notEnoughReplicasAfterAppend : .notEnoughReplicas))
             }
             guard call.waits else { return respond(.success(EmptyResponse())) }
-            let end = hub.now + Self.copyTimeout
-            copyWaits.append(CopyWait(index: hub.replica.appliedIndex, count: count, end: end, respond: respond))
+            hub.acknowledgements.whenCopied(CopyWait(copies: count, hub)) { copies in
+                guard let copies else { return respond(.failure(.notLeader)) }
+                respond(copies < count ? .failure(.notEnoughReplicasAfterAppend) : .success(EmptyResponse()))
+            }
         }
     }
 
@@ -187,21 +177,7 @@ final class InternalAppender {
         }
     }
 
-    /// Responds to a call unless it must wait longer. Returns whether it has responded.
-    private func end(_ wait: CopyWait, now: Instant) -> Bool {
-        let isCopied = hub.replica.leader?.hasCopies(wait.count, of: wait.index)
-        switch isCopied {
-        case nil: wait.respond(.failure(.notLeader))
-        case true?: wait.respond(.success(EmptyResponse()))
-        case false?:
-            if now < wait.end { return false }
-            wait.respond(.failure(.notEnoughReplicasAfterAppend))
-        }
-        return true
-    }
-
     func tick(now: Instant) {
-        copyWaits = copyWaits.filter { !end($0, now: now) }
         let late = declaring.flatMap { $0.appends.filter { $0.deadline <= now } }
         for position in declaring.indices { declaring[position].appends.removeAll { $0.deadline <= now } }
         for append in late {
@@ -210,5 +186,5 @@ final class InternalAppender {
         }
     }
 
-    func abandon() { (declaring, copyWaits) = ([], []) }
+    func abandon() { declaring = [] }
 }

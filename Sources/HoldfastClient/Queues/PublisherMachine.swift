@@ -146,7 +146,7 @@ package final class PublisherMachine: ClientService, @unchecked Sendable {
     }
 
     private func failNacked() {
-        let error = HoldfastError.temporary("the message is refused: a queue is full, or the node has no leader")
+        let error = HoldfastError.temporary("the message is refused: a queue is full, or too few nodes answer")
         for entry in exchange(&nacked, with: []) { finish(entry, error) }
     }
 

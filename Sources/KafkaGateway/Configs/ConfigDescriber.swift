@@ -38,7 +38,8 @@ struct ConfigDescriber {
         } catch {
             return Self.refused(resource, ApiError(error))
         }
-        let configs = TopicConfig.all(overrides: topic.overrides, brokers: gateway.broker.configs.brokers)
+        let own = gateway.hub.replica.ownSettings(of: topic)
+        let configs = TopicConfig.all(overrides: own, brokers: gateway.broker.configs.brokers)
         return described(
             resource,
             configs.map { config in

@@ -40,6 +40,7 @@ package final class Leader {
     private let appender: LogAppender
     private let diskSpace: DiskSpaceMonitor
     private let clock: ClusterClock
+    private let startedAt: Instant
 
     init(
         _ context: ReplicaContext, _ consensus: Consensus, _ machine: StateMachine, _ appender: LogAppender,
@@ -47,7 +48,7 @@ package final class Leader {
     ) {
         (self.context, self.consensus, self.machine) = (context, consensus, machine)
         (self.appender, self.diskSpace, self.clock) = (appender, diskSpace, clock)
-        term = consensus.raft.term
+        (term, startedAt) = (consensus.raft.term, context.clock.now)
         admission = Admission(leading: machine.broker, term: term)
         scheduler = WriteScheduler(context.settings, term: term)
         dedupClock = DedupClock(context, machine.broker)
@@ -312,6 +313,16 @@ package final class Leader {
     /// Whether `copies` voters have everything through `index` on disk, as far as this leader knows.
     package func hasCopies(_ copies: Int, of index: UInt64) -> Bool {
         isActive && consensus.raft.flushedIndex(copies: copies) >= index
+    }
+
+    /// Number of voters from which this leader can expect a copy, itself included. A majority makes it ready before all
+    /// voters have replied, so for its first election timeout it counts each one that is connected.
+    package var availableVoterCount: Int {
+        let timeout = Duration.milliseconds(context.settings.raft.electionTicks * context.settings.tickMilliseconds)
+        let isNew = context.clock.now - startedAt < timeout
+        return consensus.raft.membership.voters.count {
+            consensus.raft.isRecentlyActive($0) || isNew && consensus.raft.isConnected($0)
+        }
     }
 
     // MARK: Calls from the replica

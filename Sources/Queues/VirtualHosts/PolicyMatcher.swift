@@ -32,12 +32,22 @@ final class PolicyMatcher {
     private var alternates: [QueueName: ByteString?] = [:]
     /// Value of `VirtualHostTable.policiesChangedAt` for which the caches hold.
     private(set) var version: UInt64
+    /// Highest `min-insync-replicas` of all policies; nil if none has that key.
+    private(set) var highestMinimumCopies: Int?
 
-    init(_ context: QueueContext) { (self.context, version) = (context, context.broker.virtualHosts.policiesChangedAt) }
+    init(_ context: QueueContext) {
+        (self.context, version) = (context, context.broker.virtualHosts.policiesChangedAt)
+        findHighestMinimumCopies()
+    }
 
     func onApplied() {
         guard case let index = context.broker.virtualHosts.policiesChangedAt, index != version else { return }
         (version, listOfHost, alternates) = (index, [:], [:])
+        findHighestMinimumCopies()
+    }
+
+    private func findHighestMinimumCopies() {
+        highestMinimumCopies = context.broker.virtualHosts.all.flatMap { $0.policies.compactMap(\.minimumCopies) }.max()
     }
 
     func compile(_ policies: [Policy]) -> List {

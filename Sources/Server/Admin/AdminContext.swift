@@ -118,7 +118,7 @@ extension AdminHandler {
 
     /// Number of nodes that must have a record of the topic before a write with acks=all is acknowledged.
     func requiredCopies(of topic: Topic) -> Int {
-        max(topic.settings.minimumInsyncReplicas, replica.raft.membership.voters.count / 2 + 1)
+        max(replica.minimumCopies(ofTopic: topic.number, topic.settings), replica.raft.membership.voters.count / 2 + 1)
     }
 
     /// Traffic of all clients of this node, in all protocols.

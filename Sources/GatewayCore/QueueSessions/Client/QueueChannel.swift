@@ -5,7 +5,7 @@ import HoldfastQueues
 package enum PublishResult {
     /// The message is committed in all its queues, or has none.
     case accepted
-    /// A full queue has refused the message.
+    /// A queue is full, or the message has fewer copies than `min.insync.replicas`. It may be stored.
     case refused
     /// The node has given up the message: it has no leader, or the client has gone. The message may be stored.
     case unknown

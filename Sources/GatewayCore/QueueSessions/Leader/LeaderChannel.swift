@@ -136,6 +136,8 @@ final class LeaderChannel {
     func commit(_ settlements: [Settlement], reportsUnrouted: Bool) throws(QueueError) -> OperationOutcome.Kind? {
         defer { rollBack() }
         var publications = try manager.withoutDeletedQueues(staged.map(\.publication))
+        let copies = publications.reduce(0) { max($0, $1.map(manager.neededCopies) ?? 0) }
+        guard manager.canStore(copies: copies) else { throw .notEnoughReplicas }
         if reportsUnrouted, case let last?? = publications.last {
             publications.removeLast()
             publications.append(manager.recording(unrouted: publications.map { $0 == nil }, in: last))
@@ -153,7 +155,9 @@ final class LeaderChannel {
         for (delivery, _) in settled { release(delivery) }
         let unrouted = publications.indices.filter { publications[$0] == nil }
         for position in unrouted { session.countUnrouted(staged[position].publication, staged[position].options) }
-        return unrouted.isEmpty ? nil : .committed(unrouted: unrouted.map { UInt32($0) })
+        let positions = unrouted.map { UInt32($0) }
+        if copies > 0 { return .commitNeedsCopies(UInt8(clamping: copies), unrouted: positions) }
+        return unrouted.isEmpty ? nil : .committed(unrouted: positions)
     }
 
     // MARK: Ending

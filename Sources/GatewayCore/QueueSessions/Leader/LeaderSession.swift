@@ -53,6 +53,8 @@ final class LeaderSession {
     /// Whether the client waits for the next report. Other reports wait for a tick, so that acks share log entries.
     private var isReportUrgent = false
     private var isReportScheduled = false
+    /// Latest wait for copies, and the number of reports and responses that have not passed it yet.
+    private var copying: (wait: CopyWait, count: Int)?
     private var credit = 0
     private var blockedConsumers = BlockedConsumers()
     private var events: [SessionEvent] = []
@@ -80,9 +82,11 @@ final class LeaderSession {
 
     // MARK: Beginning and ending
 
-    func restore(_ reported: [Attachment.Channel], _ state: SessionState, appliedIndex: UInt64) {
+    /// `copies` is the number of nodes that have the session's earlier operations, if one of them needs to know that.
+    func restore(_ reported: [Attachment.Channel], _ state: SessionState, copies: Int, appliedIndex: UInt64) {
         (isAttached, hasClaims) = (true, state.hasClaims)
-        send(.attached(lastOperation: state.lastOperation, state.outcomes, appliedIndex: appliedIndex))
+        let results = resolve(state.outcomes, copies: copies)
+        send(.attached(lastOperation: state.lastOperation, results, appliedIndex: appliedIndex))
         for known in reported where channels[known.id] == nil { channel(known.id).restore(known) }
         manager.onRestored(id)
     }
@@ -222,12 +226,21 @@ final class LeaderSession {
             if publication.isUnroutable {
                 countUnrouted(publication, options)
                 record(number, .unrouted)
-            } else if !manager.publish(publication, as: OperationID(id, number)) {
-                outcomes.add(OperationOutcome(number, .refused))
+            } else {
+                publish(publication, number: number, isConfirmed: options.contains(.confirmed))
             }
         } catch {
             fail(channel, at: number, error)
         }
+    }
+
+    /// Without a confirm, `min.insync.replicas` does not apply: the publisher would not learn of a refusal.
+    private func publish(_ publication: Publication, number: UInt64, isConfirmed: Bool) {
+        let copies = isConfirmed ? manager.neededCopies(of: publication) : 0
+        guard manager.canStore(copies: copies) else { return record(number, .refused) }
+        let success: OperationOutcome.Kind? = copies == 0 ? nil : .needsCopies(UInt8(clamping: copies))
+        let isTaken = manager.publish(publication, as: OperationID(id, number), success: success)
+        if let outcome = isTaken ? success : .refused { outcomes.add(OperationOutcome(number, outcome)) }
     }
 
     /// Whether the next message must wait. Throws instead if its client has gone, and the wait could be long: the
@@ -268,9 +281,34 @@ final class LeaderSession {
     /// Tells the node when the operations so far are committed.
     private func report() {
         guard isAttached, let last = unreported.take() else { return }
-        let event = SessionEvent.committed(through: last, outcomes)
+        let reported = outcomes
         (outcomes, isReportUrgent) = ([], false)
-        server.hub.acknowledgements.whenAcknowledged(manager) { [self] in if $0 { send(event) } }
+        whenAcknowledged(copies: reported.neededCopies) { [self] copies in
+            if let copies { send(.committed(through: last, resolve(reported, copies: copies))) }
+        }
+    }
+
+    /// Calls `done` when the operations so far may be acknowledged, or with nil if leadership ends first. If `copies`
+    /// is above 0, `done` also waits for them, and gets the number that was reached. The calls keep their order.
+    func whenAcknowledged(copies: Int = 0, _ done: @escaping (_ copies: Int?) -> Void) {
+        let hub = server.hub
+        hub.acknowledgements.whenAcknowledged(manager) { [self] isStored in
+            guard isStored else { return done(nil) }
+            // A later wait must not end before an earlier one, so it asks for at least as many copies.
+            let own = copies > 0 ? CopyWait(copies: max(copies, copying?.wait.copies ?? 0), hub) : nil
+            guard let wait = own ?? copying?.wait else { return done(0) }
+            copying = (wait, (copying?.count ?? 0) + 1)
+            hub.acknowledgements.whenCopied(wait) { [self] reached in
+                copying?.count -= 1
+                if copying?.count == 0 { copying = nil }
+                done(reached)
+            }
+        }
+    }
+
+    private func resolve(_ outcomes: [OperationOutcome], copies: Int) -> [OperationOutcome] {
+        if outcomes.isEmpty { return outcomes }
+        return outcomes.resolved(copies: copies, refusal: manager.refusal(for: .notEnoughReplicasAfterCommit))
     }
 
     private func scheduleReport() {

@@ -48,7 +48,7 @@ struct SessionRequest {
         case .consume(let name, let description): consume(name, description)
         case .cancel(let consumer): cancel(channel?.consumers[consumer])
         case .get(let name, let options): get(name, options)
-        case .sync: session.server.hub.acknowledgements.whenAcknowledged(manager, finishAfterCascade)
+        case .sync: session.whenAcknowledged { finishAfterCascade($0 != nil) }
         case .close:
             manager.disconnect(client, session.cascade)
             manager.whenStored(finishAfterCascade)

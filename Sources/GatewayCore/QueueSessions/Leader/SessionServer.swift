@@ -11,6 +11,9 @@ final class SessionServer {
     private static let routeBytes = 256 << 20
     /// Maximum number of sessions that one tick ends, so that the tick stays short.
     private static let maximumEndsPerTick = 1_000
+    /// Time for which an attachment waits for the copies of its unconfirmed messages. It is well below the time for
+    /// which a new leader keeps the session's unacked messages.
+    private static let attachCopyTimeout = Duration.seconds(1)
 
     unowned let hub: GatewayHub
     /// One link for each node, oldest first. Closed links stay until the next `serve`.
@@ -147,14 +150,19 @@ final class SessionServer {
         let session = LeaderSession(id: client, attachment, manager, over: link)
         (link.sessions[client], absent[client]) = (session, nil)
         if attachment.isNew { manager.change(client, .open(node: node)) }
-        manager.whenStored { [unowned self] _ in
+        let restore = { [unowned self] (copies: Int?) in
             guard manager.isOpen, link.sessions[client] === session else { return }
             guard let state = hub.broker.sessions[client] else {
                 link.sessions[client] = nil
                 return link.channel.send(expired)
             }
             sessions.updateValue(session, forKey: client)?.end { $0.suspend() }
-            session.restore(attachment.channels, state, appliedIndex: appliedIndex)
+            session.restore(attachment.channels, state, copies: copies ?? 0, appliedIndex: appliedIndex)
+        }
+        manager.whenStored { [unowned self] _ in
+            let copies = manager.isOpen ? hub.broker.sessions[client]?.outcomes.neededCopies ?? 0 : 0
+            if copies == 0 { return restore(0) }
+            hub.acknowledgements.whenCopied(CopyWait(copies: copies, hub, timeout: Self.attachCopyTimeout), restore)
         }
     }
 

@@ -12,6 +12,8 @@ package struct PublishOptions: OptionSet, Sendable {
     package static var mandatory: Self { Self(rawValue: 1) }
     /// The message goes to a reply queue. It needs no right, because the queue's name cannot be guessed.
     package static var reply: Self { Self(rawValue: 2) }
+    /// The publisher waits for a confirm, so `min.insync.replicas` applies.
+    package static var confirmed: Self { Self(rawValue: 4) }
 }
 
 /// Consecutive publishes of one channel, in one buffer of their own. So they keep no receive buffer in memory.

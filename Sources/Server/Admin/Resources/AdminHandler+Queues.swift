@@ -127,7 +127,7 @@ extension AdminError {
         case .notFound: self.init(404, "not-found", refusal.text)
         case .locked, .conflict: self.init(409, "conflict", refusal.text)
         case .forbidden: self.init(403, "forbidden", refusal.text)
-        case .notLeading: self = .outcomeUnknown
+        case .notLeading, .unavailable: self = .outcomeUnknown
         }
     }
 }

@@ -29,7 +29,7 @@ extension ManagementAPI {
                 client.write(.confirmSelect(noWait: true))
                 client.request(.publish(exchange: call.exchange.name, key: key, isMandatory: true), content: content) {
                     if case .ack = $0.method { return call.send(["routed": !client.wasReturned] as Document) }
-                    call.fail(.badRequest("Unable to publish message. Check queue limits."))
+                    call.fail(.badRequest("Unable to publish message. Check queue limits and min.insync.replicas."))
                 }
             }
         }
