@@ -15,7 +15,8 @@ extension Command {
         ] + MessageInput.flags + Flag.cluster,
         details: """
             Prints the number of delivered records on standard error. The exit code is 1 if a record was not delivered.
-            With --acks none, the command does not learn of a refused record.
+            With --acks none, the command does not learn of a refused record. --acks leader needs a topic with
+            holdfast.acks.leader=allow; other topics wait for a quorum anyway.
 
             \(TimeText.help)
 
@@ -29,6 +30,7 @@ extension Command {
         var settings = cluster.producerSettings
         (settings.acks, settings.compression, settings.linger) = (acks, compression, .milliseconds(5))
         let client = try await cluster.connect()
+        if acks == .leader { await explainLeaderAcks(of: try arguments.topic(), client.admin) }
         let producer = client.producer(settings)
         var failure: (any Error)?
         do {
@@ -51,6 +53,24 @@ extension Command {
         Console.error("produced \(NumberText.count(counts.recordsSent, "record"))\(failed)")
         if let failure { throw failure }
         return 0
+    }
+
+    /// Tells the user if the topic gives quorum acks to a producer that asks for the leader's.
+    private static func explainLeaderAcks(of topic: String, _ admin: Admin) async {
+        let setting = "holdfast.acks.leader=allow"
+        do {
+            let configs = try await admin.topicConfigs(topic)
+            if configs.contains(where: { "\($0.name)=\($0.value ?? "")" == setting }) { return }
+        } catch {
+            // A topic that is created by its first record has the default setting.
+            guard error.code == .notFound else {
+                return Console.error("note: '\(topic)' gives quorum acks unless it has \(setting); \(error)")
+            }
+        }
+        Console.error(
+            "note: '\(topic)' gives quorum acks, although you asked for leader acks. Leader acks are faster, but a\n"
+                + "change of leader can lose acknowledged records. Queues never give them. To allow them for a topic:\n"
+                + "  holdfast topic configure \(topic) \(setting)")
     }
 
     /// Divides a line at the first separator. A line without a separator has no key.

@@ -2,13 +2,14 @@
 
 import json
 import os
+import re
 import subprocess
 
 import confluent_kafka
 import pytest
 
 from commands import on_terminal, run
-from nodes import require_binary
+from nodes import require_binary, wait_until
 
 
 def without_output(cluster, *words):
@@ -126,3 +127,17 @@ def test_messages_are_published_and_taken(cluster, cli, amqp):
     assert cli("queue", "take", copy, "--follow", "--count", 1) == "b\n"
     _, properties, body = amqp.channel.basic_get(copy, auto_ack=True)
     assert (body, properties.headers, properties.type, properties.expiration) == (b"c", {"h": "1"}, "t", "3600000")
+
+
+def test_produce_says_when_leader_acks_are_not_given(cluster):
+    def produce(topic):
+        code, _, words = run("produce", topic, "--acks", "leader", "--bootstrap", cluster.bootstrap, stdin="one\n")
+        assert code == 0 and "produced 1 record" in words, words
+        return words
+
+    # The first record creates the topic.
+    notes = [produce("asks-for-leader-acks") for _ in range(2)]
+    assert all("gives quorum acks" in words for words in notes)
+    advice = re.search(r"^  holdfast (.*)", notes[1], re.MULTILINE)[1]
+    assert run(*advice.split(), "--bootstrap", cluster.bootstrap)[0] == 0
+    wait_until(lambda: "quorum" not in produce("asks-for-leader-acks"), 30, "all nodes to know the setting")
