@@ -91,7 +91,9 @@ package final class HoldfastServer {
             try loop.handleSignals(Self.stopSignals) { _ in shutdown.begin() }
             context.credentials = try Credentials(context)
             try loop.handleSignals([Self.reloadSignal]) { _ in
-                if configuration.stopsAtHangup { shutdown.begin() } else { context.credentials?.reloader.reloadAll() }
+                if configuration.stopsAtHangup { return shutdown.begin() }
+                context.peers.reloadCuts()
+                context.credentials?.reloader.reloadAll()
             }
         }
     }

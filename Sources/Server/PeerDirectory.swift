@@ -28,7 +28,23 @@ final class PeerDirectory {
         replica.membership.configuration.record(of: id.rawValue).peer ?? configuration.peers[id]?.endpoint
     }
 
+    /// The other members, and whether this node hears each.
+    var contacts: [(node: NodeID, isHeard: Bool)] {
+        members.filter { $0 != configuration.node }.map { ($0, links.hears($0)) }
+    }
+
+    /// Reads `unsafe-cut-file`, if that is set. Blocking. After an error, the cuts stay as they are.
+    func reloadCuts() {
+        guard let path = configuration.cutFile else { return }
+        do {
+            links.setCuts(try CutFile.read(path, for: configuration.node))
+        } catch {
+            logger.warning("unsafe-cut-file cannot be used", ["reason": error.description])
+        }
+    }
+
     func start() {
+        reloadCuts()
         updateLinks()
         logUnreachableMembers()
     }

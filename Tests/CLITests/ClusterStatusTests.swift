@@ -14,6 +14,7 @@ struct ClusterStatusTests {
         let text = """
             {"node":\(node),"role":"\(role)","term":\(term),"leader":\(leader.map { "\($0)" } ?? "null"),"commit":90,
             "applied":\(90 - node),"ready":true,"followers":\(role == "leader" ? followers : "[]"),
+            "links":[{"node":2,"heard":false},{"node":\(4 - node),"heard":true}],
             "voters":[1,2,3],"inTouch":2,"intakeStopped":\(role == "leader"),
             "disk":{"free":\(node * 1_500_000),"total":100000000,"minimum":2000000,"low":\(node == 1)},
             "topics":[{"name":"orders","partitions":2,"records":5,"bytes":1234,"copies":3}],
@@ -24,17 +25,17 @@ struct ClusterStatusTests {
 
     @Test func theLeaderIsTheNodeThatAMajorityNames() throws {
         let status = ClusterStatus(nodes: [
-            try responded(1, leader: 1, term: 4, role: "leader"), .unreachable(try address(2), "refused"),
+            try responded(1, leader: 1, term: 4, role: "leader"), .unreachable(try address(2), "off"),
             try responded(3, leader: 1, term: 4),
         ])
         #expect(status.leader == 1 && status.term == 4)
         #expect(
             status.table.hasPrefix(
                 """
-                NODE  ROLE         TERM  LEADER  COMMIT  APPLIED  LAG  READY  DISK FREE      ADMIN
-                1     leader       4     1       90      89       0    yes    1.4 MiB (low)  127.0.0.1:8081
-                ?     unreachable  -     -       -       -        -    no     -              127.0.0.1:8082 (refused)
-                3     follower     4     1       90      87       17   yes    4.3 MiB        127.0.0.1:8083
+                NODE  ROLE         TERM  LEADER  COMMIT  APPLIED  LAG  READY  HEARS  DISK FREE      ADMIN
+                1     leader       4     1       90      89       0    yes    3      1.4 MiB (low)  127.0.0.1:8081
+                ?     unreachable  -     -       -       -        -    no     -      -              127.0.0.1:8082 (off)
+                3     follower     4     1       90      87       17   yes    1      4.3 MiB        127.0.0.1:8083
 
                 TOPIC   PARTITIONS  RECORDS  BYTES  COPIES
                 orders  2           5        1234   3/3 (2 in touch)

@@ -132,6 +132,7 @@ import Testing
         (["--kafka-advertise", "0:1"], "cannot connect to 0:1"),
         (["--secure-host", "0.0.0.0", "--sasl-port-offset", "2"], "0.0.0.0:9094: set kafka-advertise"),
         (["--kafka-advertise", "h:65535", "--sasl-port-offset", "2"], "no port above 65535"),
+        (["--unsafe-cut-file", "cuts", "--peer-listen", "0.0.0.0:1"], "only for a cluster on one machine"),
         (["--segment-bytes", "2000000"], "must not exceed segment-bytes"), (["--config", "absent"], "absent cannot"),
     ]) func mistakesAreNamed(_ extra: [String], _ expected: String) {
         let said = complaint(Self.minimum + extra)

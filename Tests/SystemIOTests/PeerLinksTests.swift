@@ -68,6 +68,21 @@ import Testing
         for _ in 0..<3 { loop.turn(maximumWait: .zero) }
     }
 
+    @Test func aCutDropsFramesOneWayAndItsEndReplacesTheConnection() throws {
+        let loop = try EventLoop()
+        let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
+        #expect(connected(loop, one, two))
+        two.links.setCuts([one.id])
+        #expect(one.links.send([ByteSlice([1, 1])], to: two.id) && two.links.send([ByteSlice([2, 2])], to: one.id))
+        #expect(turn(loop) { one.frames == [[2, 2]] })
+        #expect(one.links.hears(two.id) && !two.links.hears(one.id))
+        two.links.setCuts([])
+        #expect(turn(loop) { one.events.last == "up 2" && two.events == ["up 1", "down 1", "up 1"] })
+        one.links.send([ByteSlice([3, 3])], to: two.id)
+        #expect(turn(loop) { two.frames == [[3, 3]] } && two.links.hears(one.id))
+        shutDown(loop, one, two)
+    }
+
     @Test func threeNodesGetOneLinkPerPairAndExchangeFrames() throws {
         let loop = try EventLoop()
         let peers = try (1...3).map { try Peer(loop, $0) }

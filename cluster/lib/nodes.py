@@ -4,6 +4,7 @@ Uses only the standard library, so that it runs before .venv/ exists. A cluster 
 
     cluster.json          cluster id, ports, and which nodes founded it, joined, left and were formatted
     cluster.key           key of the cluster, see keys.py
+    cuts                  links that are cut, see link_cuts.py
     node-N/data           data directory of the node
     node-N/log            standard output and error of all runs of the node
     node-N/pid            "PID START". START is the time at which the kernel started that process: a later process

@@ -21,6 +21,14 @@ groups:
           summary: "Node {{ $labels.instance }} does not answer"
           description: "Read 'journalctl -u holdfast' on its machine. If the node runs, check Prometheus's token."
 
+      - alert: HoldfastLinkBroken
+        expr: holdfast_unheard_peers > 0 unless on (job) up == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} does not hear all other nodes, although they run"
+          description: "'holdfast status' names the link. Check the network between its nodes."
+
       - alert: HoldfastNodeNotReady
         expr: holdfast_ready == 0
         for: 5m

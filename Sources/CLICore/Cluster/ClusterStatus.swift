@@ -96,7 +96,9 @@ package struct ClusterStatus {
     // MARK: For people
 
     var table: String {
-        let titles = ["NODE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "READY", "DISK FREE", "ADMIN"]
+        let titles = [
+            "NODE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "READY", "HEARS", "DISK FREE", "ADMIN",
+        ]
         var text = TextTable(rows: [titles] + nodes.map(row)).text
         if !topics.isEmpty {
             let titles = ["TOPIC", "PARTITIONS", "RECORDS", "BYTES", "COPIES"]
@@ -128,7 +130,13 @@ package struct ClusterStatus {
                         }
                 ).text + hint("group", shown: groups.count)
         }
-        return text + queueTable + GroupText.lines(ofWaiting: waiting) + "\n" + summary + "\n"
+        return text + queueTable + GroupText.lines(ofWaiting: waiting) + "\n" + brokenLinks + summary + "\n"
+    }
+
+    /// One line for each broken link.
+    private var brokenLinks: String {
+        let statuses = nodes.compactMap(\.document).compactMap { status in status["node"]?.int.map { ($0, status) } }
+        return BrokenLink.find(in: statuses).map { "\($0.text) \($0.advice)\n" }.joined()
     }
 
     /// Line that says where to find the topics or groups that the report leaves out; empty if there are none.
@@ -174,17 +182,17 @@ package struct ClusterStatus {
     private func row(_ report: NodeReport) -> [String] {
         switch report {
         case .refused(let address, let response):
-            return ["?", "refuses", "-", "-", "-", "-", "-", "-", "-", "\(address) (\(response.message))"]
+            return ["?", "refuses", "-", "-", "-", "-", "-", "-", "-", "-", "\(address) (\(response.message))"]
         case .silent(let id, let address):
-            return ["\(id)", "unreachable", "-", "-", "-", "-", "-", "no", "-", "via \(address)"]
+            return ["\(id)", "unreachable", "-", "-", "-", "-", "-", "no", "-", "-", "via \(address)"]
         case .unreachable(let address, let reason):
-            return ["?", "unreachable", "-", "-", "-", "-", "-", "no", "-", "\(address) (\(reason))"]
+            return ["?", "unreachable", "-", "-", "-", "-", "-", "no", "-", "-", "\(address) (\(reason))"]
         case .responded(let address, let document):
             let ready = document["ready"]?.flag == true
             return [
                 Self.number(document["node"]), role(of: document), Self.number(document["term"]),
                 Self.number(document["leader"]), Self.number(document["commit"]), Self.number(document["applied"]),
-                lag(of: document), ready ? "yes" : "no", free(of: document),
+                lag(of: document), ready ? "yes" : "no", heard(by: document), free(of: document),
                 (document["relayed"] == nil ? "" : "via ") + "\(address)",
             ]
         }
@@ -195,6 +203,13 @@ package struct ClusterStatus {
         if document["learners"]?.elements.contains(document["node"] ?? .null) == true { return "learner" }
         if document["member"]?.flag == false { return "no member" }
         return (document["role"]?.text ?? "?") + (document["rejoining"]?.flag == true ? " (rejoining)" : "")
+    }
+
+    /// Ids of the members that the node hears; "none" if it hears none, and "-" if there are no others.
+    private func heard(by document: JSONValue) -> String {
+        guard let links = document["links"]?.elements, !links.isEmpty else { return "-" }
+        let ids = links.filter { $0["heard"]?.flag == true }.map { Self.number($0["node"]) }
+        return ids.isEmpty ? "none" : ids.joined(separator: ",")
     }
 
     /// Free space on the node's disk, with "(low)" if that is less than `min-free-bytes`.
@@ -208,7 +223,12 @@ package struct ClusterStatus {
         guard let leader, let node = document["node"]?.int else { return "-" }
         if node == leader { return "0" }
         let followers = nodes.compactMap(\.document).first { $0["node"]?.int == leader }?["followers"]?.elements
-        return Self.number(followers?.first { $0["node"]?.int == node }?["lag"])
+        guard let follower = followers?.first(where: { $0["node"]?.int == node }), let lag = follower["lag"]?.int else {
+            return "-"
+        }
+        // A new leader assumes an empty log for a node that has not replied to it. That node knows better.
+        let known = follower["matched"]?.int == 0 ? min(document["commit"]?.int ?? 0, lag) : 0
+        return "\(lag - known)"
     }
 
     /// Copies that acks=all waits for: "2/3" means 2 of 3 voting nodes. The text also says if too few nodes are

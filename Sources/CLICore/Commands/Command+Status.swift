@@ -11,6 +11,7 @@ extension Command {
             COMMIT   last log entry that a majority of the nodes has stored
             APPLIED  last log entry that the node has processed
             LAG      of a node: log entries that it has not stored yet; of a group: records that it has not read yet
+            HEARS    nodes from which something has arrived in the last two seconds
             COPIES   nodes that must have a record before it is acknowledged, of all voting nodes
 
             'holdfast help queue list' explains the columns of the queues.

@@ -143,6 +143,14 @@ function lag({ lag, reachable }) {
   return reachable && lag <= USUAL_LAG ? h("span", { title: `${entries} behind` }, "in sync") : entries;
 }
 
+/** The other nodes that reach this one. */
+function hears({ links }) {
+  if (!links) return muted(UNKNOWN);
+  const ids = (isHeard) => links.filter((one) => one.heard === isHeard).map((one) => one.node).join(", ");
+  if (!ids(false)) return ids(true);
+  return state(ids(true) ? `${ids(true)}; not ${ids(false)}` : "No node", "warning");
+}
+
 function disk({ disk }) {
   if (!disk) return muted(UNKNOWN);
   const used = 1 - disk.free / disk.total;
@@ -163,6 +171,7 @@ function nodes({ nodes, leader }) {
       { title: "State", cell: condition },
       { title: "Role", cell: role },
       { title: "Lag", hint: "Log entries that the node's disk lacks", cell: lag },
+      nodes.length > 1 && { title: "Hears", hint: "Nodes that have reached it in the last two seconds", cell: hears },
       { title: "Disk used", cell: disk },
       versions.length > 1 && { title: "Version", cell: (node) => node.version ?? UNKNOWN },
       { title: "Memory", look: "number", cell: (node) => amount(node.resident, bytes) },
@@ -173,8 +182,8 @@ function nodes({ nodes, leader }) {
     h("div.narrow-only", nodes.map((node) => h("details.node", { key: node.id },
       h("summary", h("strong", `Node ${node.id}`), node.reachable && role(node), condition(node)),
       h("div.part", facts([
-        ["Address", address(node)], ["Lag", lag(node)], ["Disk used", disk(node)],
-        ["Uptime", age(node.uptimeMilliseconds)],
+        ["Address", address(node)], ["Lag", lag(node)], ...(nodes.length > 1 ? [["Hears", hears(node)]] : []),
+        ["Disk used", disk(node)], ["Uptime", age(node.uptimeMilliseconds)],
       ]), offer(node))))));
 }
 

@@ -43,6 +43,8 @@ package struct Configuration: Sendable {
     package var cacheBytes: Int
     package var snapshotBytes: Int
     package var levels: ClosedRange<ClusterLevel>
+    /// Path of the `CutFile`; nil if the links of this node cannot be cut.
+    var cutFile: String?
     package var electionMilliseconds: Int
     package var heartbeatMilliseconds: Int
     package var logLevel: LogLevel
@@ -87,6 +89,7 @@ package struct Configuration: Sendable {
         cacheBytes = try values.integer("cache-bytes", in: 0...(1 << 40))
         snapshotBytes = try values.integer("snapshot-bytes", in: (1 << 20)...(1 << 40))
         levels = try values.boolean("unsafe-test-level") ? ClusterLevel.supportedInTests : ClusterLevel.supported
+        cutFile = try values.optionalText("unsafe-cut-file")
         electionMilliseconds = try values.integer("election-ms", in: 50...60_000)
         heartbeatMilliseconds = try values.integer("heartbeat-ms", in: 10...10_000)
         let level = try values.text("log-level")
@@ -121,6 +124,10 @@ package struct Configuration: Sendable {
         }
         guard peers[node] != nil else {
             throw ConfigurationError("peers does not list this node, \(node)")
+        }
+        guard cutFile == nil || isLoopbackAddress(peerListen.host) else {
+            throw ConfigurationError(
+                "unsafe-cut-file is only for a cluster on one machine, but peer-listen is \(peerListen); remove it")
         }
         guard maximumRequestBytes <= segmentBytes else {
             throw ConfigurationError(

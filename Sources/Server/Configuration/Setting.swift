@@ -72,6 +72,7 @@ package struct Setting: Sendable {
         Setting("cache-bytes", "BYTES", "newest log entries kept in memory", "67108864"),
         Setting("snapshot-bytes", "BYTES", "log bytes between two snapshots of the state", "268435456"),
         Setting("unsafe-test-level", "true|false", "only for tests: support a cluster level for tests", "false"),
+        Setting("unsafe-cut-file", "PATH", "only for tests: file in which cluster/cut lists the links to cut"),
         Setting("election-ms", "MS", "election timeout; the actual one is random, up to twice this", "300"),
         Setting("heartbeat-ms", "MS", "interval of the leader's heartbeats", "50"),
         Setting("log-level", "debug|info|warn|error", "least severe log line that is printed", "info"),

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastPorts
+import HoldfastSystemIO
 
 /// Derives the cluster's health from the reports of all nodes. Red means that clients are refused now. Yellow means
 /// that they are served, but an operator should act.
@@ -38,7 +39,15 @@ struct ClusterHealth {
                 : "Start the missing nodes: a majority must be up, and this node reaches \(count) of \(members.count). "
                     + "If they run, check the network. If they are lost permanently, read 'holdfast help recover'; "
                     + "that can lose acknowledged messages."
-            raise("red", "no-leader", nil, "No node leads, so clients can neither write nor read.", advice)
+            // Without a majority, this node cannot know whether the others have a leader.
+            let text =
+                2 * count > members.count
+                ? "No node leads, so clients can neither write nor read."
+                : "No node leads, as far as this node can tell. Its clients can neither write nor read."
+            let isCut = best["status"]?["links"]?.elements.contains { $0["cut"]?.flag == true } == true
+            raise(
+                "red", "no-leader", nil, text, isCut ? "Its links were cut with cluster/cut. Run cluster/heal." : advice
+            )
         }
         if let spool { check(spool: spool) }
         if best["status"]?["intakeStopped"]?.flag == true, spool == nil {
@@ -52,7 +61,12 @@ struct ClusterHealth {
                 "\(count == 1 ? "1 topic refuses" : "\(count) topics refuse") acks=all, because too few nodes answer.",
                 "Start the missing nodes, or lower min.insync.replicas of these topics.")
         }
-        for member in members { check(member, time: best["source"]?["time"]?.int ?? 0, hasLeader: leader != nil) }
+        if let queues = best["blockedQueues"]?.text {
+            raise(
+                "red", "too-few-copies", nil, "\(queues) refuse confirmed publishes, because too few nodes answer.",
+                "Start the missing nodes, or lower that setting.")
+        }
+        check(members, time: best["source"]?["time"]?.int ?? 0, hasLeader: leader != nil)
         if best["expiryHeld"]?.flag == true {
             raise(
                 "yellow", "expiry-held", nil, "The queues and messages of the restored backup do not expire.",
@@ -92,6 +106,17 @@ struct ClusterHealth {
         }
     }
 
+    private mutating func check(_ members: [Member], time: Int64, hasLeader: Bool) {
+        let statuses = members.compactMap { member in member.report?["status"].map { (Int64(member.id.rawValue), $0) } }
+        let broken = BrokenLink.find(in: statuses)
+        for link in broken { raise("yellow", "link-broken", nil, link.text, link.advice) }
+        for member in members {
+            // A cut explains why a node does not answer.
+            let isCutOff = broken.contains { $0.isCut && [$0.sender, $0.receiver].contains(Int64(member.id.rawValue)) }
+            if member.isReachable || !isCutOff { check(member, time: time, hasLeader: hasLeader) }
+        }
+    }
+
     private mutating func check(_ member: Member, time: Int64, hasLeader: Bool) {
         let id = member.id
         if member.isForeign {
@@ -106,7 +131,7 @@ struct ClusterHealth {
                 ? " Only if its data is lost permanently, run 'holdfast cluster remove --node \(id)'." : ""
             let advice =
                 member.isConnected
-                ? "It is connected, so it hangs or is overloaded. Read its log."
+                ? "It is connected, so it hangs, is overloaded, or its network has just failed. Read its log."
                 : "Start it, or check the network." + removal
             return raise("yellow", "node-down", id, "Node \(id) does not answer.", advice)
         }

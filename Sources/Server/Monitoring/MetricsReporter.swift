@@ -168,6 +168,9 @@ final class MetricsReporter: AdminHandler {
             "holdfast_left_out_log_lines_total", "log lines suppressed by rate limiting", context.logger.suppressedLines
         )
         page.gauge("holdfast_connected_peers", "links to other nodes that are up", node.connectedPeers.count)
+        page.gauge(
+            "holdfast_unheard_peers", "members from which nothing has arrived for two seconds",
+            context.peers.contacts.count { !$0.isHeard })
     }
 
     private func addClientMetrics(to page: inout MetricsPage) {

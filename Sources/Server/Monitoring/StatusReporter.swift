@@ -76,10 +76,13 @@ final class StatusReporter: AdminHandler {
         let addresses = hub.gateways.map {
             ($0.descriptor.name, (context.listeners.address(of: $0)?.description).jsonValue)
         }
+        let links = context.peers.contacts.map { peer, isHeard -> Document in
+            ["node": peer, "heard": isHeard, "cut": context.peers.links.cuts.contains(peer)]
+        }
         let process: Document = [
             "connections": hub.connectionCount, "resident": ProcessMetrics.residentBytes ?? 0,
             "uptimeMilliseconds": (context.loop.now - context.started.monotonic).wholeMilliseconds,
-            "listeners": context.listeners.documents,
+            "listeners": context.listeners.documents, "links": links,
         ]
         return state + Document(addresses.sorted { $0.0 < $1.0 }) + process
     }

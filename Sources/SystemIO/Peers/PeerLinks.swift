@@ -29,6 +29,8 @@ package final class PeerLinks: Transport {
     private var links: [NodeID: PeerLink] = [:]
     private var refusals = RefusalLogFilter()
     private var isShutDown = false
+    /// Peers whose frames this node drops, as a broken network would. Only `setCuts` changes it.
+    package private(set) var cuts: Set<NodeID> = []
 
     /// Number of consecutive duplicate refusals that is still normal, because after a restart both nodes may connect at
     /// once. More suggest that another process is running with this node's id.
@@ -55,6 +57,7 @@ package final class PeerLinks: Transport {
         acceptor.onFailure = { [weak self] error in
             self?.logger?.warning("cannot accept peers", ["reason": error])
         }
+        scheduleActivityCheck()
     }
 
     package var port: UInt16 { acceptor.port }
@@ -115,6 +118,33 @@ package final class PeerLinks: Transport {
         var writer = ByteWriter(capacity: 4)
         writer.int32(Int32(count))
         return writer.finish()
+    }
+}
+
+// MARK: - Silent and cut links
+
+extension PeerLinks {
+    /// Whether this node has received something from `peer` in the last two seconds, over a link that is not cut.
+    package func hears(_ peer: NodeID) -> Bool { links[peer]?.session?.isHeard == true && !cuts.contains(peer) }
+
+    /// Drops all frames of `peers` from now on, and of no others. The senders notice nothing.
+    package func setCuts(_ peers: Set<NodeID>) {
+        let (added, healed) = (peers.subtracting(cuts), cuts.subtracting(peers))
+        cuts = peers
+        for peer in added.sorted() { logger?.warning("link cut: the frames of this peer are dropped", ["peer": peer]) }
+        for peer in healed.sorted() {
+            logger?.info("link healed", ["peer": peer])
+            // A connection must not continue after a gap in its frames.
+            links[peer]?.session?.connection.close(.closedLocally("frames were dropped while the link was cut"))
+        }
+    }
+
+    private func scheduleActivityCheck() {
+        loop.schedule(after: LinkActivity.checkInterval) { [weak self] in
+            guard let self, !isShutDown else { return }
+            for link in links.values { link.session?.checkActivity() }
+            scheduleActivityCheck()
+        }
     }
 }
 
@@ -326,7 +356,9 @@ extension PeerLinks {
         return PeerHandshake.duplicate(openedBy: settings.localID)
     }
 
-    func received(_ frame: ByteSlice, from peer: NodeID) { deliver?(.frame(from: peer, frame)) }
+    func received(_ frame: ByteSlice, from peer: NodeID) {
+        if cuts.isEmpty || !cuts.contains(peer) { deliver?(.frame(from: peer, frame)) }
+    }
 
     func sessionUp(_ session: PeerSession, _ peer: NodeID) {
         guard !isShutDown else { return session.connection.close(.closedLocally("shutting down")) }

@@ -6,6 +6,7 @@ final class PeerSession: ConnectionHandler {
     let connection: Connection
     private(set) var phase: Phase
     var authentication: PeerAuthentication
+    private var activity = LinkActivity()
     private weak var links: PeerLinks?
     private var deadline: TimerID?
 
@@ -19,6 +20,13 @@ final class PeerSession: ConnectionHandler {
         case answering(NodeID)
         /// The handshake was refused or has failed. Further input is ignored.
         case over
+
+        fileprivate var isAuthenticated: Bool {
+            switch self {
+            case .up, .answering: true
+            case .accepted, .dialled, .over: false
+            }
+        }
     }
 
     /// Creates a session and starts its handshake timer. `peer` is the node that was dialled; nil for an accepted
@@ -64,9 +72,21 @@ final class PeerSession: ConnectionHandler {
         connection.closeAfterFlush()
     }
 
+    // MARK: Activity
+
+    /// Whether bytes have arrived recently.
+    var isHeard: Bool { activity.isHeard(received: connection.bytesReceived) }
+
+    /// Sends a keepalive frame if the link is idle. Call it every `LinkActivity.checkInterval`.
+    func checkActivity() {
+        let isIdle = activity.check(received: connection.bytesReceived, sent: connection.bytesSent)
+        if isIdle, connection.isOpen, connection.queuedBytes == 0 { sendFrame(LinkActivity.keepalive) }
+    }
+
     // MARK: ConnectionHandler
 
     func connection(_ connection: Connection, received frame: ByteSlice) {
+        if frame.count == 1, frame == LinkActivity.keepalive, phase.isAuthenticated { return }
         switch phase {
         case .up(let peer): links?.received(frame, from: peer)
         case .answering(let peer):

@@ -2,11 +2,13 @@
 
 import json
 import signal
+from contextlib import suppress
 
 import confluent_kafka
 import kafka
+import pika
 import pytest
-from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 from kafka import errors as kafka_errors
 
 from clusters import kafka_ports, metric
@@ -112,3 +114,69 @@ def test_lower_values_need_a_majority(new_cluster, minimum):
     create(cluster, "floor", minimum)
     followers(cluster)[0].kill()
     assert send(cluster, "floor", b"x") == 0
+
+
+@pytest.mark.slow
+def test_queues_follow_a_policy_and_the_clusters_setting(new_cluster):
+    cluster = new_cluster()
+    leader = cluster.leader()
+
+    def alarms():
+        return [alarm["text"] for alarm in json.loads(leader.get("/api/v1/overview", 10)[1])["alarms"]]
+
+    def is_confirmed(queue):
+        with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", leader.amqp_port)) as connection:
+            channel = connection.channel()
+            channel.queue_declare(queue, durable=True)
+            channel.confirm_delivery()
+            with suppress(pika.exceptions.NackError):
+                channel.basic_publish("", queue, b"m")
+                return True
+        return False
+
+    code, _, words = run("policy", "set", "safe", "^strict", '{"min-insync-replicas": 3}', "--admin", cluster.admin)
+    assert code == 0, words
+    wait_until(lambda: is_confirmed("strict"), SECONDS, "a confirm with three copies")
+    assert "3 of 3 nodes must have" in run("topic", "describe", "strict", "--bootstrap", cluster.bootstrap)[1]
+    assert run("policy", "set", "unused", "^none", '{"min-insync-replicas": 4}', "--admin", cluster.admin)[0] == 0
+    assert not any("refuse" in text for text in alarms())
+    followers(cluster)[0].kill()
+    in_touch(cluster, 2)
+    assert not is_confirmed("strict") and is_confirmed("usual")
+    assert send(cluster, "strict", b"x") == "NotEnoughReplicasError"
+    wait_until(lambda: "from the policy 'safe' refuse confirmed publishes" in "".join(alarms()), SECONDS, "the alarm")
+    change = ConfigEntry("min.insync.replicas", "3", incremental_operation=AlterConfigOpType.SET)
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    # The change applies to all brokers, whichever it names.
+    brokers = ConfigResource("broker", str(leader.number), incremental_configs=[change])
+    (future,) = admin.incremental_alter_configs([brokers]).values()
+    future.result(SECONDS)
+    assert not is_confirmed("usual") and send(cluster, "usual", b"x") == "NotEnoughReplicasError"
+    wait_until(lambda: "cluster's min.insync.replicas of 3" in "".join(alarms()), SECONDS, "the alarm")
+
+
+@pytest.mark.slow
+def test_a_new_leader_waits_for_a_node_that_has_not_replied_yet(new_cluster):
+    """A majority makes the leader ready. It must not take the third node for lost at once."""
+    cluster = new_cluster()
+    # The long timeout is set by a restart of each node. The leader is last and hands over, so no election waits for it.
+    cluster.serve_options += ["--election-ms", "30000"]
+    for node in (*followers(cluster), cluster.leader()):
+        node.stop()
+        node.start()
+        cluster.wait_ready(90)
+    heir, slow = followers(cluster)
+    assert run("policy", "set", "safe", "", '{"min-insync-replicas": 3}', "--admin", cluster.admin)[0] == 0
+    with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", heir.amqp_port)) as connection:
+        channel = connection.channel()
+        channel.queue_declare("strict", durable=True)
+        channel.confirm_delivery()
+        slow.signal(signal.SIGSTOP)
+        try:
+            cluster.change("transfer", "--to", heir.number, via=[heir])
+            # The copy is missing, so the answer is a nack. But the leader has stored the message and waited.
+            with pytest.raises(pika.exceptions.NackError):
+                channel.basic_publish("", "strict", b"m")
+        finally:
+            slow.signal(signal.SIGCONT)
+        assert channel.queue_declare("strict", passive=True).method.message_count == 1

@@ -1,4 +1,4 @@
-"""Commands on a local cluster: cluster/up, down, status, kill, start, grow, shrink, reseed and transfer.
+"""Commands on a local cluster: cluster/up, down, status, kill, start, cut, heal, grow, shrink, reseed and transfer.
 
 Uses only the standard library, so that it runs without .venv/.
 """
@@ -9,6 +9,7 @@ import sys
 
 from arguments import whole
 from keys import key_file
+from link_cuts import allow_cuts, cut_file, describe, directions, present_cuts, set_cuts
 from nodes import (Cluster, ClusterError, Ports, Shape, default_root, lock, name_flag,
                    port_is_free, require_binary, wait_until)
 from ports import KINDS
@@ -44,6 +45,11 @@ def parser_for(command):
         parser.add_argument("node", metavar="N|leader", help="number of the node to kill, or 'leader'")
     if command == "start":
         parser.add_argument("node", metavar="N", type=whole, help="number of the node to start")
+    if command == "cut":
+        parser.add_argument("node", metavar="N|leader", help="node whose links are cut")
+        parser.add_argument("other", metavar="M|leader", nargs="?", help="cut only the link to this node")
+        parser.add_argument("--one-way", action="store_true",
+                            help="drop only what the first node sends; it still hears the others")
     if command == "grow":
         parser.add_argument("--by", type=whole, default=1, metavar="COUNT", help="how many nodes to add (default 1)")
     if command == "shrink":
@@ -78,11 +84,15 @@ def add_up_arguments(parser):
 
 DESCRIPTIONS = {
     "up": "Builds holdfast, starts a local cluster and waits until it has a leader. Can be repeated at any time: "
-          "running nodes are left alone, and data is kept.",
+          "running nodes are left alone, data is kept, and cut links are healed.",
     "down": "Stops all nodes cleanly. Their data stays, and cluster/up starts them again.",
-    "status": "Shows the nodes of the cluster. Exit code 0 if all of them run and are ready, else 1.",
+    "status": "Shows the nodes of the cluster. Exit code 0 if all of them are ready and no link is cut, else 1.",
     "kill": "Ends one node with kill -9, as a crash would.",
     "start": "Starts one node that was killed or stopped, and waits until it is ready.",
+    "cut": "Cuts a node off from all other nodes, or cuts the link between two. The nodes drop what arrives there, as "
+           "a broken network would. Clients still reach every node. Cuts add up, and last until cluster/heal, also "
+           "through a restart of a node. Needs no root.",
+    "heal": "Heals all links that cluster/cut has cut, and waits until the running nodes are ready.",
     "grow": "Adds nodes to the running cluster. Each begins as a learner, catches up and becomes a voter.",
     "shrink": "Removes one node, which may be the leader, from the running cluster. Its process ends. Its data stays, "
               "but no node can use it again.",
@@ -137,6 +147,10 @@ def up(arguments, directory):
         cluster = Cluster(directory, existing, binary)
     else:
         cluster = Cluster.create(directory, nodes, ports, binary)
+    allow_cuts(cluster)
+    if has_cuts(cluster):
+        set_cuts(cluster, set())
+        print("healed the links that were cut")
     already = cluster.running()
     if len(already) == len(cluster.nodes):
         print(f"all {len(already)} nodes run already")
@@ -169,10 +183,12 @@ def print_endpoints(cluster, leader):
     name = name_flag(cluster.directory)
     print(f"\nPage for the browser: http://{cluster.nodes[0].admin}/ (every node serves it)\n"
           f"RabbitMQ's HTTP API:  {' '.join(f'http://127.0.0.1:{node.management_port}' for node in cluster.nodes)}\n"
+          f"The program holdfast: {cluster.binary}\n"
           f"Token for changes:    {cluster.binary} token --key-file {key_file(cluster)}\n"
           f"Logs and data:        {cluster.directory}\n\nTry next:\n"
           f"  echo hello | kcat -P -b {cluster.nodes[0].bootstrap} -t greetings -X acks=all\n"
           f"  kcat -C -b {cluster.nodes[0].bootstrap} -t greetings -o beginning -e\n"
+          f"  cluster/cut{name} leader; cluster/status{name}; cluster/heal{name}\n"
           f"  cluster/kill{name} leader; cluster/status{name}\n"
           f"  cluster/down{name}")
 
@@ -193,6 +209,7 @@ def find(directory):
     cluster = Cluster.find(directory)
     if cluster is None:
         raise ClusterError(f"there is no cluster in {directory}; start one with: cluster/up{name_flag(directory)}")
+    allow_cuts(cluster)
     return cluster
 
 
@@ -226,7 +243,7 @@ def status(arguments, directory):
             resident = node.resident_kilobytes()
             print(f"{node.number:<6}{pid or 'not running':<12}{'yes' if pid and node.ready() else 'no':<8}"
                   f"{node.bootstrap:<18}{f'{resident // 1024} MB' if resident else '-':<10}")
-    return 0 if all(node.pid and node.ready() for node in cluster.nodes) else 1
+    return 0 if all(node.pid and node.ready() for node in cluster.nodes) and not has_cuts(cluster) else 1
 
 
 def kill(arguments, directory):
@@ -261,13 +278,64 @@ def start(arguments, directory):
         return (node.status() or {}).get("oldCopy")
 
     running = len(cluster.running())
-    if 2 * running > len(cluster.nodes):
+    if any(node.number in pair for pair in present_cuts(cluster)):
+        print(f"node {node.number} runs (pid {node.pid}); its links stay cut until: cluster/heal{name_flag(directory)}")
+    elif 2 * running > len(cluster.nodes):
         wait_until(ready, 30, f"node {node.number} to be ready (its log: {node.log})")
         state = "and is ready" if not is_old_copy() else "from a copy of its data, and waits for the other nodes"
         print(f"node {node.number} runs (pid {node.pid}) {state}")
     else:
         print(f"node {node.number} runs (pid {node.pid}); {running} of {len(cluster.nodes)} nodes are no majority, "
               "so there is no leader yet")
+    return 0
+
+
+def has_cuts(cluster):
+    return cut_file(cluster).exists() and cut_file(cluster).stat().st_size > 0
+
+
+def cut(arguments, directory):
+    cluster = find(directory)
+    if not cluster.running():
+        raise ClusterError(f"no node of {directory.name} runs; start them with: cluster/up{name_flag(directory)}")
+    node, leader = node_named(cluster, arguments.node), cluster.leader()
+    others = [node_named(cluster, arguments.other)] if arguments.other else cluster.nodes
+    if not (added := directions(node, others, arguments.one_way)):
+        raise ClusterError(f"node {node.number} has no link to itself; a cut needs another node")
+    cuts = present_cuts(cluster) | added
+    set_cuts(cluster, cuts)
+    print("\n".join(describe(cuts)))
+    if leader is not None and not has_majority(cluster, leader, cuts):
+        print(f"node {leader.number} was the leader, and has no majority now; {next_leader(cluster, leader, cuts)}")
+    print(f"clients still reach every node; to end the cut, run: cluster/heal{name_flag(directory)}")
+    return 0
+
+
+def has_majority(cluster, node, cuts):
+    """Whether `node` runs, and has links that work in both directions to enough running nodes."""
+    running = cluster.running()
+    return node in running and 2 * sum(not directions(node, [other]) & cuts for other in running) > len(cluster.nodes)
+
+
+def next_leader(cluster, old, cuts):
+    """Waits for the election that follows a cut, and describes its result."""
+    if not any(has_majority(cluster, node, cuts) for node in cluster.nodes):
+        return "no other node has one"
+    new = wait_until(lambda: (leader := cluster.leader()) is not old and leader, 30, "another node to be elected")
+    return f"node {new.number} leads"
+
+
+def heal(arguments, directory):
+    cluster = find(directory)
+    if not has_cuts(cluster):
+        print("no link is cut")
+        return 0
+    set_cuts(cluster, set())
+    running = cluster.running()
+    if 2 * len(running) > len(cluster.nodes):
+        print(f"all links are healed; node {cluster.wait_ready(30, running).number} leads")
+    else:
+        print(f"all links are healed; {len(running)} of {len(cluster.nodes)} nodes run, so there is no leader")
     return 0
 
 
@@ -331,8 +399,8 @@ def transfer(arguments, directory):
 
 
 def main():
-    commands = {"up": up, "down": down, "status": status, "kill": kill, "start": start, "grow": grow,
-                "shrink": shrink, "reseed": reseed, "transfer": transfer}
+    commands = {"up": up, "down": down, "status": status, "kill": kill, "start": start, "cut": cut, "heal": heal,
+                "grow": grow, "shrink": shrink, "reseed": reseed, "transfer": transfer}
     if len(sys.argv) < 2 or sys.argv[1] not in commands:
         print(f"usage: main.py {'|'.join(commands)} …", file=sys.stderr)
         return 2

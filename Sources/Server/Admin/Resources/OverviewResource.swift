@@ -61,9 +61,37 @@ final class OverviewResource: AdminHandler {
         digests.request(respond)
     }
 
-    /// Responds to another node with this node's part of the overview.
+    /// Responds to another node with this node's part of the overview, or with that of the member `node`.
     func report(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        respond(localReport.response)
+        guard let id = try parameters.integer("node", in: 1...Int(UInt32.max)) else {
+            return respond(localReport.response)
+        }
+        context.channel.gather("/node", [:], from: [NodeID(UInt32(id))]) {
+            respond($0[0].map { Document($0).response } ?? AdminError.noResponse.response)
+        }
+    }
+
+    /// Collects the reports of `nodes`. A node that does not respond is asked again through one that hears it, so that
+    /// a broken link does not look like a stopped node.
+    private func gatherReports(of nodes: [NodeID], _ completion: @escaping ([JSONValue?]) -> Void) {
+        context.channel.gather("/node", [:], from: nodes) { [self] direct in
+            let detours = nodes.indices.compactMap { position -> (position: Int, via: NodeID)? in
+                guard direct[position] == nil else { return nil }
+                let hearer = zip(nodes, direct).first { other, report in
+                    let links = other == localID ? [] : report?["status"]?["links"]?.elements ?? []
+                    return links.contains { $0["node"] == nodes[position].jsonValue && $0["heard"]?.flag == true }
+                }
+                return hearer.map { (position, $0.0) }
+            }
+            if detours.isEmpty { return completion(direct) }
+            var (reports, missing) = (direct, detours.count)
+            for (position, via) in detours {
+                context.channel.gather("/node", ["node": nodes[position]], from: [via]) {
+                    (reports[position], missing) = ($0[0], missing - 1)
+                    if missing == 0 { completion(reports) }
+                }
+            }
+        }
     }
 
     func reportStatus(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -80,7 +108,7 @@ final class OverviewResource: AdminHandler {
     func describe(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
         let nodes = nodes
-        context.channel.gather("/node", [:], from: nodes) { [self] documents in
+        gatherReports(of: nodes) { [self] documents in
             let leader = documents.compactMap { $0 }.filter { $0["source"]?["fromLeader"]?.flag == true }
                 .max { $0["source"]?["term"]?.int ?? 0 < $1["source"]?["term"]?.int ?? 0 }
             // Fall back to the leader that this node knows, because the leader's report may be late.
@@ -138,7 +166,21 @@ final class OverviewResource: AdminHandler {
             "credentialAlarms": context.credentials?.alarms, "adminTLS": context.configuration.trust.adminFiles != nil,
             "blockedTopics": lacksVoters
                 ? broker.topicCount { replica.membership.copiesBeyondMajority($0) > inTouch } : 0,
+            "blockedQueues": blockedQueues(inTouch: inTouch),
         ]
+    }
+
+    /// Describes the queues that need more copies than `inTouch` voters can store; nil if there are none.
+    private func blockedQueues(inTouch: Int) -> String? {
+        guard broker.queueCount > 0, let queues = replica.leader?.queues else { return nil }
+        let isUnmet = { [replica] in replica.membership.copiesBeyondMajority($0) > inTouch }
+        if case let minimum = broker.configs.minimumInsyncReplicas, isUnmet(minimum) {
+            return "Queues with the cluster's min.insync.replicas of \(minimum)"
+        }
+        guard let policy = queues.policy(whereMinimumCopies: isUnmet), let minimum = policy.minimumCopies else {
+            return nil
+        }
+        return "Queues with min-insync-replicas \(minimum) from the policy '\(policy.name.escaped)'"
     }
 
     private func commits() -> Document {

@@ -1,0 +1,52 @@
+import HoldfastBytes
+import HoldfastPorts
+import Testing
+
+@testable import HoldfastSystemIO
+
+struct BrokenLinkTests {
+    /// Status of one of the nodes 1 to 3. It does not hear `silent` and `cut`.
+    private func status(
+        _ node: Int64, silent: [Int64] = [], cut: [Int64] = [], uptime: Int64 = 60_000
+    ) -> (node: Int64, status: JSONValue) {
+        let links = (1...3 as ClosedRange<Int64>).filter { $0 != node }.map { other -> JSONValue in
+            .object([
+                ("node", .integer(other)), ("heard", .bool(!(silent + cut).contains(other))),
+                ("cut", .bool(cut.contains(other))),
+            ])
+        }
+        return (node, .object([("links", .array(links)), ("uptimeMilliseconds", .integer(uptime))]))
+    }
+
+    private func texts(_ statuses: (node: Int64, status: JSONValue)...) -> [String] {
+        BrokenLink.find(in: statuses).map(\.text)
+    }
+
+    @Test func aLinkIsNamedOnceWithItsDirections() {
+        #expect(texts(status(1), status(2), status(3)) == [])
+        #expect(
+            texts(status(1, silent: [2]), status(2, silent: [1, 3]), status(3)) == [
+                "The link between nodes 1 and 2 is broken.", "The link from node 3 to node 2 is broken.",
+            ])
+    }
+
+    @Test func aNodeThatIsDownOrHasJustStartedHasNoBrokenLinks() {
+        #expect(texts(status(1, silent: [3]), status(2, silent: [3])) == [])
+        #expect(texts(status(1), status(2, silent: [3]), status(3, silent: [2], uptime: 500)) == [])
+    }
+
+    @Test func aCutIsNamedEvenIfItsSenderDoesNotAnswer() {
+        let found = BrokenLink.find(in: [status(1, cut: [3], uptime: 0)])
+        #expect(found == [BrokenLink(sender: 3, receiver: 1, isBothWays: false, isCut: true)])
+    }
+
+    @Test func anOpenConnectionWithoutBytesIsNotHeard() {
+        var activity = LinkActivity()
+        #expect(activity.check(received: 10, sent: 10) == false)
+        for _ in 0..<8 {
+            #expect(activity.isHeard(received: 10))
+            #expect(activity.check(received: 10, sent: 10) == true)
+        }
+        #expect(!activity.isHeard(received: 10) && activity.isHeard(received: 11))
+    }
+}
