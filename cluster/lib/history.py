@@ -13,7 +13,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaExcepti
 from nodes import ClusterError
 
 # librdkafka logs every broken connection. Tests break connections on purpose, so these lines are hidden.
-QUIET = {"log_level": 3}
+QUIET = {"log_level": 2}
 
 
 def payload(number, size):
@@ -237,6 +237,7 @@ class SiteHistory:
     bases: per partition, first offset that the site's consumer had to read
     seen: per partition, the records it read from there on, each as writer << 40 | number
     anomalies: errors that the consumer noticed itself: gaps in the offsets, altered bytes, error messages
+    sent, answered: for each record, the monotonic times of its sending and of its acknowledgement, or NOT_YET
     """
     site: str
     writer: int
@@ -249,11 +250,13 @@ class SiteHistory:
     seen: list
     anomalies: list
     fatal: str | None = None
+    sent: list = field(default_factory=list)
+    answered: list = field(default_factory=list)
 
 
 @dataclass
 class RoundVerdict:
-    """Totals of one round, and counts of errors, which must all be 0. `judge_round` finds most of them.
+    """Totals of one workload in one round, and counts of errors, which must all be 0. `judge_round` finds most of them.
 
     lost: acknowledged, but not stored at that offset
     phantom: stored, but never sent
@@ -267,7 +270,9 @@ class RoundVerdict:
     torn: missing from an AMQP transaction of which a part was delivered
     disconnected: AMQP connections that broke at a healthy node
     early: read before its commit or its due time; rocketmq: totals of the RocketMQ clients, by kind of message
-    shared: totals of the share consumers and gRPC consumers, by group and kind of event
+    aborted: read although its transaction is aborted; moved: in another partition than earlier records of its key
+    skipped, rewound: passed over by a group, or processed again although its offset was committed
+    totals: other totals, by kind of event; lost_records: (writer, number) of each lost record
     log: per partition, the records that the round has stored, each as writer << 40 | number
     """
     acknowledged: int = 0
@@ -291,12 +296,18 @@ class RoundVerdict:
     disconnected: int = 0
     early: int = 0
     rocketmq: Counter = field(default_factory=Counter)
-    shared: Counter = field(default_factory=Counter)
+    aborted: int = 0
+    moved: int = 0
+    skipped: int = 0
+    rewound: int = 0
+    totals: Counter = field(default_factory=Counter)
+    lost_records: set = field(default_factory=set, repr=False)
     examples: list = field(default_factory=list)
     log: dict = field(default_factory=dict, repr=False)
 
     KINDS = ("lost", "phantom", "duplicates", "reordered", "inconsistent", "unseen", "anomalies", "refused",
-             "ended", "leaks", "returned", "forgotten", "unflagged", "torn", "disconnected", "early")
+             "ended", "leaks", "returned", "forgotten", "unflagged", "torn", "disconnected", "early", "aborted",
+             "moved", "skipped", "rewound")
 
     @property
     def good(self):
@@ -304,7 +315,7 @@ class RoundVerdict:
 
     def note(self, kind, words):
         setattr(self, kind, getattr(self, kind) + 1)
-        if len(self.examples) < 20:
+        if getattr(self, kind) <= 5:
             self.examples.append(f"{kind}: {words}")
 
     def __str__(self):
@@ -397,6 +408,7 @@ def _judge_acknowledged(verdict, site, starts, log):
         if packed == NO_PLACE:
             if not any(site.writer << 40 | number in stored for stored in log.values()):
                 verdict.note("lost", f"{site.site}: record {number} was acknowledged, but is nowhere")
+                verdict.lost_records.add((site.writer, number))
             continue
         partition, offset = packed >> 48, packed & (1 << 48) - 1
         at = offset - starts[partition]
@@ -405,6 +417,7 @@ def _judge_acknowledged(verdict, site, starts, log):
             what = "nothing" if found is None else name(found)
             verdict.note("lost", f"{site.site}: record {number} was acknowledged at {partition}/{offset}, "
                                  f"where there is {what}")
+            verdict.lost_records.add((site.writer, number))
 
 
 def _judge_reading(verdict, site, starts, log):

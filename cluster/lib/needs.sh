@@ -92,6 +92,10 @@ require_packages() {
 # Tools that the fault suite needs to break a cluster. Only root can use all of them; other users run it without.
 fault_packages=(nftables iproute2 strace gcc libc6-dev libfuse3-dev e2fsprogs)
 
+# Python packages of the fault suite
+# shellcheck disable=SC2034
+fault_clients=(confluent-kafka rocketmq-python-client matplotlib)
+
 # unpack_package NAME FOLDER: unpacks the Debian package NAME into FOLDER, unless that exists. Installing the package
 # would start its service.
 unpack_package() {
@@ -212,14 +216,14 @@ have_venv() {
 # Succeeds if the client tests of cluster/test --quick can run.
 have_quick_tools() { have_venv && have_package kcat && have_package openssl; }
 
-# Installs the Python clients at their pinned versions in .venv/. Starts again from an empty folder if the list has
-# changed or an earlier installation was interrupted.
+# Installs the Python clients of the tests at their pinned versions in .venv/. Other packages in there stay.
 require_venv() {
     require_packages python3 python3-venv
     local client pip=("$venv/bin/python3" -m pip install --quiet --disable-pip-version-check)
     ! have_venv || return 0
     say "installing the Python clients into .venv/"
-    python3 -m venv --clear "$venv" || fail "python3 -m venv failed"
+    rm -rf "$venv/requirements.installed" "$venv/rocketmq"
+    python3 -m venv "$venv" || fail "python3 -m venv failed"
     # Compiling all files would take half of the time, and the tests import few of them.
     "${pip[@]}" --no-compile --no-deps -r "$repository/cluster/lib/requirements.txt" >&2 \
         || fail "pip could not install the packages in cluster/lib/requirements.txt"
@@ -229,6 +233,23 @@ require_venv() {
             || fail "pip could not install $client"
     done
     python_clients >"$venv/requirements.installed"
+}
+
+# require_clients PACKAGE...: sets `python` to an interpreter that has these packages at their pinned versions. That is
+# the one of the tests if they are installed, or else one in .build/venv. A user's own .venv/ is never changed.
+require_clients() {
+    python="$venv/bin/python3"
+    ! have_venv || return 0
+    local folder="$repository/.build/venv" pins="$repository/cluster/lib/requirements.txt" mark
+    python="$folder/bin/python3"
+    mark="$folder/installed-$({ cat "$pins" && echo "$@"; } | cksum | tr ' ' -)"
+    [ ! -f "$mark" ] || ! "$python" -c '' 2>/dev/null || return 0
+    require_packages python3 python3-venv
+    say "installing Python packages into .build/venv/: $*"
+    python3 -m venv "$folder" || fail "python3 -m venv failed"
+    quietly "$python" -m pip install --disable-pip-version-check --no-compile --constraint "$pins" "$@" ||
+        fail "pip could not install: $*"
+    touch "$mark"
 }
 
 # build local|tests|packaged PROGRAM: builds a program and prints its path.
@@ -260,7 +281,7 @@ require_test_tools() {
     require_packages python3 python3-venv
     require_venv &
     local installing=$! packages=(kcat gcc libc6-dev librdkafka-dev shellcheck openssl binutils curl git groff-base
-        procps chromium zsh fish)
+        procps chromium zsh fish default-jdk-headless librabbitmq-client-java)
     [ "$(id -u)" -ne 0 ] || packages+=("${fault_packages[@]}")
     [ "${1:-}" != all ] || packages+=(adduser)
     require_packages "${packages[@]}"

@@ -1,4 +1,4 @@
-"""The fault suite without a broker: unexplained ends of nodes, histories that it keeps, seeds and leaks."""
+"""The fault suite without a broker: unexplained ends of nodes, histories, options, seeds and leaks."""
 
 import asyncio
 import itertools
@@ -8,13 +8,14 @@ from types import SimpleNamespace
 import pytest
 
 from faults import resources, rounds
+from faults.catalogue import FAMILIES, FAULTS, classes_of
 from faults.main import parse
 from faults.placed import PlacedNode
 from faults.proxied import ProxyNetwork
 from faults.proxy import Proxy
 from faults.report import command
 from faults.resources import Resources
-from faults.sites import ClientSite, read_history
+from faults.sites import ClientSite
 from faults.stage import Stage
 from faults.storage import ForgetfulStorage, PlainStorage, build_forgetful, why_no_fuse
 from nodes import Cluster, default_root, free_ports
@@ -127,38 +128,40 @@ def stage(scratch, monkeypatch):
     stage = Stage("links", network, PlainStorage(), "none", next_offset(), rate=100)
     stage.cluster.nodes.clear()
     site = ClientSite("c1", [], stage.directory / "client-1.log")
-    stage.sites.append(site)
-    site.ask("begin", site="c1", writer=1, idempotent=True, rate=100, size=100, bootstrap="127.0.0.1:1", topic="none",
-             partitions=3, bases=[0] * 3)
+    stage.records.sites.append(site)
+    site.ask("begin", site="c1", writer=1, acks="all", idempotent=True, rate=100, size=100, bootstrap="127.0.0.1:1",
+             topic="none", partitions=3, bases=[0] * 3)
     yield stage
+    stage.close()
     network.close()
 
 
 @pytest.mark.slow
-def test_histories_are_kept_wherever_a_round_failed(stage, scratch):
-    (stage.directory / "c1.history").write_text("of the round before")
+def test_histories_are_taken_wherever_a_round_failed(stage):
     outcome = rounds.Round(stage, SimpleNamespace(name="none"), 1).play()
-    assert "no acknowledgement" in outcome.problem and "without an answer" in outcome.problem, outcome.problem
-    stage.close(keep=scratch / "kept")
-    history = read_history(scratch / "kept" / "c1.history")
-    assert history.until > 0 and set(history.places) == {-1}
+    assert "no acknowledgement" in outcome.problem and not outcome.is_complete, outcome.problem
+    (history,) = outcome.histories["records"]["sites"]
+    assert history["until"] > 0 and set(history["places"]) == {-1}
 
 
-def test_no_history_of_an_earlier_round_is_kept(stage, scratch):
-    (stage.directory / "c1.history").write_text("of the round before")
+def test_a_client_that_has_ended_fails_its_round(stage):
     stage.sites[0].process.kill()
     stage.sites[0].process.wait()
     outcome = rounds.Round(stage, SimpleNamespace(name="none"), 1).play()
-    assert "client site c1 ended" in outcome.problem
-    stage.close(keep=scratch / "kept")
-    assert not (scratch / "kept" / "c1.history").exists()
+    assert "client site c1 ended" in outcome.problem and "records" not in outcome.histories
 
 
-def test_the_command_that_repeats_a_round_has_every_option():
-    given = parse("--brief --proxy --lying-disks --rate 500 --only delay --only reorder --rounds 3 --seed 0".split())
-    assert parse(command(given).split()[1:]) == given
-    one = parse(command(given, only=["delay"], rounds=1, seed=2).split()[1:])
-    assert vars(one) == {**vars(given), "only": ["delay"], "rounds": 1, "seed": 2}
+def test_the_command_that_repeats_a_run_has_every_option():
+    given = parse("--brief --proxy --lying-disks --rate 500 --only delay --only crash --rounds 3 --seed 0".split())
+    assert parse(command(given, parse([])).split()[1:]) == given
+    assert command(given, parse([]), only=None, rounds=1, seed=1, rate=2000) \
+        == "cluster/faults --brief --lying-disks --proxy"
+
+
+def test_the_families_divide_all_classes():
+    families = [classes_of([family]) for family in FAMILIES]
+    assert sorted(name for names in families for name in names) == sorted(FAULTS) and all(families)
+    assert {"isolate-leader", "kill-all"} < set(classes_of(["partition", "kill-all"]))
 
 
 def delays_and_swaps(seed, pieces_of_others):

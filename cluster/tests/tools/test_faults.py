@@ -1,5 +1,7 @@
 """Plays fault classes, with --all every one that can run here, and checks that the suite leaves nothing behind."""
 
+import gzip
+import json
 import os
 import re
 import signal
@@ -9,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from browser import chromium, new_tab
 from nodes import REPOSITORY, default_root, require_binary, wait_until
 from port_blocks import next_offset
 
@@ -33,7 +36,7 @@ def classes():
 
 def failures(done):
     """The failed rounds of a run with their reasons, or else the end of its output."""
-    rounds = re.findall(r"^.* FAILED .*\n(?: {5}.*\n)*", done.stdout, re.MULTILINE)
+    rounds = re.findall(r"^.* FAILED\n(?: {10}.*\n)*", done.stdout, re.MULTILINE)
     # Spaces are joined, because the summary of cluster/test shows only the first 300 characters.
     return (re.sub(" +", " ", "".join(rounds))[:6000] or done.stdout[-6000:]) + done.stderr[-2000:]
 
@@ -52,13 +55,55 @@ def play(known, names):
                           capture_output=True, text=True, timeout=890)
     print(done.stdout, done.stderr)
     assert done.returncode == 0, failures(done)
-    played = re.findall(r"^ *\d+/\d+ (\S+) .* ok ", done.stdout, re.MULTILINE)
-    assert sorted(set(played) - {"read-again"}) == sorted(names)
+    played = re.findall(r"^ *\d+/\d+ (\S+) .* ok$", done.stdout, re.MULTILINE)
+    assert sorted(set(played)) == sorted(names)
+    assert [line for line in done.stdout.splitlines() if len(line) > 100 and "/fault-runs/" not in line] == []
+    return done.stdout
 
 
-@pytest.mark.slow(seconds=40)
+def check_again(folder):
+    return subprocess.run([sys.executable, PROGRAM, "--check", folder], capture_output=True, text=True, timeout=300)
+
+
+def lose_a_record(folder):
+    """Removes the newest stored record of one partition from the saved history of the first round."""
+    path = folder / "round-0001.json.gz"
+    saved = json.loads(gzip.decompress(path.read_bytes()))
+    del saved["histories"]["records"]["found"][0][-1]
+    path.write_bytes(gzip.compress(json.dumps(saved).encode()))
+
+
+def read_report(folder):
+    """Text of the report in a browser. Its pictures must show."""
+    with chromium() as browser:
+        tab = new_tab(browser)
+        tab.goto((folder / "report.html").absolute().as_uri())
+        assert tab.evaluate("document.images.length > 0 && [...document.images].every(one => one.naturalWidth > 0)")
+        return tab.inner_text("body")
+
+
+@pytest.mark.slow(seconds=70)
 def test_a_crash_a_cut_a_damaged_log_and_a_power_loss_pass(known):
-    play(known, ("kill-leader", "isolate-leader", "flip-log", "power-loss"))
+    """The saved history gives the same results again, and a changed one fails."""
+    output = play(known, ("kill-leader", "isolate-leader", "flip-log", "power-loss"))
+    assert re.search(r"leader-only acks lost [1-9]", " ".join(output.split()))
+    folder = Path(re.search(r"^Report: (.*)", output, re.MULTILINE)[1]).parent
+    assert "Passed." in (text := read_report(folder)) and "Repeat the run: cluster/faults --only kill-leader" in text
+    again = check_again(folder)
+    assert again.returncode == 0 and again.stdout.partition("\nclass ")[2] == output.partition("\nclass ")[2] != ""
+    lose_a_record(folder)
+    again = check_again(folder)
+    assert again.returncode == 1 and "lost (records)" in again.stdout, again.stdout + again.stderr
+    assert "FAILED. 1 of " in (text := read_report(folder)) and "Repeat it: cluster/faults --brief" in text
+
+
+@pytest.mark.parametrize("content, words", [(None, "not the folder of a run"), (b"x", "cannot be read")])
+def test_a_damaged_history_is_refused(content, words, scratch):
+    if content:
+        (scratch / "run.json").write_text(json.dumps({"command": "cluster/faults"}))
+        (scratch / "round-0001.json.gz").write_bytes(content)
+    done = check_again(scratch)
+    assert done.returncode == 1 and words in done.stderr and "Traceback" not in done.stderr
 
 
 @pytest.mark.long
@@ -95,7 +140,7 @@ def test_a_lying_disk_is_noticed(known):
         pytest.skip(known["power-loss"])
     done = subprocess.run(command("--lying-disks", "--brief", "--only", "power-loss", "--rounds", "1"),
                           capture_output=True, text=True, timeout=400)
-    assert done.returncode == 1 and re.search(r"\b[1-9]\d* lost", done.stdout), done.stdout
+    assert done.returncode == 1 and re.search(r"\b[1-9][\d,]* lost \(records\)", done.stdout), done.stdout
 
 
 @pytest.mark.slow
@@ -115,8 +160,8 @@ exec "{require_binary()}" "$@"
                           env={**os.environ, "CLUSTER_HOLDFAST": str(program), "CLUSTER_ROOT": str(scratch)})
     assert done.returncode == 1, done.stdout
     assert re.search(r"node \d ended by itself with signal SIGILL; its log ends:\n.* INFO ", done.stdout), done.stdout
-    kept = set(os.listdir(re.search(r"kept: (.*)", done.stdout)[1]))
-    assert {f"c{n}.history" for n in (1, 2, 3)} | {f"node-{n}.log" for n in (1, 2, 3)} <= kept
+    kept = Path(re.search(r"logs: (.*)", done.stdout)[1])
+    assert {f"node-{n}.log" for n in (1, 2, 3)} <= set(os.listdir(kept)) and kept.with_suffix(".json.gz").exists()
 
 
 def processes_of(directory):
@@ -143,7 +188,7 @@ def test_an_interrupted_run_leaves_nothing_behind(known, number):
     process = subprocess.Popen(command("--rounds", "20", "--only", "isolate-leader", "--only", "disk-stall"),
                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     try:
-        assert "1/" in process.stdout.readline()
+        assert any(" 1/" in line for line in process.stdout)
         assert processes_of(directory)
         process.send_signal(number)
         output = process.communicate(timeout=180)[0]

@@ -15,9 +15,9 @@ COMMANDS = sorted(path for path in (REPOSITORY / "cluster").iterdir() if path.is
 @pytest.mark.slow
 def test_scripts_refuse_wrong_arguments_by_name():
     for script in ("up", "down", "status", "kill", "start", "demo", "bench", "screenshots", "test", "fuzz", "planted",
-                   "check-incremental"):
+                   "check-incremental", "cut", "heal", "faults"):
         command = str(REPOSITORY / "cluster" / script)
-        node = ["1"] if script in ("kill", "start") else []
+        node = ["1"] if script in ("kill", "start", "cut") else []
         done = subprocess.run([command, *node, "--no-such-flag"], capture_output=True, text=True, timeout=60)
         assert done.returncode == 2 and "--no-such-flag" in done.stderr, script
         done = subprocess.run([command, "--help"], capture_output=True, text=True, timeout=60)

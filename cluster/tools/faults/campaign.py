@@ -4,22 +4,68 @@ import os
 import random
 import time
 
-from faults import links, storage
-from faults.catalogue import FAULTS
+from faults import links, report, storage
+from faults.catalogue import FAULTS, classes_of
+from faults.checkers import Checkers
+from faults.outcomes import READ_AGAIN, RunFolder
 from faults.proxied import ProxyNetwork
-from faults.report import command, goals, progress_line, queue_totals, rocketmq_totals, share_totals, table
 from faults.rounds import Round, read_again
 from faults.stage import Stage
-from nodes import default_root, require_binary
+from nodes import ClusterError, default_root, require_binary
 
 SITES = 3
 NODES = 3
+# Further rounds that the control gets to lose a record. A stalled disk can keep a cut-off leader from acknowledging.
+CONTROL_ATTEMPTS = 3
+
+
+def conclude(folder, outcomes):
+    """Prints the results of a run, writes its report, and returns the exit code."""
+    run = folder.description()
+    print(f"\n{report.summary(outcomes, run)}", flush=True)
+    # matplotlib takes a second to load, and only this step needs it.
+    from faults.html_report import write_report
+    write_report(folder, outcomes)
+    print(f"Report: {report.shown(folder.report)}")
+    return 1 if report.objections(outcomes, run) else 0
+
+
+def explain_failure(folder, number, outcome):
+    counts = ", ".join(f"{count:,} {kind} ({name})" for (name, kind), count in outcome.errors.items())
+    for words in filter(None, [counts, *outcome.examples[:5]]):
+        print(report.wrapped(words, 10, 10))
+    print(f"  logs: {report.shown(folder.logs(number))}\n"
+          f"  repeat: {report.repetition(outcome, folder.description())}", flush=True)
+
+
+def check_again(path):
+    """Judges the saved history in the folder `path`, without a cluster. Returns the exit code."""
+    folder, checkers, outcomes = RunFolder(path), Checkers(), []
+    print(report.wrapped(f"Checking the history of: {folder.description()['command']}", 0), flush=True)
+    for number, outcome in enumerate(folder.rounds(), 1):
+        try:
+            checkers.judge(outcome)
+        except (LookupError, TypeError, ValueError) as error:
+            raise ClusterError(f"the history of round {number} in {path} is damaged: {error!r}") from error
+        outcomes.append(forget_history(outcome))
+        if not outcome.good:
+            print(f"{outcome.fault}, seed {outcome.seed}: FAILED")
+            explain_failure(folder, number, outcome)
+    return conclude(folder, outcomes)
+
+
+def forget_history(outcome):
+    """Frees the memory that only the checkers have needed."""
+    outcome.histories = {}
+    for verdict in outcome.verdicts.values():
+        verdict.log = {}
+    return outcome
 
 
 class Campaign:
-    def __init__(self, arguments):
-        self.arguments = arguments
-        self.outcomes = []
+    def __init__(self, arguments, defaults):
+        self.arguments, self.defaults = arguments, defaults
+        self.outcomes, self.checkers = [], Checkers()
         self.networks = {}
         self.pace = 1 / 3 if arguments.brief else 1.0
         root_problem = "--proxy" if arguments.proxy else "not root" if os.geteuid() != 0 else None
@@ -30,36 +76,54 @@ class Campaign:
     def run(self):
         if self.arguments.list:
             return self.print_list()
-        chosen = self.arguments.only or list(FAULTS)
-        plan = {}
-        for name in chosen:
-            reason = self.why_not(FAULTS[name])
-            if reason:
-                print(f"{name}: cannot run here: {reason}", flush=True)
+        plan, skipped = {}, {}
+        for name in classes_of(self.arguments.only):
+            if reason := self.why_not(FAULTS[name]):
+                skipped[name] = reason
+                print(report.wrapped(f"The class '{name}' cannot run here: {reason}", 0), flush=True)
                 continue
             plan.setdefault(FAULTS[name].stage, []).extend(
                 (FAULTS[name], self.arguments.seed + number) for number in range(self.arguments.rounds))
         self.total, self.number = sum(map(len, plan.values())), 0
+        self.folder = RunFolder.create(self.description(skipped))
+        print(f"Each round breaks something while clients write, heals it, and checks all they were told.\n"
+              f"Rounds: {self.total}, of about 10 s each. History: {report.shown(self.folder.path)}\n", flush=True)
         try:
             for stage, rounds in plan.items():
                 random.Random(self.arguments.seed).shuffle(rounds)
                 self.play(stage, rounds)
+            self.let_control_lose()
         finally:
             for network in self.networks.values():
                 network.close()
-        return self.conclude()
+        return conclude(self.folder, self.outcomes)
+
+    def description(self, skipped):
+        network = "a proxy" if self.kernel_problem else "network namespaces and nftables"
+        one_round = {name: getattr(self.defaults, name) for name in ("only", "rounds", "seed")}
+        return {"command": report.command(self.arguments, self.defaults), "rounds": self.total, "skipped": skipped,
+                "options": report.command(self.arguments, self.defaults, **one_round),
+                "started": time.strftime("%Y-%m-%d %H:%M:%S %Z"), "network": f"connected through {network}"}
+
+    def let_control_lose(self):
+        for attempt in range(CONTROL_ATTEMPTS):
+            if report.control_proves_nothing(self.outcomes):
+                print("The control has lost nothing yet, so the leader is cut off once more.", flush=True)
+                self.total += 1
+                self.play("links", [(FAULTS["isolate-leader"], self.arguments.seed + self.arguments.rounds + attempt)])
 
     def print_list(self):
-        for fault in FAULTS.values():
+        for fault in sorted(map(FAULTS.get, classes_of(self.arguments.only)), key=lambda fault: fault.family):
             reason = self.why_not(fault)
-            print(f"{fault.name:<24}{fault.words}" + (f"  [cannot run here: {reason}]" if reason else ""))
+            remark = f"  [cannot run here: {reason}]" if reason else ""
+            print(f"{fault.name:<21}{fault.family:<11}{fault.words}{remark}")
         return 0
 
     def why_not(self, fault):
         network = ProxyNetwork if self.uses_proxy(fault.stage) else links.KernelNetwork
         for need in sorted(fault.needs - network.can):
             if need not in self.machine:
-                return f"the proxy cannot do this, and the network of the kernel cannot be used: {self.kernel_problem}"
+                return f"it needs network namespaces and nftables ({self.kernel_problem})"
             if self.machine[need] is not None:
                 return self.machine[need]
         return None
@@ -116,37 +180,15 @@ class Campaign:
                 stage.close()
 
     def judge(self, stage, outcome):
-        """Reports a round and returns whether it was good. After a bad one, keeps its logs and closes the stage."""
-        self.outcomes.append(outcome)
-        print(progress_line(self.number, self.total, outcome), flush=True)
+        """Saves, judges and reports a round. Returns whether it was good. After a bad one, closes the stage."""
+        number = len(self.outcomes) + 1
+        self.folder.save(number, outcome)
+        self.checkers.judge(outcome)
+        if outcome.good and outcome.fault != READ_AGAIN:
+            stage.records.keep_log(outcome.verdicts["records"].log)
+        self.outcomes.append(forget_history(outcome))
+        print(report.progress_line(self.number, self.total, outcome), flush=True)
         if not outcome.good:
-            self.keep_failure(stage, outcome)
+            stage.close(keep=self.folder.logs(number))
+            explain_failure(self.folder, number, outcome)
         return outcome.good
-
-    def keep_failure(self, stage, outcome):
-        folder = default_root() / "faults-failed" / f"{time.strftime('%Y%m%d-%H%M%S')}-{outcome.fault}-{outcome.seed}"
-        stage.close(keep=folder)
-        lines = [str(outcome.verdict), *outcome.verdict.examples, *outcome.told]
-        if outcome.problem:
-            lines.insert(0, outcome.problem)
-        (folder / "verdict.txt").write_text("\n".join(lines) + "\n")
-        one_round = {"only": [outcome.fault], "rounds": 1, "seed": outcome.seed} if outcome.fault in FAULTS else {}
-        lines = [*lines[:6], f"kept: {folder}", f"repeat it with: {command(self.arguments, **one_round)}"]
-        for words in lines:
-            print(f"     {words}", flush=True)
-
-    def conclude(self):
-        print()
-        print(table(self.outcomes) + "\n")
-        print(queue_totals(self.outcomes))
-        print(rocketmq_totals(self.outcomes))
-        print(share_totals(self.outcomes))
-        for words in goals(self.outcomes):
-            print(words)
-        failed = [outcome for outcome in self.outcomes if not outcome.good]
-        silent = sorted({outcome.fault for outcome in self.outcomes}
-                        - {outcome.fault for outcome in self.outcomes if outcome.fired})
-        for name in silent:
-            print(f"{name} never fired, so it proves nothing. Try more rounds or another seed.")
-        print(f"\nVerdict: {len(self.outcomes)} rounds, {len(failed)} failed, {len(silent)} classes never fired.")
-        return 1 if failed or silent or not self.outcomes else 0

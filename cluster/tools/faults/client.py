@@ -6,11 +6,9 @@ Each line on standard input is a JSON object with a request in "do", and gets on
 monotonic clock, which all processes of a machine share.
 """
 
-import marshal
 import threading
 import time
 from array import array
-from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
@@ -31,8 +29,8 @@ class Writing(threading.Thread):
         self.writer, self.topic, self.partitions = settings["writer"], settings["topic"], settings["partitions"]
         self.rate, self.size = settings["rate"], settings["size"]
         self.producer = Producer({
-            "bootstrap.servers": settings["bootstrap"], "client.id": settings["site"], "acks": "all", "linger.ms": 5,
-            "enable.idempotence": settings["idempotent"], "request.timeout.ms": 1500,
+            "bootstrap.servers": settings["bootstrap"], "client.id": settings["site"], "acks": settings["acks"],
+            "linger.ms": 5, "enable.idempotence": settings["idempotent"], "request.timeout.ms": 1500,
             "error_cb": self._on_error, **RECONNECT,
             # Only this log shows why a record that is stored twice was sent again.
             "debug": "eos", "log_level": 7})
@@ -211,21 +209,22 @@ class Site:
         times = sorted([request["from"], request["to"], *times])
         return {"gap": max(b - a for a, b in zip(times, times[1:]))}
 
-    def history(self, request):
-        """Writes the round's history to SITE.history and begins the next round."""
+    def history(self, _):
+        """Returns the fields of the round's `SiteHistory`, and begins the next round."""
         writing, reading = self.writing, self.reading
-        until = len(writing.sent)
+        first, until = self.first, len(writing.sent)
         answer = {
             "site": self.settings["site"], "writer": writing.writer, "idempotent": self.settings["idempotent"],
-            "first": self.first, "until": until, "places": writing.places[self.first:].tobytes(),
-            "refused": {number: why for number, why in writing.refused.items() if number >= self.first},
-            "bases": list(reading.base), "seen": [seen.tobytes() for seen in reading.seen],
+            "first": first, "until": until, "places": writing.places[first:until].tolist(),
+            "sent": [round(at, 4) for at in writing.sent[first:until]],
+            "answered": [round(at, 4) for at in writing.acknowledged[first:until]],
+            "refused": {number: why for number, why in writing.refused.items() if number >= first},
+            "bases": list(reading.base), "seen": [seen.tolist() for seen in reading.seen],
             "anomalies": list(reading.anomalies), "fatal": writing.fatal,
         }
-        Path(request["directory"], f"{answer['site']}.history").write_bytes(marshal.dumps(answer))
         self.first = until
         reading.forget()
-        return {"acknowledged": sum(place != NOT_YET for place in writing.places[answer["first"]:until])}
+        return answer
 
 
 if __name__ == "__main__":

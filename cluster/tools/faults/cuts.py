@@ -29,7 +29,8 @@ def fired(round_):
     round_.outcome.fired = round_.network.fired()
 
 
-@fault("isolate-leader", "the leader is cut off from the other nodes; clients reach all of them", needs={"cut"})
+@fault("isolate-leader", "the leader is cut off from the other nodes; clients reach all of them", needs={"cut"},
+       control_loses=True)
 def isolate_leader(round_):
     leader = round_.leader()
     round_.hits_only(leader)
@@ -55,11 +56,11 @@ def isolate_follower(round_):
        needs={"cut", "sites"})
 def leader_and_clients(round_):
     leader = round_.leader()
-    site = round_.pick(round_.stage.sites)
-    others = [other for other in round_.stage.sites if other is not site]
+    site = round_.pick(round_.stage.records.sites)
+    others = [other for other in round_.stage.records.sites if other is not site]
     here = [place(leader), site.name]
     there = [place(node) for node in round_.others(leader)] + [other.name for other in others]
-    cut(round_, f"node {leader.number}, the leader, and {site.name} cut off together", both_ways(here, there))
+    cut(round_, f"node {leader.number}, the leader, and the clients of site {site.name} cut off together", both_ways(here, there))
     round_.await_failover(others)
     round_.hold(0.5, 4)
     fired(round_)
@@ -69,7 +70,7 @@ def leader_and_clients(round_):
 def leader_from_clients(round_):
     leader = round_.leader()
     cut(round_, f"node {leader.number}, the leader, cut off from all clients",
-        both_ways([place(leader)], [site.name for site in round_.stage.sites]))
+        both_ways([place(leader)], [site.name for site in round_.stage.records.sites]))
     round_.hold(0.5, 3)
     fired(round_)
 
@@ -130,7 +131,7 @@ def deaf_leader(round_):
     fired(round_)
 
 
-@fault("mute-leader", "nobody hears the leader, but the leader hears everybody", needs={"cut"})
+@fault("mute-leader", "nobody hears the leader, but the leader hears everybody", needs={"cut"}, control_loses=True)
 def mute_leader(round_):
     leader = round_.leader()
     round_.hits_only(leader)
@@ -167,7 +168,7 @@ def loss(round_):
 @fault("loss-clients", "packets between clients and nodes are lost at random, 2 to 15 %", needs={"loss", "sites"})
 def loss_clients(round_):
     percent = round_.random.uniform(2, 15)
-    nodes, sites = map(place, round_.cluster.nodes), [site.name for site in round_.stage.sites]
+    nodes, sites = map(place, round_.cluster.nodes), [site.name for site in round_.stage.records.sites]
     round_.network.lose(percent, both_ways(nodes, sites))
     round_.injected(f"{percent:.0f} % of all packets to and from clients lost")
     round_.hold(2, 4)
@@ -206,7 +207,7 @@ def reorder(round_):
        needs={"reset"})
 def dropped_connections(round_):
     turns = round_.random.randint(3, 8)
-    clients = both_ways(map(place, round_.cluster.nodes), [site.name for site in round_.stage.sites])
+    clients = both_ways(map(place, round_.cluster.nodes), [site.name for site in round_.stage.records.sites])
     for turn in range(turns):
         round_.network.reset(round_.random.sample(node_pairs(round_), 2) + round_.random.sample(clients, 4))
         round_.injected(f"{turns} times some connections reset" if turn == 0 else "")
@@ -232,7 +233,8 @@ def half_open(round_):
 def two_cuts(round_):
     for _ in range(3):
         node = round_.pick(round_.cluster.nodes)
-        cut(round_, f"node {node.number} cut off", both_ways([place(node)], map(place, round_.others(node))))
+        cut(round_, f"node {node.number} cut off for a moment",
+            both_ways([place(node)], map(place, round_.others(node))))
         round_.hold(0.3, 1.5)
         round_.network.heal()
         time.sleep(round_.random.uniform(0, 0.5))

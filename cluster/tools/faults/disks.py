@@ -241,7 +241,7 @@ def flip_running(round_):
     before = repaired_entries(node)
     turn_bit(round_, path, at)
     round_.injected(f"bit flipped at {at} of {path.name} of running node {node.number}")
-    verdict = round_.stage.read_again(60)
+    verdict = round_.stage.records.read_again(60)
     if not verdict.good:
         raise ClusterError(f"reading while a segment was damaged: {verdict}; {verdict.examples[:3]}")
 

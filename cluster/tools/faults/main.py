@@ -3,30 +3,34 @@
 import argparse
 import os
 import sys
+from pathlib import Path
 
 from arguments import positive, whole
 from faults import crashes, cuts, disks, members, spaces, storms  # noqa: F401 (the classes register themselves)
-from faults.catalogue import FAULTS
+from faults.catalogue import FAMILIES, FAULTS
 from nodes import ClusterError, default_root, lock, running_as
 
 
 def fault_name(text):
-    if text not in FAULTS:
-        raise argparse.ArgumentTypeError(f"there is no fault class {text!r}; see: cluster/faults --list")
+    if text not in FAULTS and text not in FAMILIES:
+        raise argparse.ArgumentTypeError(f"{text!r} is none of the families {', '.join(FAMILIES)}, and no class; "
+                                         "for the classes, run: cluster/faults --list")
     return text
 
 
 def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/faults", allow_abbrev=False,
-        description="Breaks a three-node cluster of real processes while Kafka, AMQP and RocketMQ clients write and "
-                    "read. Each round injects a fault, heals it and checks all records and messages. Exit code 1 if "
-                    "an acknowledged record is lost, duplicated or out of order, if a record appears that was never "
-                    "sent, if a queue loses a message or repeats an acked one, if a delayed or half message is read "
-                    "early, if a node ends without a cause, or if a healed cluster does not serve.")
+        description="Breaks a three-node cluster of its own while Kafka, AMQP and RocketMQ clients write and read. "
+                    "Each round injects a fault, heals it, and compares what the clients were told with what is "
+                    "stored. The history and an HTML report are saved in .cluster/fault-runs. Exit code 1 if a "
+                    "property is broken, such as by a lost message, or if a healed cluster does not serve.",
+        epilog="Example: cluster/faults --only partition")
     parser.add_argument("--list", action="store_true", help="list the fault classes, and why some cannot run here")
-    parser.add_argument("--only", action="append", type=fault_name, metavar="CLASS",
-                        help="run only this fault class; may be repeated")
+    parser.add_argument("--only", action="append", type=fault_name, metavar="NAME",
+                        help=f"run only this family ({', '.join(FAMILIES)}) or class; may be repeated")
+    parser.add_argument("--check", type=Path, metavar="FOLDER",
+                        help="judge the saved history of a run again, and write its report; starts no cluster")
     parser.add_argument("--rounds", type=positive, default=1, help="rounds of each class (default 1)")
     parser.add_argument("--seed", type=whole, default=1, help="seed of the first round of each class (default 1)")
     parser.add_argument("--rate", type=positive, default=2000,
@@ -38,14 +42,19 @@ def parse(arguments):
     parser.add_argument("--proxy", action="store_true",
                         help="connect everything through a proxy in user space, as for users other than root")
     parser.add_argument("--port-offset", type=whole, default=4000, help="first port offset to try (default 4000)")
-    return parser.parse_args(arguments)
+    parsed = parser.parse_args(arguments)
+    if parsed.check and parsed != parser.parse_args(["--check", str(parsed.check)]):
+        parser.error("--check takes no other option")
+    return parsed
 
 
 def main():
     arguments = parse(sys.argv[1:])
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0
-    from faults.campaign import Campaign
+    from faults.campaign import Campaign, check_again
+    if arguments.check:
+        return check_again(arguments.check)
     with lock(default_root() / "faults"):
         if os.geteuid() == 0 and not arguments.proxy:
             try:
@@ -58,7 +67,7 @@ def main():
 
 def run(campaign, arguments):
     try:
-        return campaign(arguments).run()
+        return campaign(arguments, parse([])).run()
     except ClusterError as error:
         print(f"cluster/faults: {error}", file=sys.stderr)
         return 1

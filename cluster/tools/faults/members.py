@@ -37,7 +37,7 @@ def old_copy(round_):
     if as_image:
         restart_and_meet(restored, behind)
     behind.stop()
-    round_.stage.wait_written(time.monotonic(), 30)
+    round_.stage.records.wait_served(time.monotonic(), 30)
     restored.kill()
     keeper.kill()
     restore_data(restored, copy, as_image)

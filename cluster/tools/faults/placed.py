@@ -2,11 +2,14 @@
 
 import re
 import signal
+import time
+from datetime import datetime
 
 from nodes import Node, wait_until
 
 # Exit code that each signal should cause
 CAUSED = {signal.SIGKILL: -signal.SIGKILL, signal.SIGTERM: 0}
+ROLE_CHANGE = re.compile(r'^(\S+)Z INFO .*?event=(?:serving|"role changed" role=(\w+) term=(\d+))', re.MULTILINE)
 
 
 def end_in_words(code):
@@ -27,6 +30,7 @@ class PlacedNode(Node):
         self.wrapper = []
         self._explained_codes, self._explained_words, self._explained_now = set(), set(), set()
         self._unexplained = []
+        self._log_position = 0
 
     @property
     def host(self):
@@ -60,6 +64,19 @@ class PlacedNode(Node):
         """Value of a metric without labels, which must be a whole number."""
         page = wait_until(lambda: self.get("/metrics"), 20, f"node {self.number} to answer")[1].decode()
         return int(re.search(rf"^{name} (\d+)$", page, re.MULTILINE).group(1))
+
+    def take_role_changes(self):
+        """[monotonic time, node, role, term] of each change in the log since the last call. A start has the role
+        "started"."""
+        if not self.log.exists():
+            return []
+        with open(self.log, "rb") as log:
+            log.seek(self._log_position)
+            lines = log.read().rpartition(b"\n")[0]
+        self._log_position += len(lines)
+        shift = time.monotonic() - time.time()
+        return [[datetime.fromisoformat(f"{stamp}+00:00").timestamp() + shift, self.number, role or "started",
+                 int(term or 0)] for stamp, role, term in ROLE_CHANGE.findall(lines.decode(errors="replace"))]
 
     # Ends of the process
 

@@ -5,14 +5,12 @@ A message without a confirm is not sent again.
 """
 
 import itertools
-import pickle
 import random
 import struct
 import sys
 import threading
 import time
 from bisect import bisect
-from pathlib import Path
 
 from faults import amqp_link as amqp
 from faults.answering import answer_requests
@@ -269,14 +267,13 @@ class QueueSite:
         refusals = [words for client in self.clients.values() for words in client.refusals]
         return {"at": None if None in times else max(times), "fatal": refusals[0] if refusals else None}
 
-    def history(self, request):
-        """Writes the events and refusals of all clients to a file, and begins the next round."""
+    def history(self, _):
+        """Returns the events and refusals of all clients, and begins the next round."""
         publisher, consumer, echo = self.clients.values()
-        refusals = publisher.refusals + consumer.refusals + echo.refusals
-        found = (list(publisher.events), list(consumer.events), list(echo.events), refusals)
-        Path(request["directory"], f"{self.name}-queues.history").write_bytes(pickle.dumps(found))
+        found = {name: [list(vars(event).values()) for event in list(client.events)]
+                 for name, client in (("publishes", publisher), ("deliveries", consumer), ("echoes", echo))}
         publisher.events, consumer.events, consumer.arrivals, echo.events = [], [], [], []
-        return {}
+        return {**found, "refusals": publisher.refusals + consumer.refusals + echo.refusals}
 
 
 if __name__ == "__main__":

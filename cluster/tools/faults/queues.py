@@ -1,12 +1,10 @@
 """The queues of a stage and their AMQP clients, which work beside the Kafka clients in every round."""
 
-import pickle
 import time
 from contextlib import contextmanager
 from pathlib import Path
 
 from faults.amqp_link import Link, Refusal
-from faults.queue_history import QueueChecker, judge_echo
 from faults.sites import ClientSite, ask_all, wait_served
 from nodes import ClusterError, wait_until
 
@@ -24,7 +22,8 @@ class QueueTraffic:
     def __init__(self, stage):
         self.stage = stage
         self.sites = []
-        self.checker = QueueChecker()
+        # Time until which a node must keep its AMQP connections in this round, by its number
+        self.healthy_until = {}
 
     @contextmanager
     def _link(self):
@@ -95,16 +94,9 @@ class QueueTraffic:
             self.resume(["consumer"])
         raise ClusterError(f"the queues are not empty {seconds:g} s after publishing ended")
 
-    def take_histories(self):
+    def take_history(self):
         """Returns the publishes, deliveries, echo connections and refusals of all sites. Their next round begins."""
-        ask_all(self.sites, "history", directory=str(self.stage.directory))
-        found = [pickle.loads((self.stage.directory / f"{site.name}-queues.history").read_bytes())
-                 for site in self.sites]
-        return [[event for history in found for event in history[kind]] for kind in range(4)]
-
-    def judge(self, verdict, healthy_until, publishes, deliveries, echoes, refusals):
-        self.checker.judge(verdict, publishes, deliveries)
-        for connection in echoes:
-            judge_echo(verdict, connection, healthy_until)
-        for words in refusals:
-            verdict.note("refused", words)
+        replies, healthy_until, self.healthy_until = ask_all(self.sites, "history"), self.healthy_until, {}
+        history = {kind: [event for reply in replies for event in reply[kind]]
+                   for kind in ("publishes", "deliveries", "echoes", "refusals")}
+        return {**history, "healthy_until": list(healthy_until.items())}

@@ -2,9 +2,9 @@
 
 from nodes import ClusterError, wait_until
 
-# Allowance for open connections to one node: six Kafka clients and the reader of the round may have several each.
-# Six RocketMQ clients have one each.
-CONNECTIONS = 30
+# Allowance for open connections to one node: 23 Kafka clients may have one for records and one for their coordinator.
+# The other clients and the suite's own readers need up to 24.
+CONNECTIONS = 70
 # Nodes of a stage normally use 20 to 70 MiB, because their caches, segments and snapshots are small.
 RESIDENT_BYTES = 256 << 20
 

@@ -91,7 +91,7 @@ class Producer(Client):
         is_stored = self.accepts(response)
         commits = is_stored and kind == HALF and self.random.random() < 0.7
         offset = response.number("queueOffset") if is_stored and kind == PLAIN else None
-        self.note(Send(message, kind, partition, is_stored, offset, began + seconds, commits))
+        self.note(Send(message, kind, partition, is_stored, offset, began + seconds, commits, began, time.monotonic()))
         if is_stored:
             self.served.append((began, time.monotonic()))
         if commits:

@@ -9,6 +9,8 @@ from typing import NamedTuple
 PLAIN, DELAYED, HALF = "plain", "delayed", "half"
 # Seconds that a due time may lose, because the broker counts whole milliseconds of another clock
 ROUNDING = 0.005
+# Name of the suite as a reader. It reads after the faults, so it notices a loss of what the consumers have seen.
+SUITE = "suite"
 
 
 class Send(NamedTuple):
@@ -16,6 +18,7 @@ class Send(NamedTuple):
 
     due: time before which nobody may read the message; offset: that of an acknowledged plain message
     commits: whether the producer commits this half message, at once or after a check
+    sent, answered: times before the request, and after its response or its failure
     """
     message: str
     kind: str
@@ -24,6 +27,8 @@ class Send(NamedTuple):
     offset: int | None = None
     due: float = 0
     commits: bool = False
+    sent: float = 0
+    answered: float = 0
 
 
 class Commit(NamedTuple):

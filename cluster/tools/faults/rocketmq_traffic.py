@@ -6,14 +6,13 @@ from pathlib import Path
 
 import remoting
 from faults.rocketmq_client import name_of
-from faults.rocketmq_history import EVENTS, Read, RocketMQChecker
+from faults.rocketmq_history import EVENTS, SUITE, Read, RocketMQChecker
 from faults.rocketmq_link import BROKEN, Link, log
-from faults.sites import ClientSite, ask_all, wait_served
+from faults.sites import SITES, ClientSite, ask_all, wait_served
 from nodes import ClusterError, wait_until
 
 PROGRAM = Path(__file__).with_name("rocketmq_client.py")
 TOPIC = "events"
-SITES = ("c1", "c2", "c3")
 # Names of the topic and of the retry topics, as Kafka clients see them
 TOPICS = (TOPIC, *(f".RETRY.readers-{site}" for site in SITES))
 # Checks come soon, and no fault lasts until a half message is parked.
@@ -21,14 +20,13 @@ SERVE_SETTINGS = ("--rocketmq-first-check-ms", "300", "--rocketmq-check-interval
                   "--rocketmq-max-checks", "1000")
 # Messages per second of each producer, as a share of the rate of a Kafka producer
 RATE_SHARE = 0.015
-# Name of the suite as a reader. It reads after the faults, so it notices a loss of what the consumers have seen.
-SUITE = "suite"
 
 
 class RocketMQTraffic:
     def __init__(self, stage, partitions):
         self.stage = stage
-        self.sites, self.refusals = [], []
+        self.sites, self.events, self.refusals = [], [], []
+        # This checker only tells when the readers have caught up. The verdict comes from the saved history.
         self.checker = RocketMQChecker((*SITES, SUITE))
         self.offsets = [0] * partitions
 
@@ -67,9 +65,9 @@ class RocketMQTraffic:
         return max(wait_served(sites, after, seconds, "SEND_OK or pulled message").values()) - after
 
     def drain(self, seconds):
-        """Stops the producers, and waits until all acknowledged messages have arrived. `judge` reports the others."""
+        """Stops the producers, and waits until all acknowledged messages have arrived, or the time is up."""
         def is_complete():
-            self.take_histories()
+            self._collect()
             return self.at_leader(self._read_to_end) and self.checker.is_complete
 
         ask_all(self.sites, "pause")
@@ -85,15 +83,14 @@ class RocketMQTraffic:
 
     def _add(self, events):
         self.checker.add(events)
-        with open(self.stage.directory / "rocketmq.history", "a") as history:
-            history.writelines(f"{event}\n" for event in events)
+        self.events += events
 
-    def take_histories(self):
+    def _collect(self):
         replies = ask_all(self.sites, "history")
         self._add([EVENTS[kind](*values) for reply in replies for kind, *values in reply["events"]])
         self.refusals = [words for reply in replies for words in reply["refusals"]]
 
-    def judge(self, verdict):
-        self.checker.judge(verdict)
-        for words in self.refusals:
-            verdict.note("refused", words)
+    def take_history(self):
+        self._collect()
+        events, self.events = self.events, []
+        return {"events": [[type(event).__name__, *event] for event in events], "refusals": self.refusals}

@@ -1,76 +1,45 @@
 """One round: normal traffic, a fault, healing, perhaps a second fault during the recovery, and the verdict."""
 
-import math
 import random
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
 
-from faults.sites import ask_all
-from faults.stage import SIZE
-from history import RoundVerdict, judge_round
+from faults.outcomes import READ_AGAIN, Outcome
 from nodes import ClusterError
 
 WARM_UP = 0.5
 LIVENESS_SECONDS = 30
 READ_SECONDS = 60
 READ_AGAIN_SECONDS = 600
+# A monotonic time that is never reached. JSON has no infinity.
+NEVER = 1e15
 
 
-@dataclass
-class Outcome:
-    """Result of a round. Times are in seconds, or None if the class does not measure them.
-
-    told: what was done; problem: error that stopped the round; fired: how often the fault took effect
-    failover, recovery: from the fault, and from healing, until clients were served again
-    queue_failover, queue_recovery: the same for the AMQP clients
-    rocketmq_failover, rocketmq_recovery: the same for the RocketMQ clients
-    unavailable: longest time without an acknowledgement
-    """
-    fault: str
-    seed: int
-    verdict: RoundVerdict
-    told: list = field(default_factory=list)
-    problem: str | None = None
-    failover: float | None = None
-    recovery: float | None = None
-    queue_failover: float | None = None
-    queue_recovery: float | None = None
-    rocketmq_failover: float | None = None
-    rocketmq_recovery: float | None = None
-    unavailable: float = 0.0
-    fired: int = 0
-
-    @property
-    def good(self):
-        return self.problem is None and self.verdict.good
-
-    def say(self, words):
-        self.told.append(words)
-
-    def fail(self, error):
-        self.problem = "; ".join(filter(None, [self.problem, str(error)]))
-
-    def note_ends(self, stage):
-        """Adds the nodes that ended without a cause. They come first, because they may explain all other errors."""
-        ends = stage.take_unexplained_ends()
-        self.verdict.ended += len(ends)
-        self.verdict.examples[:0] = [f"ended: {words}" for words in ends]
+def finish(outcome, stage):
+    """Adds what the nodes have done to a round that is over."""
+    outcome.findings[:0] = [["nodes", "ended", words] for node in stage.cluster.nodes
+                            for words in node.take_unexplained_ends()]
+    outcome.roles = [change for node in stage.cluster.nodes for change in node.take_role_changes()]
+    outcome.ended = time.monotonic()
+    return outcome
 
 
 def read_again(stage):
-    """Last round of every stage: reads the records of all its rounds again."""
-    outcome = Outcome("read-again", 0, RoundVerdict(), fired=1)
+    """Last round of every stage: reads the records of all its rounds again. They are not saved a second time."""
+    outcome = Outcome(READ_AGAIN, 0, stage.number, time.monotonic(), fired=1)
     try:
         stage.begin_round(outcome.seed)
-        outcome.verdict = stage.read_again(READ_AGAIN_SECONDS)
-        stage.shares.judge(outcome.verdict, LIVENESS_SECONDS, drains=True)
-        outcome.say(f"{outcome.verdict.stored:,} records of the {stage.name} stage read again")
+        verdict = stage.records.read_again(READ_AGAIN_SECONDS)
+        outcome.findings = [["records", *words.split(": ", 1)] for words in verdict.examples]
+        outcome.say(f"{verdict.stored:,} records of all rounds on this cluster were read again"
+                    + ("" if verdict.good else f": {verdict}"))
+        outcome.findings += stage.kafka.read_again(READ_AGAIN_SECONDS)
+        stage.shares.collect(LIVENESS_SECONDS, drains=True)
+        outcome.histories, outcome.is_complete = {"shares": stage.shares.take_history()}, True
     except (ClusterError, OSError) as error:
         outcome.fail(error)
-    outcome.note_ends(stage)
-    return outcome
+    return finish(outcome, stage)
 
 
 class Round:
@@ -82,12 +51,12 @@ class Round:
         self.network, self.cluster = stage.network, stage.cluster
         self.own_seed = f"{fault.name} {seed}"
         self.random = random.Random(self.own_seed)
-        self.outcome = Outcome(fault.name, seed, RoundVerdict())
+        self.outcome = Outcome(fault.name, seed, stage.number)
         self.injected_at = self.healed_at = None
         # Names of the sites whose queue clients must be served before the fault is healed
         self.awaited = []
-        # Time until which a node must keep its AMQP connections, by its number
-        self.healthy_until = {}
+        # Start of the fault that lasts now; None while there is none
+        self.broken_at = None
 
     def say(self, words):
         self.outcome.say(words)
@@ -109,15 +78,16 @@ class Round:
         self.outcome.fired += count
         if words:
             self.say(words)
+        self.broken_at = self.broken_at or time.monotonic()
         if self.injected_at is None:
-            self.injected_at = time.monotonic()
+            self.injected_at = self.broken_at
             if self.is_brief:
                 # The messages that wait now become due during the fault. Later ones would prolong the round.
                 self.stage.rocketmq.send_only_plain()
 
     def hits_only(self, *nodes):
         """Notes that all other nodes stay up and connected, so they must keep their AMQP connections."""
-        self.healthy_until = {node.number: math.inf for node in self.others(*nodes)}
+        self.stage.queues.healthy_until = {node.number: NEVER for node in self.others(*nodes)}
 
     def hold(self, low, high):
         time.sleep(self.random.uniform(low, high) * self.pace)
@@ -136,28 +106,36 @@ class Round:
                     self.injected_at, LIVENESS_SECONDS, names)
         self.stage.restore()
         self.healed_at = time.monotonic()
+        self._end_fault()
+
+    def _end_fault(self):
+        if self.broken_at is not None:
+            self.outcome.faults.append([self.broken_at, time.monotonic()])
+        self.broken_at = None
 
     def await_failover(self, sites=None):
         """Waits during the fault until `sites`, by default all, are served again."""
-        times = self.stage.wait_written(self.injected_at, LIVENESS_SECONDS, sites)
+        times = self.stage.records.wait_served(self.injected_at, LIVENESS_SECONDS, sites)
         self.outcome.failover = max(times.values()) - self.injected_at
         self.awaited = list(times)
 
     # Steps of a round
 
     def play(self):
-        """Plays and judges the round, and returns its outcome. Heals every fault unless it is interrupted."""
-        began = time.monotonic()
+        """Plays the round, and returns its outcome without verdicts. Heals every fault unless it is interrupted."""
+        stage = self.stage
+        began = self.outcome.began = time.monotonic()
         try:
-            self.stage.begin_round(self.own_seed)
-            self.stage.resume_writing()
-            self.stage.rocketmq.resume(self.is_brief)
-            self.stage.wait_written(began, LIVENESS_SECONDS)
-            self.stage.replace_topic()
+            stage.begin_round(self.own_seed)
+            for workload in (stage.records, stage.control, stage.kafka, stage.queues):
+                workload.resume()
+            stage.rocketmq.resume(self.is_brief)
+            stage.records.wait_served(began, LIVENESS_SECONDS)
+            stage.replace_topic()
             time.sleep(WARM_UP)
-            self.stage.queues.wait_served(began, LIVENESS_SECONDS)
-            self.stage.queues.wait_for_echoes()
-            self.stage.rocketmq.wait_served(began, LIVENESS_SECONDS)
+            for workload in (stage.control, stage.kafka, stage.queues, stage.rocketmq):
+                workload.wait_served(began, LIVENESS_SECONDS)
+            stage.queues.wait_for_echoes()
             self.fault.inject(self)
             if self.healed_at is None:
                 self.heal()
@@ -165,9 +143,9 @@ class Round:
             self._await_recovery()
         except (ClusterError, OSError) as error:
             self.outcome.fail(error)
-        self._judge(began)
-        self.outcome.note_ends(self.stage)
-        return self.outcome
+        self._end_fault()
+        self._collect()
+        return finish(self.outcome, stage)
 
     def _second_fault(self):
         """Kills or pauses a node in some of the rounds while the cluster recovers."""
@@ -178,7 +156,8 @@ class Round:
         if not running:
             return
         victim = self.pick(running)
-        self.healthy_until = dict.fromkeys(self.healthy_until, time.monotonic())
+        self.broken_at = time.monotonic()
+        self.stage.queues.healthy_until = dict.fromkeys(self.stage.queues.healthy_until, self.broken_at)
         if self.random.random() < 0.5:
             victim.kill()
             self.say(f"then kill -9 of node {victim.number}")
@@ -190,7 +169,7 @@ class Round:
         self.heal()
 
     def _await_recovery(self):
-        times = self.stage.wait_written(self.healed_at, LIVENESS_SECONDS)
+        times = self.stage.records.wait_served(self.healed_at, LIVENESS_SECONDS)
         self.outcome.recovery = max(times.values()) - self.healed_at
         self.cluster.wait_ready(LIVENESS_SECONDS)
         time.sleep(WARM_UP * self.pace)
@@ -199,50 +178,39 @@ class Round:
         if not self.is_brief:
             self.outcome.rocketmq_recovery = self.stage.rocketmq.wait_served(self.healed_at, LIVENESS_SECONDS)
 
-    def _judge(self, began):
-        found = None
+    def _collect(self):
+        stage, outcome = self.stage, self.outcome
         try:
-            if self.outcome.problem is not None:
-                self.stage.restore()
-            found = self._read_back(began)
+            if outcome.problem is not None:
+                stage.restore()
+            self._read_back()
+            outcome.is_complete = True
+            stage.compare_nodes(LIVENESS_SECONDS)
+            stage.compare_topics(LIVENESS_SECONDS)
+            outcome.findings += [["nodes", "leaks", words] for words in stage.resources.leaks(LIVENESS_SECONDS)]
         except (ClusterError, OSError) as error:
-            self.outcome.fail(error)
-        try:
-            # Histories are taken after every failure, too: they help to find its cause.
-            histories = self.stage.take_histories()
-            queue_events = self.stage.queues.take_histories()
-            self.stage.rocketmq.take_histories()
-            self.stage.shares.take_histories()
-            if found is not None:
-                self._compare(histories, found)
-                self.stage.queues.judge(self.outcome.verdict, self.healthy_until, *queue_events)
-                self.stage.rocketmq.judge(self.outcome.verdict)
-                # A brief round does not wait for locks and invisible times. The last round of the stage does.
-                self.stage.shares.judge(self.outcome.verdict, LIVENESS_SECONDS, drains=not self.is_brief)
-                self.stage.compare_topics(LIVENESS_SECONDS)
-        except (ClusterError, OSError) as error:
-            self.outcome.fail(error)
+            outcome.fail(error)
+        # Histories are taken after every failure, too: they help to find its cause.
+        for name, workload in stage.workloads.items():
+            try:
+                outcome.histories[name] = workload.take_history()
+            except ClusterError as error:
+                outcome.fail(error)
 
-    def _read_back(self, began):
-        """Reads all records that the round has stored, once the writers are done. Then waits for the consumers."""
+    def _read_back(self):
+        """Reads all that the round has stored, once the writers are done. Then waits for the consumers."""
         stage = self.stage
-        stage.pause_writing(LIVENESS_SECONDS)
-        gaps = ask_all(stage.sites, "gap", **{"from": began + WARM_UP, "to": time.monotonic() - WARM_UP})
-        self.outcome.unavailable = max(reply["gap"] for reply in gaps)
+        stage.control.pause(LIVENESS_SECONDS)
+        # A quorum ack for a later record shows that the control's last records are committed, and can be read.
+        stage.records.wait_served(time.monotonic(), LIVENESS_SECONDS)
+        stage.records.pause(LIVENESS_SECONDS)
+        self.outcome.unavailable = stage.records.longest_gap(self.outcome.began, WARM_UP)
         with ThreadPoolExecutor() as beside:
-            draining = [beside.submit(traffic.drain, LIVENESS_SECONDS) for traffic in (stage.queues, stage.rocketmq)]
-            found = stage.read_round(READ_SECONDS)
-            stage.wait_seen(stage.ends(found), LIVENESS_SECONDS)
+            draining = [beside.submit(workload.drain, LIVENESS_SECONDS)
+                        for workload in (stage.queues, stage.rocketmq, stage.kafka)]
+            for records in (stage.records, stage.control):
+                records.read_back(READ_SECONDS, LIVENESS_SECONDS)
             for one in draining:
                 one.result()
-        stage.compare_nodes(LIVENESS_SECONDS)
-        return found
-
-    def _compare(self, histories, found):
-        stage = self.stage
-        verdict = self.outcome.verdict = judge_round(histories, stage.began_at, found, SIZE)
-        stage.began_at = stage.ends(found)
-        stage.keep_log(verdict.log)
-        verdict.log = {}
-        for words in stage.resources.leaks(LIVENESS_SECONDS):
-            verdict.note("leaks", words)
+        # A brief round does not wait for locks and invisible times. The last round of the stage does.
+        stage.shares.collect(LIVENESS_SECONDS, drains=not self.is_brief)

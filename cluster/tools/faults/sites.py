@@ -1,20 +1,18 @@
 """Starts the processes of the client sites and sends them requests."""
 
 import json
-import marshal
 import select
 import subprocess
 import sys
 import time
-from array import array
 from contextlib import suppress
 from pathlib import Path
 
 from faults.spaces import die_with_parent
-from history import SiteHistory
 from nodes import ClusterError
 
 CLIENT = Path(__file__).with_name("client.py")
+SITES = ("c1", "c2", "c3")
 
 
 class ClientSite:
@@ -88,14 +86,3 @@ def wait_served(sites, after, seconds, what, **arguments):
         if len(times) < len(sites):
             time.sleep(0.01)
     return times
-
-
-def read_history(path):
-    raw = marshal.loads(Path(path).read_bytes())
-    places = array("q")
-    places.frombytes(raw.pop("places"))
-    seen = []
-    for content in raw.pop("seen"):
-        seen.append(array("q"))
-        seen[-1].frombytes(content)
-    return SiteHistory(places=places, seen=seen, **raw)

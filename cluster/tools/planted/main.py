@@ -1,10 +1,11 @@
 """Brings known defects back, one at a time, and counts the seeds until the simulator finds each.
 
 Each patch below cluster/tools/planted/defects is a defect: wrong code, guarded by `Planted.has("NAME")`. All of them
-are applied to a copy of the sources, so that one build has every defect. The environment variable HOLDFAST_PLANTED
+are applied to a copy of the sources, so that one build has every defect. The environment variable PLANTED_BUG_NAME
 switches one on.
 
 The simulator looks for NAME.patch with the choices in NAME.plan, or else in the file `folder.plan` beside it.
+The defects in the folder `faults` are for the checkers of cluster/faults, which runs real nodes with each.
 """
 
 import argparse
@@ -27,6 +28,11 @@ FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
 # The defects in this folder concern empty nodes, which have a simulation of their own.
 FIRST_START_FOLDER = "founding"
+# The defects that cluster/faults must find, each with the error that it must report
+IN_FAULT_SUITE = {"shows-aborted-records": "aborted (transactions)", "aborts-instead-of-commit": "lost (transactions)",
+                  "commits-all-but-one-partition": "torn (transactions)", "stores-later-offsets": "skipped (groups)",
+                  "stores-earlier-offsets": "rewound (groups)", "hides-a-partition": "moved (keys)"}
+FAULT_ROUNDS = 4
 
 
 def patches():
@@ -107,18 +113,17 @@ def planted_files():
             | {f"Sources/{path.split('/')[1]}/Planted.swift": switch for path in originals})
 
 
-def build():
-    """Builds the simulator with all defects, and returns the path of the program."""
+def build(programs):
+    """Builds `programs` with all defects."""
     with lock(COPY):
         copy_package(COPY, planted_files())
-        BUILD.run("holdfast-devtools", title="building the simulator with its planted defects")
-    return BUILD.products / "holdfast-devtools"
+        BUILD.run(*programs, title=f"building {' and '.join(programs)} with the planted defects")
 
 
 def check_without_defect(program, jobs):
     """Fails if the program reports a violation without any defect: then finding one would prove nothing."""
     done = subprocess.run([program, "simulate", "--seeds", "1..100", "--jobs", str(jobs)], capture_output=True,
-                          text=True, env=dict(os.environ | fast_allocator(), HOLDFAST_PLANTED=""))
+                          text=True, env=dict(os.environ | fast_allocator(), PLANTED_BUG_NAME=""))
     if done.returncode != 0:
         raise ClusterError(f"a seed fails without any defect:\n{done.stdout[-4000:]}{done.stderr[-2000:]}")
 
@@ -148,7 +153,7 @@ def find(program, bug, skipped, limit, jobs):
         arguments = ["--seeds", f"{first}..{first + limit - 1}", "--stop-after", "1", "--jobs", str(jobs)]
         arguments += ["--first-start"] if patch.parent.name == FIRST_START_FOLDER else []
         arguments += ["--plan", plan] if plan else []
-    environment = dict(os.environ | fast_allocator(), SWIFT_BACKTRACE="enable=no", HOLDFAST_PLANTED=bug)
+    environment = dict(os.environ | fast_allocator(), SWIFT_BACKTRACE="enable=no", PLANTED_BUG_NAME=bug)
     try:
         result = subprocess.run([program, "simulate", *arguments], capture_output=True, text=True,
                                 env=environment, timeout=1200)
@@ -167,6 +172,19 @@ def find(program, bug, skipped, limit, jobs):
     return min(seeds) - first + 1, reasons[0] if reasons else "the process ended by a broken invariant"
 
 
+def find_with_faults(bug):
+    """Rounds of cluster/faults until the defect's checker reported it, or None. And what it reported."""
+    environment = dict(os.environ, PLANTED_BUG_NAME=bug, CLUSTER_HOLDFAST=str(BUILD.products / "holdfast"),
+                       CLUSTER_ROOT=str(COPY / ".build" / "clusters"))
+    for seed in range(1, FAULT_ROUNDS + 1):
+        done = subprocess.run([REPOSITORY / "cluster" / "faults", "--only", "isolate-leader", "--seed", str(seed)],
+                              capture_output=True, text=True, env=environment)
+        found = re.search(rf"[\d,]+ {re.escape(IN_FAULT_SUITE[bug])}", " ".join(done.stdout.split()))
+        if done.returncode == 1 and found:
+            return seed, f"cluster/faults: {found[0]}"
+    return None, " ".join((done.stdout + done.stderr).split())[-110:]
+
+
 def main():
     """The command."""
     parser = argparse.ArgumentParser(prog="cluster/planted", description=__doc__)
@@ -174,26 +192,29 @@ def main():
                         help="separate ranges of seeds for each defect")
     parser.add_argument("--limit", type=positive, default=1000, metavar="N",
                         help="seeds after which one counts as missed")
-    parser.add_argument("--only", metavar="BUG", help="one defect alone")
+    parser.add_argument("--only", metavar="NAME", help="one defect alone, or those of one folder, such as faults")
     parser.add_argument("--jobs", type=positive, default=2, metavar="N", help="threads")
-    parser.add_argument("--build", action="store_true", help="only build the program, and print where it is")
+    parser.add_argument("--build", action="store_true", help="only build the programs, and print where they are")
     options = parser.parse_args()
-    names = bugs()
-    if options.only and options.only not in names:
-        parser.error(f"'{options.only}' is none of {', '.join(names)}")
+    names = [bug for bug, patch in sorted(patches().items()) if options.only in (None, bug, patch.parent.name)]
+    if not names:
+        parser.error(f"'{options.only}' is no folder of defects, and none of {', '.join(bugs())}")
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return
-    program = build()
+    programs = sorted({"holdfast" if bug in IN_FAULT_SUITE else "holdfast-devtools" for bug in names})
+    build(programs)
     if options.build:
-        print(program)
+        print("\n".join(str(BUILD.products / name) for name in programs))
         return
+    program = BUILD.products / "holdfast-devtools"
     if not options.only:
         check_without_defect(program, options.jobs)
     missed = []
     print(f"{'defect':<32} {'seeds (median)':>14}  shown by")
-    for bug in [options.only] if options.only else names:
+    for bug in names:
         trials = 1 if bug in IN_LINK_GRAPHS else options.trials
-        results = [find(program, bug, trial * 100_000, options.limit, options.jobs) for trial in range(trials)]
+        results = ([find_with_faults(bug)] if bug in IN_FAULT_SUITE else
+                   [find(program, bug, trial * 100_000, options.limit, options.jobs) for trial in range(trials)])
         counts = [count for count, _ in results if count is not None]
         if not counts:
             missed.append(bug)

@@ -36,7 +36,7 @@ class DeadLetter(NamedTuple):
     message: str
 
 
-EVENTS = {kind.__name__: kind for kind in (Delivery, Settled)}
+EVENTS = {kind.__name__: kind for kind in (Delivery, Settled, DeadLetter)}
 
 
 def of_kind(kind, events):

@@ -23,7 +23,10 @@ DEAD_LETTER_TOPICS = {f".DLQ.{group}" for group in LIMITS}
 class ShareTraffic:
     def __init__(self, stage, partitions):
         self.stage, self.sites, self.refusals = stage, [], []
-        self.checker, self.totals = ShareChecker(LIMITS), Counter()
+        # This checker only tells when the groups have caught up. The verdict comes from the saved history.
+        self.checker = ShareChecker(LIMITS)
+        # Events and stored messages of this round, and whether the groups have had the time to settle them
+        self.events, self.stored, self.is_drained = [], [], False
         # Next offset for the suite to read, by topic and partition
         self.partitions, self.offsets = partitions, Counter()
 
@@ -58,30 +61,33 @@ class ShareTraffic:
         for group in LIMITS:
             for names in self._new_messages(link, f"%DLQ%{group}", 0):
                 self._add([DeadLetter(group, name) for name in names])
-        self.take_histories()
+        self._collect_deliveries()
         for partition in range(self.partitions):
             for names in self._new_messages(link, TOPIC, partition):
                 self.checker.add_stored(names)
+                self.stored += names
 
     def _add(self, events):
         self.checker.add(events)
-        self.totals.update((event.group, type(event).__name__) for event in events)
-        with open(self.stage.directory / "shares.history", "a") as history:
-            history.writelines(f"{event}\n" for event in events)
+        self.events += events
 
-    def take_histories(self):
+    def _collect_deliveries(self):
         replies = ask_all(self.sites, "history")
         self._add([EVENTS[kind](*values) for reply in replies for kind, *values in reply["events"]])
         self.refusals = [words for reply in replies for words in reply["refusals"]]
 
-    def judge(self, verdict, seconds, drains):
-        """If it `drains`, it first waits until all messages are settled, and counts the others as lost."""
+    def collect(self, seconds, drains):
+        """If it `drains`, it waits until all messages are settled. The checker counts the others as lost."""
         def is_complete():
             return self.stage.rocketmq.at_leader(self._collect) and not (drains and self.checker.unsettled())
 
+        self.is_drained = drains
         with suppress(ClusterError):
             wait_until(is_complete, seconds, "the groups to settle their messages")
-        self.checker.judge(verdict, drains)
-        verdict.shared, self.totals = self.totals, Counter()
-        for words in self.refusals:
-            verdict.note("refused", words)
+
+    def take_history(self):
+        """Returns what `collect` has found."""
+        history = {"events": [[type(event).__name__, *event] for event in self.events], "stored": self.stored,
+                   "is_drained": self.is_drained, "refusals": self.refusals}
+        self.events, self.stored = [], []
+        return history
