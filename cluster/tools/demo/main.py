@@ -1,12 +1,12 @@
-"""cluster/demo: writes over three protocols while leaders are killed, then checks that everything is there."""
+"""cluster/demo: cuts the leader off, then kills leaders, and counts the acknowledged messages that are lost."""
 
 import argparse
 import os
-import statistics
 import sys
 import time
 
 from arguments import positive, whole
+from link_cuts import allow_cuts
 from nodes import (ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as,
                    wait_until)
 from wire import WireError, create_topic
@@ -22,20 +22,23 @@ class Story:
         self.outages = []
         # Numbers of acknowledged, missing and doubled messages, by protocol
         self.others = {}
+        self.partition = None
 
     def say(self, words):
         print(f"{time.monotonic() - self.began:7.2f} s  {words}", flush=True)
 
     def tell(self):
         arguments = self.arguments
-        self.say("Starting three nodes: each keeps the log on its own disk folder, two of three make a majority.")
-        cluster = ephemeral_cluster("demo", arguments.port_offset, require_binary())
+        self.say("Starting three nodes. Two of them are a majority, also called a quorum.")
+        cluster = ephemeral_cluster("demo", arguments.port_offset, require_binary(), prepare=allow_cuts)
         try:
-            self.say(f"Node {cluster.leader().number} leads. Kafka clients connect to {cluster.bootstrap}.")
-            self.create_topic(cluster)
+            print("\nPart 1: the network fails\n", flush=True)
+            self.cut_leader(cluster)
+            print("Part 2: leaders crash while clients of all three protocols write with quorum acks\n", flush=True)
+            self.create_topics(cluster, PARTITIONS, {TOPIC: {}})
             senders = self.start_others(cluster)
             verdict = self.write_and_kill(cluster)
-            self.say("Reading the queue with pika, and RocketMQ's topic with both a RocketMQ and a Kafka consumer.")
+            self.say("Reading the queue with pika, and RocketMQ's topic with a RocketMQ and a Kafka consumer.")
             self.others = {sender.protocol: sender.finish() for sender in senders}
             self.say("Stopping the nodes with SIGTERM.")
             codes = cluster.stop_all()
@@ -48,17 +51,24 @@ class Story:
                 cluster.delete()
         return self.conclude(verdict)
 
-    def create_topic(self, cluster):
+    def cut_leader(self, cluster):
+        from demo.partition import Partition
+        self.partition = Partition(cluster, self.say)
+        self.create_topics(cluster, 1, {level.topic: level.topic_settings for level in self.partition.levels})
+        self.partition.tell()
+
+    @staticmethod
+    def create_topics(cluster, partitions, settings_by_name):
         from confluent_kafka import KafkaException
         from confluent_kafka.admin import AdminClient, NewTopic
         from history import QUIET
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap, **QUIET})
-        for future in admin.create_topics([NewTopic(TOPIC, PARTITIONS)]).values():
+        topics = [NewTopic(name, partitions, config=settings) for name, settings in settings_by_name.items()]
+        for name, future in admin.create_topics(topics).items():
             try:
                 future.result(20)
             except (KafkaException, TimeoutError) as error:
-                raise ClusterError(f"creating topic '{TOPIC}' failed: {error or 'no answer within 20 s'}") from error
-        self.say(f"Created topic '{TOPIC}' with {PARTITIONS} partitions, through confluent-kafka.")
+                raise ClusterError(f"creating topic '{name}' failed: {error or 'no answer within 20 s'}") from error
 
     def start_others(self, cluster):
         from demo.others import Producer, Publisher
@@ -78,7 +88,7 @@ class Story:
         # No more than one chunk a second, so that records are still being written when the leader dies.
         rate = min(arguments.rate, int(chunk))
         writer = Writer(cluster.bootstrap, TOPIC, PARTITIONS, rate=rate)
-        self.say(f"Writing {records:,} records, acks=all, idempotent, {rate:,} a second.")
+        self.say(f"A Kafka producer writes {records:,} records, acks=all, idempotent, {rate:,} a second.")
         writer.start()
         for round_number in range(kills):
             already = writer.allowed
@@ -113,36 +123,31 @@ class Story:
 
     def conclude(self, verdict):
         missing_writes = self.arguments.records - verdict.acknowledged
-        rows = [("acknowledged", verdict.acknowledged), ("stored", verdict.stored), ("missing", verdict.missing),
-                ("duplicates", verdict.duplicates), ("order violations", verdict.order_violations),
-                ("not written by us", verdict.foreign), ("never acknowledged", missing_writes)]
-        print("\nKafka")
-        for name, count in rows:
-            print(f"  {name:<20}{count:>10,}")
+        counts = {"Kafka": (verdict.acknowledged, verdict.missing, verdict.duplicates), **self.others}
+        print(f"\n{'protocol':<24}{'acknowledged':>14}{'read back':>12}{'lost':>8}{'twice':>8}")
+        for protocol, (acknowledged, lost, doubled) in counts.items():
+            print(f"{protocol:<24}{acknowledged:>14,}{acknowledged - lost:>12,}{lost:>8,}{doubled:>8,}")
+        print(f"\nKafka's records: {verdict.order_violations:,} out of order, {verdict.foreign:,} never sent, "
+              f"{missing_writes:,} never acknowledged.")
         if self.outages:
-            print(f"  {'until writable again':<23}"
-                  + ", ".join(f"{outage * 1000:.0f} ms" for outage in self.outages)
-                  + f"; median {statistics.median(self.outages) * 1000:.0f} ms (aim: 1,000 ms)")
+            print(f"Writable again after a kill: {', '.join(f'{outage * 1000:.0f} ms' for outage in self.outages)}.")
         for words in verdict.examples:
             print(f"  {words}")
-        for protocol, counts in self.others.items():
-            print(protocol)
-            for name, count in zip(("acknowledged", "missing", "duplicates"), counts):
-                print(f"  {name:<20}{count:>10,}")
-        good = verdict.good and missing_writes == 0 and all(
+        good = verdict.good and missing_writes == 0 and self.partition.quorum.lost == 0 and all(
             acknowledged and not missing and not doubled for acknowledged, missing, doubled in self.others.values())
-        print("\nVerdict: " + ("everything acknowledged is there, once; Kafka's records are in order." if good else
-                               "FAILED: see the counts above."))
+        print("\nVerdict: " + (f"quorum acks lost nothing; leader-only acks lost {self.partition.leader_only.lost:,} "
+                               "records." if good else "FAILED: see the counts above."))
         return 0 if good else 1
 
 
 def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/demo", allow_abbrev=False,
-        description="Writes with a Kafka, an AMQP and a RocketMQ client into a three-node cluster of its own while the "
-                    "leader is killed with kill -9, again and again; reads everything back and counts. Exit code 0 "
-                    "when nothing acknowledged is missing, doubled or out of order.")
-    parser.add_argument("--records", type=positive, default=200_000, help="how many records to write (default 200000)")
+        description="Starts a three-node cluster of its own. First the leader is cut off while one producer has "
+                    "leader-only acks and another quorum acks. Then the leader is killed again and again while a "
+                    "Kafka, an AMQP and a RocketMQ client write. Everything is read back and counted. Exit code 0 if "
+                    "nothing with a quorum ack is lost, doubled or out of order.")
+    parser.add_argument("--records", type=positive, default=200_000, help="Kafka records in part 2 (default 200000)")
     parser.add_argument("--kills", type=whole, default=3, help="how often the leader is killed (default 3)")
     parser.add_argument("--rate", type=positive, default=25_000, help="records a second (default 25000)")
     parser.add_argument("--port-offset", type=whole, default=2000, help="first port offset to try (default 2000)")
