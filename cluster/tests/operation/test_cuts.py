@@ -1,0 +1,214 @@
+"""cluster/cut and cluster/heal, as a user who is not root. README's commands for the three uses."""
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from browser import address, chromium, new_tab
+from clusters import fail_if_crashed, kafka_ports, metric
+from commands import run
+from history import read_all
+from link_cuts import directions, set_cuts
+from nodes import REPOSITORY, Cluster, ClusterError, free_ports, require_binary, wait_until
+from port_blocks import next_offset
+from ports import KINDS
+from wire import NO_ERROR, RETRIABLE, Connection, batch, create_topic, produce_to_leader
+
+SECONDS = 60
+NOBODY = 65534
+pytestmark = [pytest.mark.slow(seconds=60), pytest.mark.xdist_group("cuts")]
+README = (REPOSITORY / "README.md").read_text()
+
+
+class Checkout:
+    """A copy of the scripts and the program, which any user can reach. As root, the tests run them as nobody."""
+
+    def __init__(self, folder):
+        self.folder, ports = folder, free_ports(next_offset())
+        shutil.copytree(REPOSITORY / "cluster", folder / "cluster", ignore=shutil.ignore_patterns("tests"))
+        (folder / ".build" / "release").mkdir(parents=True)
+        program = shutil.copy(require_binary(), folder / ".build" / "release" / "holdfast")
+        self.user = {"user": NOBODY, "group": NOBODY, "extra_groups": []} if os.geteuid() == 0 else {}
+        if self.user:
+            os.chown(folder, NOBODY, NOBODY)
+        self.environment = {"PATH": os.environ["PATH"], "HOME": str(folder), "CLUSTER_HOLDFAST": str(program),
+                            "CLUSTER_PORT_OFFSET": str(ports.offset),
+                            **{f"CLUSTER_{kind.upper()}_PORT": str(getattr(ports, kind)) for kind in KINDS}}
+
+    def shell(self, line, code=0):
+        done = subprocess.run(["bash", "-ec", line], capture_output=True, text=True, timeout=3 * SECONDS,
+                              cwd=self.folder, env=self.environment, **self.user)
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    @property
+    def cluster(self):
+        return Cluster.find(self.folder / ".cluster" / "main")
+
+
+@pytest.fixture(scope="module")
+def started():
+    with tempfile.TemporaryDirectory() as folder:
+        checkout = Checkout(Path(folder))
+        try:
+            checkout.shell("cluster/up")
+            create_topic(kafka_ports(checkout.cluster), "cuts", 1)
+            yield checkout
+        finally:
+            checkout.shell("cluster/down")
+
+
+@pytest.fixture
+def local(started):
+    started.shell("cluster/up")
+    yield started
+    fail_if_crashed(started.cluster)
+
+
+def overview(node):
+    return json.loads(node.get("/api/v1/overview", 10)[1])
+
+
+def broken_links(node):
+    return [alarm["text"] for alarm in overview(node)["alarms"] if alarm["code"] == "link-broken"]
+
+
+def is_acknowledged(node, value):
+    """Whether `node` acknowledges a record with acks=all."""
+    with Connection(node.kafka_port, seconds=SECONDS) as connection:
+        error, _ = connection.produce("cuts", 0, batch([value]), timeout_ms=1500)
+    assert error in (NO_ERROR, *RETRIABLE)
+    return error == NO_ERROR
+
+
+@pytest.mark.parametrize("words, minority, links", [
+    ("leader", "L", ["between nodes {L} and {A}", "between nodes {L} and {B}"]),
+    ("{A}", "A", ["between nodes {L} and {A}", "between nodes {A} and {B}"]),
+    ("{L} {A}", "", ["between nodes {L} and {A}"]),
+    ("{A} {B}", "", ["between nodes {A} and {B}"]),
+    ("leader --one-way", "L", ["from node {L} to node {A}", "from node {L} to node {B}"]),
+    ("{A} --one-way", "A", ["from node {A} to node {L}", "from node {A} to node {B}"]),
+    ("leader {A} --one-way", "", ["from node {L} to node {A}"]),
+    ("{A} leader --one-way", "", ["from node {A} to node {L}"]),
+])
+def test_the_majority_goes_on_and_the_minority_acknowledges_nothing(local, words, minority, links):
+    """L leads before the cut, and A and B follow."""
+    cluster = local.cluster
+    leader = cluster.wait_ready(SECONDS)
+    nodes = dict(zip("LAB", [leader, *(node for node in cluster.nodes if node is not leader)]))
+    numbers = {name: node.number for name, node in nodes.items()}
+    local.shell("cluster/cut " + words.format(**numbers))
+    for name in minority:
+        assert not is_acknowledged(nodes[name], b"minority")
+    majority = [node.kafka_port for name, node in nodes.items() if name not in minority]
+    assert produce_to_leader(majority, "cuts", 0, batch([words.encode()]), SECONDS)[0] == NO_ERROR
+    for name in minority:
+        assert not is_acknowledged(nodes[name], b"minority")
+    expected = {re.sub(r"(\d) and (\d)", lambda ends: " and ".join(sorted(ends.groups())), link.format(**numbers))
+                for link in links}
+    assert set(re.findall(r"The link (.*) is broken", local.shell("cluster/status", code=1))) == expected
+    assert "healed" in local.shell("cluster/heal")
+    wait_until(lambda: len({str(node.digest()) for node in cluster.nodes}) == 1, SECONDS, "equal logs and states")
+    values = [value for _, _, value in read_all(cluster.bootstrap, "cuts", 1)[0]]
+    assert words.encode() in values
+    wait_until(lambda: overview(leader)["health"] == "green", SECONDS, "no alarm")
+
+
+def test_the_page_names_a_cut_link_and_does_not_call_a_node_down(local):
+    one, two, three = local.cluster.nodes
+    local.shell("cluster/cut 1 2")
+    for node in (one, two, three):
+        wait_until(lambda node=node: [alarm["text"] for alarm in overview(node)["alarms"]]
+                   == ["The link between nodes 1 and 2 is broken."], SECONDS, f"one alarm at {node}")
+    assert [metric(node, "holdfast_unheard_peers") for node in (one, two, three)] == [1, 1, 0]
+    with chromium() as browser:
+        tab = new_tab(browser)
+        tab.goto(address(one))
+        tab.locator(".verdict.warning", has_text="The link between nodes 1 and 2 is broken.").wait_for()
+        tab.locator("tr", has_text="Node 2").filter(has_text="3; not 1").wait_for()
+
+
+def test_cuts_add_up_and_outlast_a_restart(local):
+    assert "no link to itself" in local.shell("cluster/cut 2 2", code=1)
+    assert "there is no node 7" in local.shell("cluster/cut 7", code=1)
+    assert "no link is cut" in local.shell("cluster/heal")
+    local.shell("cluster/cut 1 2; cluster/cut 3 2; cluster/kill 2")
+    assert "stay cut" in local.shell("cluster/start 2")
+    two = local.cluster.node(2)
+    assert [(link["heard"], link["cut"]) for link in wait_until(two.status, SECONDS, "node 2")["links"]] \
+        == [(False, True)] * 2
+    assert "healed" in local.shell("cluster/up") and two.ready()
+
+
+def test_idle_followers_hear_each_other_and_a_silent_node_is_not_heard(local):
+    cluster = local.cluster
+    leader = cluster.wait_ready(SECONDS)
+    first, second = (node for node in cluster.nodes if node is not leader)
+
+    def hears_second():
+        return next(link["heard"] for link in first.status()["links"] if link["node"] == second.number)
+
+    second.signal(signal.SIGSTOP)
+    try:
+        wait_until(lambda: not hears_second(), SECONDS, "the stopped node to fall silent")
+        assert broken_links(first) == []
+    finally:
+        second.signal(signal.SIGCONT)
+    wait_until(hears_second, SECONDS, "a keepalive frame")
+
+
+def test_a_node_without_the_setting_cannot_be_cut(cluster, monkeypatch):
+    monkeypatch.setattr("link_cuts.wait_until", lambda condition, _, what: wait_until(condition, 1, what))
+    with pytest.raises(ClusterError, match="without the setting unsafe-cut-file"):
+        set_cuts(cluster, directions(cluster.node(1), cluster.nodes))
+    assert not any(link["cut"] for node in cluster.nodes for link in node.status()["links"])
+    code, out, _ = run("status", "--admin", cluster.admin)
+    assert code == 0 and "HEARS" in out
+
+
+def readme_commands(heading):
+    """The lines that begin with '$ ' below a heading of README, without their comments."""
+    section = re.search(rf"^## \d\. {heading}.*?(?=^## )", README, re.MULTILINE | re.DOTALL)[0]
+    return re.findall(r"^\$ (.*?)(?: +#.*)?$", section, re.MULTILINE)
+
+
+def test_readmes_commands_for_a_cluster_and_for_acks_run_as_written(local):
+    """`holdfast` finds the cluster of the test by a variable, because that does not have the usual ports."""
+    lines = [line for line in readme_commands("Run") + readme_commands("Choose") if not line.startswith("cluster/demo")]
+    assert len(lines) >= 6
+    output = local.shell("\n".join([f"export HOLDFAST_BOOTSTRAP={local.cluster.bootstrap}", "set +e",
+                                    *(f"{line} || echo FAILED: {line.split()[0]}" for line in lines)]))
+    # cluster/status reports a cut with its exit code.
+    assert set(re.findall("FAILED: (.*)", output)) <= {"cluster/status"}, output
+    assert "is broken" in output and "produced 1 record" in output and "note:" not in output
+
+
+def test_the_demo_loses_only_records_with_leader_acks():
+    assert "cluster/demo" in readme_commands("Choose")
+    done = subprocess.run([REPOSITORY / "cluster" / "demo", "--port-offset", str(next_offset())],
+                          capture_output=True, text=True, timeout=400)
+    assert (done.returncode, done.stderr) == (0, ""), done.stdout
+    assert re.search(r"^leader only .* [1-9][\d,]*\nquorum .* 0$", done.stdout, re.MULTILINE), done.stdout
+
+
+@pytest.mark.timeout(1500)
+@pytest.mark.parametrize("end", [r"^ +1/\d+ .* ok$", pytest.param(r"^Passed\.", marks=pytest.mark.long)],
+                         ids=["first round", "all rounds"])
+def test_readmes_command_for_the_fault_suite_runs_as_written(end):
+    """The run takes minutes. Without --all, it is interrupted after its first round."""
+    (line,) = readme_commands("Test")
+    lines = []
+    with subprocess.Popen(line.split(), cwd=REPOSITORY, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert any(lines.append(row) or re.match(end, row) for row in process.stdout), "".join(lines)
+        finally:
+            process.send_signal(signal.SIGINT)
+            process.communicate(timeout=180)
+    assert not any("FAILED" in row for row in lines), "".join(lines)
