@@ -64,8 +64,8 @@ extension QueueManager {
 
     // MARK: Copies
 
-    /// Finds a policy that applies to some queue, and whose `min-insync-replicas` passes the test. Of several, it returns
-    /// the first by name.
+    /// Finds a policy that applies to some queue, and whose `min-insync-replicas` passes the test. Of several,
+    /// it returns the first by name.
     package func policy(whereMinimumCopies isWanted: (Int) -> Bool) -> Policy? {
         guard registry.policies.highestMinimumCopies.map(isWanted) == true else { return nil }
         // Each queue with a policy is loaded.

@@ -60,7 +60,8 @@ def leader_and_clients(round_):
     others = [other for other in round_.stage.records.sites if other is not site]
     here = [place(leader), site.name]
     there = [place(node) for node in round_.others(leader)] + [other.name for other in others]
-    cut(round_, f"node {leader.number}, the leader, and the clients of site {site.name} cut off together", both_ways(here, there))
+    cut(round_, f"node {leader.number}, the leader, and the clients of site {site.name} cut off together",
+        both_ways(here, there))
     round_.await_failover(others)
     round_.hold(0.5, 4)
     fired(round_)
