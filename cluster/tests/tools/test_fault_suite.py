@@ -18,7 +18,7 @@ from faults.resources import Resources
 from faults.sites import ClientSite
 from faults.stage import Stage
 from faults.storage import ForgetfulStorage, PlainStorage, build_forgetful, why_no_fuse
-from nodes import Cluster, default_root, free_ports
+from nodes import Cluster, default_root, free_ports, wait_until
 from port_blocks import next_offset
 
 FOREVER = "exec sleep 60"
@@ -127,6 +127,7 @@ def stage(scratch, monkeypatch):
     network = ProxyNetwork(3, 1)
     stage = Stage("links", network, PlainStorage(), "none", next_offset(), rate=100)
     stage.cluster.nodes.clear()
+    stage.leader = lambda: wait_until(stage.cluster.leader, 0, "a leader")
     site = ClientSite("c1", [], stage.directory / "client-1.log")
     stage.records.sites.append(site)
     site.ask("begin", site="c1", writer=1, acks="all", idempotent=True, rate=100, size=100, bootstrap="127.0.0.1:1",
@@ -139,7 +140,7 @@ def stage(scratch, monkeypatch):
 @pytest.mark.slow
 def test_histories_are_taken_wherever_a_round_failed(stage):
     outcome = rounds.Round(stage, SimpleNamespace(name="none"), 1).play()
-    assert "no acknowledgement" in outcome.problem and not outcome.is_complete, outcome.problem
+    assert "no acknowledgement" in outcome.problem and "records" not in outcome.complete, outcome.problem
     (history,) = outcome.histories["records"]["sites"]
     assert history["until"] > 0 and set(history["places"]) == {-1}
 

@@ -47,8 +47,8 @@ class Checkers:
         if outcome.stage != self.stage:
             self._begin(outcome.stage)
         verdicts = defaultdict(RoundVerdict)
-        if outcome.is_complete:
-            for name, history in outcome.histories.items():
+        for name, history in outcome.histories.items():
+            if name in outcome.complete:
                 self._judge(verdicts, name, history)
         for workload, kind, words in outcome.findings:
             verdicts[workload].note(kind, words)

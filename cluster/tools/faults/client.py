@@ -100,13 +100,16 @@ class Writing(threading.Thread):
         self.places[number] = NO_PLACE if offset is None else message.partition() << 48 | offset
 
     def pause(self, seconds):
-        """Stops writing and waits up to `seconds` for answers. Returns how many records have none yet."""
+        """Stops writing and waits up to `seconds` for answers. Returns how many records have none yet.
+
+        After a fatal error no answer can come, and the history has that error. The result is then 0.
+        """
         self.is_writing.clear()
         self.is_idle.wait(5)
         deadline = time.monotonic() + seconds
-        while len(self.producer) and time.monotonic() < deadline:
+        while len(self.producer) and not self.fatal and time.monotonic() < deadline:
             time.sleep(0.005)
-        return len(self.producer)
+        return 0 if self.fatal else len(self.producer)
 
 
 class Reading(threading.Thread):

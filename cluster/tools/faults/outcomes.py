@@ -30,7 +30,7 @@ class Outcome:
     queue_failover, queue_recovery: the same for the AMQP clients
     rocketmq_failover, rocketmq_recovery: the same for the RocketMQ clients
     unavailable: longest time without an acknowledgement
-    histories: what each workload's clients did and saw; is_complete: whether all of it was read back
+    histories: what each workload's clients did and saw; complete: the workloads that were read back
     findings: [workload, kind, words] of errors that the suite saw itself, such as a node that ended
     verdicts: a `RoundVerdict` for each workload; operations: a sample of them for the report
     """
@@ -52,7 +52,7 @@ class Outcome:
     rocketmq_recovery: float | None = None
     unavailable: float = 0.0
     histories: dict = field(default_factory=dict, repr=False)
-    is_complete: bool = False
+    complete: list = field(default_factory=list)
     findings: list = field(default_factory=list)
     verdicts: dict = field(default_factory=dict, repr=False)
     operations: list = field(default_factory=list, repr=False)

@@ -4,8 +4,9 @@ import random
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
-from faults.outcomes import READ_AGAIN, Outcome
+from faults.outcomes import CONTROL, READ_AGAIN, Outcome
 from nodes import ClusterError
 
 WARM_UP = 0.5
@@ -36,7 +37,7 @@ def read_again(stage):
                     + ("" if verdict.good else f": {verdict}"))
         outcome.findings += stage.kafka.read_again(READ_AGAIN_SECONDS)
         stage.shares.collect(LIVENESS_SECONDS, drains=True)
-        outcome.histories, outcome.is_complete = {"shares": stage.shares.take_history()}, True
+        outcome.histories, outcome.complete = {"shares": stage.shares.take_history()}, ["shares"]
     except (ClusterError, OSError) as error:
         outcome.fail(error)
     return finish(outcome, stage)
@@ -184,7 +185,6 @@ class Round:
             if outcome.problem is not None:
                 stage.restore()
             self._read_back()
-            outcome.is_complete = True
             stage.compare_nodes(LIVENESS_SECONDS)
             stage.compare_topics(LIVENESS_SECONDS)
             outcome.findings += [["nodes", "leaks", words] for words in stage.resources.leaks(LIVENESS_SECONDS)]
@@ -200,17 +200,35 @@ class Round:
     def _read_back(self):
         """Reads all that the round has stored, once the writers are done. Then waits for the consumers."""
         stage = self.stage
-        stage.control.pause(LIVENESS_SECONDS)
-        # A quorum ack for a later record shows that the control's last records are committed, and can be read.
-        stage.records.wait_served(time.monotonic(), LIVENESS_SECONDS)
-        stage.records.pause(LIVENESS_SECONDS)
-        self.outcome.unavailable = stage.records.longest_gap(self.outcome.began, WARM_UP)
-        with ThreadPoolExecutor() as beside:
-            draining = [beside.submit(workload.drain, LIVENESS_SECONDS)
-                        for workload in (stage.queues, stage.rocketmq, stage.kafka)]
-            for records in (stage.records, stage.control):
-                records.read_back(READ_SECONDS, LIVENESS_SECONDS)
-            for one in draining:
-                one.result()
+
+        def pause_control():
+            stage.control.pause(LIVENESS_SECONDS)
+            # A quorum ack for a later record shows that the control's last records are committed, and can be read.
+            stage.records.wait_served(time.monotonic(), LIVENESS_SECONDS)
+
+        def read_records():
+            stage.records.pause(LIVENESS_SECONDS)
+            self.outcome.unavailable = stage.records.longest_gap(self.outcome.began, WARM_UP)
+            stage.records.read_back(READ_SECONDS, LIVENESS_SECONDS)
+
+        work = {"records": read_records, **{name: partial(stage.workloads[name].drain, LIVENESS_SECONDS)
+                                            for name in ("queues", "rocketmq", "kafka")}}
+        if self._succeeds(pause_control):
+            work[CONTROL] = partial(stage.control.read_back, READ_SECONDS, LIVENESS_SECONDS)
+        # A workload that fails must not hide the losses of the others.
+        with ThreadPoolExecutor(len(work)) as beside:
+            results = {name: beside.submit(one) for name, one in work.items()}
+        self.outcome.complete = [name for name, result in results.items() if self._succeeds(result.result)]
         # A brief round does not wait for locks and invisible times. The last round of the stage does.
-        stage.shares.collect(LIVENESS_SECONDS, drains=not self.is_brief)
+        if "rocketmq" in self.outcome.complete:
+            stage.shares.collect(LIVENESS_SECONDS, drains=not self.is_brief)
+            self.outcome.complete.append("shares")
+
+    def _succeeds(self, step):
+        """Runs `step`. Its error fails the round."""
+        try:
+            step()
+            return True
+        except (ClusterError, OSError) as error:
+            self.outcome.fail(error)
+            return False

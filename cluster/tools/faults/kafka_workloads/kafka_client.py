@@ -244,4 +244,5 @@ class KafkaSite:
 
 
 if __name__ == "__main__":
-    answer_requests(KafkaSite, KafkaException)
+    # confluent-kafka raises SystemError if a callback runs after a fatal error.
+    answer_requests(KafkaSite, KafkaException, SystemError)
