@@ -256,7 +256,8 @@ def test_report_9_delayed_messages_come_twice_or_not_at_all(new_cluster, count):
 
             first_ms, before = int(now_ms()) + 2000, len(due)
             assert {response.code for response in raw.send_all(requests())} == {SUCCESS}
-            raw.read("due", 1, offset=before)
+            # A pull at `before` would be out of range while messages of the last third are still on their way.
+            wait_until(lambda: raw.end_offset("due") > before, SECONDS, "the first message of this third")
         restart(cluster, leader)
     with Connection(follower(cluster).rocketmq_port) as raw:
         got = raw.read("due", count, seconds=4 * SECONDS)
