@@ -1,4 +1,4 @@
-"""What is known of one round, and the folder in which a run keeps that for all its rounds.
+"""The outcome of one round, and the folder in which a run keeps the outcomes of all its rounds.
 
     run.json              command, time, network and number of rounds, and the classes that it could not play
     round-NNNN.json.gz    one `Outcome` as JSON, without its verdicts: `cluster/faults --check` computes them again
