@@ -18,6 +18,7 @@ final class ClusterObserver {
         var lastIndex: UInt64 = 0
         var written: UInt64 = 0
         var flushed: UInt64 = 0
+        var highestFlushed: UInt64 = 0
         /// Indexes of the entries that this leader may commit only when a majority has them on disk. Excludes entries
         /// that the leader itself appended for topics with `holdfast.flush=async`.
         var strict: [UInt64] = []
@@ -51,6 +52,7 @@ final class ClusterObserver {
             recordFlushMark(view)
             written = view.writtenIndex
             flushed = view.flushedIndex
+            highestFlushed = max(highestFlushed, flushed)
             isRestarted = false
             leaderTerm = view.isLeader ? view.term : 0
             lastIndex = view.lastIndex
@@ -107,6 +109,9 @@ final class ClusterObserver {
     init(machines: Int) { observed = Array(repeating: ObservedState(), count: machines) }
 
     var committedIndex: UInt64 { UInt64(committed.count - 1) }
+
+    /// Number of machines that have had the log up to `index` on disk at some time.
+    func machineCount(thatHaveFlushed index: UInt64) -> Int { observed.count { $0.highestFlushed >= index } }
 
     /// Forgets the terms, votes and entries of a machine, because an empty disk has replaced its old one.
     func diskReplaced(_ machine: Machine) {

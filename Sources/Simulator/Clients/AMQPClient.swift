@@ -251,6 +251,7 @@ class AMQPClient {
         guard reply.code == ReplyCode.connectionForced.rawValue else {
             return check("closed with \(reply.code) \(reply.text)")
         }
+        if tolerates(reply.code) { return }
         if session != nil { simulation.coverage[.sessionLost] += 1 }
         let limit = session.map { min($0.hasClaims ? timeouts.claims : timeouts.publisher, timeouts.close) }
         // The first tick after a pause counts up to 250 ms, also for a connection that has just begun.

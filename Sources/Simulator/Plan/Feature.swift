@@ -23,6 +23,8 @@ package enum Feature: String, CaseIterable, Sendable, CustomStringConvertible {
     case deliveryLimit = "delivery-limit"
     case priority
     case singleActiveConsumer = "single-active-consumer"
+    /// The message's topic or queue needs more copies than a majority.
+    case minimumCopies = "min-insync"
     // Places through which the message has passed.
     case deadLetters = "dead-letters"
     case fanOut = "fan-out"

@@ -74,12 +74,16 @@ struct MixedPlan: Sendable {
         let options = Feature.allCases.filter { $0 != .fault && $0 != .asyncFlush }
         features = choices.subset("features", of: options) { random in
             let perMille = random.pick([300, 500, 750])
-            var drawn = options.filter { random.chance(perMille: $0 == .spool ? perMille / 3 : perMille) }
+            var drawn = options.filter {
+                $0 != .minimumCopies && random.chance(perMille: $0 == .spool ? perMille / 3 : perMille)
+            }
             for pair in FeaturePair.open where drawn.contains(pair.first) && drawn.contains(pair.second) {
                 let left = random.pick([pair.first, pair.second])
                 drawn.removeAll { $0 == left }
             }
-            return drawn + [random.pick(Feature.protocols)]
+            drawn.append(random.pick(Feature.protocols))
+            // This feature is rare, because producers can send nothing while a node is down.
+            return drawn + (random.chance(perMille: 120) ? [.minimumCopies] : [])
         }
         partitions = choices.number("mixed.partitions", in: 1...3)
         sendInterval = choices.number("mixed.send-interval", in: 50_000...1_000_000, usual: 200_000...700_000)
@@ -142,8 +146,9 @@ struct MixedPlan: Sendable {
 
     // MARK: Definitions
 
-    func topicSettings(isRelaxed: Bool) -> [(name: String, value: String)] {
+    func topicSettings(isRelaxed: Bool, minimumCopies: Int?) -> [(name: String, value: String)] {
         var settings = [(name: "retention.ms", value: "-1")]
+        if let minimumCopies { settings.append(("min.insync.replicas", "\(minimumCopies)")) }
         if isRelaxed { settings.append(("holdfast.flush", "async")) }
         if deduplicated.contains(.topic) { settings.append((DedupSettings.windowName, "\(Self.windowMilliseconds)")) }
         // Each record has its own key, so compaction removes only aborted records and markers.

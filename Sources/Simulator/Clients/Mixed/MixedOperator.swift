@@ -12,6 +12,7 @@ import HoldfastSimulatedIO
 final class MixedOperator {
     private static let name = "mixed operator"
     private static let policyName: ByteString = "mixed"
+    private static let strictPolicyName: ByteString = "mixed-strict"
 
     private unowned let workload: MixedWorkload
     private var random: SimulationRandom
@@ -40,6 +41,7 @@ final class MixedOperator {
         let hasPolicy = replica.broker.virtualHosts["/"]?.policies.contains { $0.name == Self.policyName } == true
         if hasPolicy { workload.history.record(.policy) }
         finishImport(replica.broker, manager)
+        if let minimum = workload.minimumCopies { keep(minimumCopies: minimum, replica, manager, at: machine) }
         if plan.beginsWithImport, completeImports == 0 {
             beginImport(withCopies: !plan.importsCopiesLate, replica.broker, manager)
         } else if workload.maySend {
@@ -56,14 +58,37 @@ final class MixedOperator {
     // MARK: Policies
 
     private func drawPolicy() -> Policy {
-        let definition: FieldTable = random.pick([
+        var definition: FieldTable = random.pick([
             ["max-length": .int64(random.pick([2, 10]))], ["max-length-bytes": .int64(random.pick([200, 5_000]))],
             ["message-ttl": .int64(random.pick([0, 50, 1_000]))],
         ])
+        definition["min-insync-replicas"] = workload.minimumCopies.map { .int64(Int64($0)) }
         workload.history.record(.policy)
         return Policy(
             name: Self.policyName, pattern: "^mixed-(queue|copies)$", priority: 0, target: .queues,
             definition: definition)
+    }
+
+    /// Gives the first queue its `min.insync.replicas`. Removes all such settings if the run ends with too few voters.
+    private func keep(minimumCopies: Int, _ replica: Replica, _ manager: QueueManager, at machine: Machine) {
+        let policies = replica.broker.virtualHosts["/"]?.policies.filter { $0.minimumCopies != nil } ?? []
+        if workload.isClosing, replica.membership.activeVoterCount < minimumCopies { workload.strictStores = [] }
+        if workload.strictStores.isEmpty {
+            for policy in policies { changePolicy(.delete(policy.name), manager) }
+            guard let topic = replica.broker.topicNumber(named: MixedStore.topic.rawValue),
+                replica.broker.settings(ofTopic: topic).minimumInsyncReplicas > 1
+            else { return }
+            let change = ConfigChange(name: "min.insync.replicas", value: nil)
+            machine.gateways?.propose([.topics(.configure(topic: topic, changes: [change], replacesAll: false))]) { _ in
+            }
+        } else if policies.contains(where: { $0.name == Self.strictPolicyName }) {
+            workload.strictStores = [.topic, .queue]
+        } else {
+            let policy = Policy(
+                name: Self.strictPolicyName, pattern: "^mixed-queue$", priority: -1, target: .queues,
+                definition: ["min-insync-replicas": .int64(Int64(minimumCopies))])
+            changePolicy(.set(policy), manager)
+        }
     }
 
     private func changePolicy(_ change: PolicyChange, _ manager: QueueManager) {

@@ -62,9 +62,11 @@ final class MixedPublisher: AMQPClient {
         publishLater()
     }
 
-    /// A full queue fails the commit of a transaction.
+    /// A full queue fails the commit of a transaction, and so do missing copies.
     override func tolerates(_ code: UInt16) -> Bool {
-        isTransactional && workload.plan.has(.rejectPublish) && code == ReplyCode.preconditionFailed.rawValue
+        isTransactional
+            && (workload.plan.has(.rejectPublish) && code == ReplyCode.preconditionFailed.rawValue
+                || workload.plan.has(.minimumCopies) && code == ReplyCode.connectionForced.rawValue)
     }
 
     private func publishLater() {
@@ -102,8 +104,9 @@ final class MixedPublisher: AMQPClient {
         switch method {
         case .ack(let tag, let multiple): workload.onAcknowledged(take(tag, multiple))
         case .nack(let tag, let multiple, _):
-            // Without a leader, a nack means that the outcome is unknown.
-            for number in take(tag, multiple) where !mayLackLeader { check(workload.history.refuse(number)) }
+            // Without a leader, or with too few copies, a nack means that the outcome is unknown.
+            let isRefusal = !mayLackLeader && !workload.plan.has(.minimumCopies)
+            for number in take(tag, multiple) where isRefusal { check(workload.history.refuse(number)) }
         default: super.onNotification(method)
         }
     }

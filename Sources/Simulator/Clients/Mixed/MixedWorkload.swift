@@ -28,6 +28,10 @@ package final class MixedWorkload {
     private var hasStarted = false
     /// Whether the queue `copies` is known to be bound.
     private(set) var hasCopies = false
+    /// Stores whose `min.insync.replicas` is known to be `minimumCopies`.
+    var strictStores: [MixedStore] = []
+    /// Committed log index at the send of each message whose confirm needs `minimumCopies`, by message number.
+    private var strictMessages: [Int: UInt64] = [:]
 
     init(simulation: Simulation, plan: MixedPlan) {
         self.simulation = simulation
@@ -41,6 +45,8 @@ package final class MixedWorkload {
     }
 
     var isClosing: Bool { simulation.workload.isClosing }
+    /// The `min.insync.replicas` of the topic and of the first queue; nil if the run lacks that feature.
+    var minimumCopies: Int? { plan.has(.minimumCopies) ? min(simulation.plan.machines, 4) : nil }
     var leader: Machine? { simulation.machines.first { $0.isLeader && !$0.isPaused } }
 
     func check(_ wrong: String?, by client: String) {
@@ -54,7 +60,8 @@ package final class MixedWorkload {
     // MARK: Beginning
 
     func begin() {
-        let settings = plan.topicSettings(isRelaxed: simulation.plan.hasRelaxed)
+        let settings = plan.topicSettings(isRelaxed: simulation.plan.hasRelaxed, minimumCopies: minimumCopies)
+        if minimumCopies != nil { strictStores = [.topic] }
         reader.createTopic(MixedStore.topic.rawValue, partitions: plan.partitions, configs: settings) {
             [unowned self] in
             admin.step()
@@ -131,6 +138,13 @@ package final class MixedWorkload {
             if !earlier.isEmpty { message.id = random.pick(Array(earlier.suffix(random.pick([3, 3, 100])))).id }
         }
         if message.targets == [.topic], simulation.plan.hasRelaxed { message.features.insert(.asyncFlush) }
+        if message.targets.contains(where: strictStores.contains) {
+            message.features.insert(.minimumCopies)
+            // A spool confirms from its own disk. A delayed exchange has no queue for the message yet.
+            if message.features.isDisjoint(with: [.spool, .delayedExchange, .asyncFlush]) {
+                strictMessages[number] = simulation.observer.committedIndex
+            }
+        }
         simulation.logEvent(client, "sends", "mixed message \(number) with id \(message.id) to \(message.targets)")
         return self.message(history.send(message))
     }
@@ -182,6 +196,13 @@ package final class MixedWorkload {
         if plan.delaysDeadLetters, number % 2 == 0 { headers.append(("x-delay", "300")) }
         return MixedMessage(
             number: number, body: ByteSlice(utf8: body), headers: headers, timestamp: simulation.time.wallMilliseconds)
+    }
+
+    /// Checks that enough nodes have reached the part of the log in which a confirmed message must be.
+    private func checkCopies(of number: Int) -> String? {
+        guard let index = strictMessages[number], let minimumCopies, !strictStores.isEmpty else { return nil }
+        let copies = simulation.observer.machineCount(thatHaveFlushed: index)
+        return copies >= minimumCopies ? nil : "M8: message \(number) is confirmed with \(copies) copies at most"
     }
 
     // MARK: Receiving
@@ -298,6 +319,7 @@ extension MixedWorkload: BatchSource {
     package func onAcknowledged(_ numbers: [Int]) {
         simulation.logEvent("mixed producer", "has a confirm", "mixed messages \(numbers)")
         history.confirm(numbers)
+        for number in numbers { check(checkCopies(of: number), by: "mixed producer") }
         simulation.nemesis.onCrashPoint(.confirmed, in: simulation)
     }
 }
