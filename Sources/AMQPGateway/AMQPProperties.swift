@@ -100,7 +100,10 @@ package struct AMQPProperties: ProtocolProperties {
         return keys(in: list)
     }
 
-    package mutating func record(unrouted: [Bool]) {
+    package var neededCopies: Int { Outbox.neededCopies(in: decoded) }
+
+    package mutating func record(unrouted: [Bool], neededCopies: Int) {
+        decoded.headers?[Outbox.copiesHeader] = .int64(Int64(neededCopies))
         let digits = unrouted.map { $0 ? UInt8(ascii: "1") : UInt8(ascii: "0") }
         decoded.headers?[Outbox.outcomeHeader] = .text(ByteString(digits))
         encodeIfFitting()

@@ -77,11 +77,15 @@ extension QueueManager {
         return found
     }
 
+    private var highestMinimumCopies: Int {
+        max(context.broker.configs.minimumInsyncReplicas, registry.policies.highestMinimumCopies ?? 1)
+    }
+
     /// The `min.insync.replicas` of a queue: that of its policy, or else that of the cluster. An exclusive queue ends
     /// with its connection, so a majority is always enough for it.
     package func minimumCopies(ofQueue id: QueueID) -> Int {
         let usual = context.broker.configs.minimumInsyncReplicas
-        let highest = max(usual, registry.policies.highestMinimumCopies ?? 1)
+        let highest = highestMinimumCopies
         guard highest > 1, let queue = registry.queue(id), queue.owner == nil else { return 1 }
         // If this turn has no budget left to find the queue's policy, assume the strictest.
         return registry.hasOldPolicy(queue) ? highest : queue.policy.match.policy?.minimumCopies ?? usual
@@ -119,14 +123,18 @@ extension QueueManager {
         }
     }
 
-    /// Returns the last message of a spool's transaction, with a header that tells which earlier ones are `unrouted`.
-    package func recording(unrouted: [Bool], in publication: Publication) -> Publication {
-        var (result, format) = (publication, context.environment.format)
-        if case .success(var properties) = Result(catching: { try format.init(publication.message.properties) }) {
-            properties.record(unrouted: unrouted)
-            result.message.properties = properties.encoded
+    /// Fills in the headers of a spool's progress message: which earlier messages of its transaction are `unrouted`, and
+    /// how many `copies` they need. Raises `copies` to the number that the spool's earlier transactions still need.
+    package func record(unrouted: [Bool], copies: inout Int, in progress: inout Publication) {
+        let format = context.environment.format
+        guard case .success(var properties) = Result(catching: { try format.init(progress.message.properties) }) else {
+            return
         }
-        return result
+        // The wait for an earlier transaction ends if no setting asks for that many copies any more.
+        let earlier = min(properties.neededCopies, highestMinimumCopies)
+        copies = max(copies, context.replica.membership.copiesBeyondMajority(earlier))
+        properties.record(unrouted: unrouted, neededCopies: copies)
+        progress.message.properties = properties.encoded
     }
 
     /// Carries out a transaction in one log entry, or throws and changes nothing. Rejected messages become dead letters

@@ -214,7 +214,7 @@ struct CommandCodingTests {
         return update
     }()
 
-    @Test(arguments: [OperationOutcome.Kind.needsCopies(3), .commitNeedsCopies(3, unrouted: [1])])
+    @Test(arguments: [OperationOutcome.Kind.needsCopies(3), .commitNeedsCopies(3, unrouted: [1], progress: 2)])
     func outcomesThatNeedCopiesAreDecoded(_ kind: OperationOutcome.Kind) throws {
         var update = QueueUpdate(steps: [])
         update.sessions = [SessionChange(1, .progress(4, [OperationOutcome(4, kind)]))]

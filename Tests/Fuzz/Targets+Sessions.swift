@@ -53,7 +53,7 @@ extension FuzzTarget {
         let operations: [ChannelOperation] = [
             .request(.declareQueue(queue, isExclusive: false)), .publish(batch), .publish(batch),
             .request(.consume(name, consumer)), .settle([Settlement(tags: 1...1, disposition: .fail)]), .stage(batch),
-            .commit([Settlement(tags: 2...3, disposition: .ack)], reportsUnrouted: true), .limitConsumers(1),
+            .commit([Settlement(tags: 2...3, disposition: .ack)], isFromSpool: true), .limitConsumers(1),
             .request(.purge(name)), .close(lastTag: 3, hasFailed: false), .request(.close),
         ]
         let numbered = operations.indices.map {

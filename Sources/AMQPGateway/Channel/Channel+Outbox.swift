@@ -28,6 +28,18 @@ package enum Outbox {
     /// connection.
     package static let outcomeHeader: ByteString = "x-holdfast-unrouted"
 
+    /// Header of the progress message with the number of nodes that must have the transaction (`min.insync.replicas`);
+    /// 0 if a majority is enough.
+    ///
+    /// The spool sends the number that its earlier transactions still need, and the cluster raises it for this one. If
+    /// fewer nodes get the transaction, it is still committed, but the progress message is returned.
+    package static let copiesHeader: ByteString = "x-holdfast-copies"
+
+    /// Returns the value of `copiesHeader`; 0 without that header.
+    package static func neededCopies(in properties: MessageProperties) -> Int {
+        Int(properties.headers?[copiesHeader]?.integer ?? 0)
+    }
+
     /// Whether this is a progress message whose `outcomeHeader` must be filled in.
     static func asksForOutcome(_ message: QueueMessage, _ properties: MessageProperties) -> Bool {
         properties.headers?[outcomeHeader] == .void && message.exchange.isEmpty

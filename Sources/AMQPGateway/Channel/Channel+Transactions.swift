@@ -15,7 +15,7 @@ struct Transaction {
     /// Memory of the messages, in bytes.
     fileprivate var heldBytes = 0
     /// Whether the last publish is a spool's progress message. See `Outbox.outcomeHeader`.
-    fileprivate var reportsUnrouted = false
+    fileprivate var isFromSpool = false
 }
 
 extension Channel {
@@ -35,12 +35,12 @@ extension Channel {
         try session.hold(bytes + Transaction.messageCost)
         transaction?.heldBytes += bytes + Transaction.messageCost
         transaction?.bytes += bytes
-        transaction?.reportsUnrouted = Outbox.asksForOutcome(message, properties)
+        transaction?.isFromSpool = Outbox.asksForOutcome(message, properties)
     }
 
     func commit() throws(AMQPError) {
         guard let open = transaction else { throw .notTransactional }
-        queues.commit(reportsUnrouted: open.reportsUnrouted)
+        queues.commit(isFromSpool: open.isFromSpool)
         request(.sync) { [self] _ in
             restartTransaction()
             updateConsumerBytes()

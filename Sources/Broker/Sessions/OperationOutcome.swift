@@ -44,8 +44,9 @@ package struct OperationOutcome: Equatable, Sendable {
         case removed(QueueRemoval)
         /// The message is stored, but may be confirmed only when this many nodes have it.
         case needsCopies(UInt8)
-        /// Like `committed`, but the client may learn that only when this many nodes have the transaction.
-        case commitNeedsCopies(UInt8, unrouted: [UInt32])
+        /// Like `committed`, but the client may learn that only when this many nodes have the transaction. `progress`
+        /// is the position of a spool's progress message; nil for other clients.
+        case commitNeedsCopies(UInt8, unrouted: [UInt32], progress: UInt32?)
     }
 
     package fileprivate(set) var numbers: ClosedRange<UInt64>
@@ -59,20 +60,22 @@ extension [OperationOutcome] {
     package var neededCopies: Int {
         reduce(0) { most, outcome in
             switch outcome.kind {
-            case .needsCopies(let copies), .commitNeedsCopies(let copies, _): Swift.max(most, Int(copies))
+            case .needsCopies(let copies), .commitNeedsCopies(let copies, _, _): Swift.max(most, Int(copies))
             default: most
             }
         }
     }
 
     /// Returns the outcomes for the client, now that the operations have `copies` copies. A publish that needs more is
-    /// refused, and a transaction fails with `refusal`. Both stay stored.
+    /// refused, and a transaction fails with `refusal`. Both stay stored. A spool instead gets its progress message back.
     package func resolved(copies: Int, refusal: @autoclosure () -> QueueRefusal) -> Self {
         map { outcome in
             var result = outcome
             switch outcome.kind {
             case .needsCopies(let needed) where needed > copies: result.kind = .refused
-            case .commitNeedsCopies(let needed, let unrouted):
+            case .commitNeedsCopies(let needed, let unrouted, let progress?) where needed > copies:
+                result.kind = .committed(unrouted: unrouted + [progress])
+            case .commitNeedsCopies(let needed, let unrouted, _):
                 result.kind = needed > copies ? .failed(refusal()) : .committed(unrouted: unrouted)
             default: break
             }
@@ -104,7 +107,8 @@ extension OperationOutcome: BinaryCodable {
         case .committed(let unrouted): writer.write(Tag.committed, unrouted)
         case .removed(let removal): writer.write(Tag.removed, removal)
         case .needsCopies(let copies): writer.write(Tag.needsCopies, copies)
-        case .commitNeedsCopies(let copies, let unrouted): writer.write(Tag.commitNeedsCopies, copies, unrouted)
+        case .commitNeedsCopies(let copies, let unrouted, let progress):
+            writer.write(Tag.commitNeedsCopies, copies, unrouted, progress)
         }
     }
 
@@ -117,7 +121,8 @@ extension OperationOutcome: BinaryCodable {
         case .committed: kind = .committed(unrouted: try reader.read())
         case .removed: kind = .removed(try reader.read())
         case .needsCopies: kind = .needsCopies(try reader.read())
-        case .commitNeedsCopies: kind = .commitNeedsCopies(try reader.read(), unrouted: try reader.read())
+        case .commitNeedsCopies:
+            kind = .commitNeedsCopies(try reader.read(), unrouted: try reader.read(), progress: try reader.read())
         }
     }
 }

@@ -258,7 +258,7 @@ struct PendingQueueUpdate {
         byteCount += Self.settleBytes
         if case .failed(let refusal) = outcome { byteCount += refusal.text.utf8.count }
         if case .committed(let unrouted) = outcome { byteCount += 4 * unrouted.count }
-        if case .commitNeedsCopies(_, let unrouted) = outcome { byteCount += 4 * unrouted.count }
+        if case .commitNeedsCopies(_, let unrouted, _) = outcome { byteCount += 4 * unrouted.count + 5 }
     }
 
     private mutating func finishProgress() {

@@ -42,8 +42,10 @@ package protocol ProtocolProperties {
     mutating func record(_ reason: UnroutedReason)
     /// Records that the message has waited, so that no exchange delays it again.
     mutating func endDelay()
-    /// Fills in the header with which a spool asks which earlier messages of its transaction have reached no queue.
-    mutating func record(unrouted: [Bool])
+    /// Number of copies that a spool's earlier transactions still need, as its progress message says; 0 if none.
+    var neededCopies: Int { get }
+    /// Fills in the headers of a spool's progress message.
+    mutating func record(unrouted: [Bool], neededCopies: Int)
 
     /// Text with which the protocol's clients expect `error`.
     static func text(for error: QueueError) -> String

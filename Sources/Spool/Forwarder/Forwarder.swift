@@ -8,6 +8,9 @@ import HoldfastRecords
 /// A cycle commits records and a progress record to the cluster in one transaction, and then deletes the records from
 /// the spool. The next cycle begins only when that deletion is on disk. So after a crash, only the newest progress
 /// record is needed to skip the records that were already delivered.
+///
+/// If a queue needs more copies than the cluster can make now, its messages are delivered but not deleted. They and all
+/// later ones stay in the spool until the copies exist.
 package final class Forwarder {
     /// Bounds for `budget`, in bytes.
     private static let budgetRange = (16 << 10)...(32 << 20)
@@ -21,6 +24,8 @@ package final class Forwarder {
     private static let maximumSingleRecords = 4_096
     private static let postponeTime = Duration.milliseconds(500)
     private static let unrouted = "the mandatory message reaches no queue"
+    private static let tooFewCopies =
+        "messages are delivered, but the spool keeps them until as many nodes have them as min.insync.replicas requires"
 
     /// State of the search for a refused record. The records before offset `end` are sent as single-record batches, at
     /// most `window` per cycle.
@@ -41,6 +46,8 @@ package final class Forwarder {
     private var isolations: [PartitionKey: RecordIsolation] = [:]
     /// Partitions that the cluster refuses for now. They are tried again at `due`.
     private var postponed: [PartitionKey: (due: Instant, reason: String)] = [:]
+    /// Offset after the delivered records of each partition, while the spool keeps them for `Sender.neededCopies`.
+    private var keptEnds: [PartitionKey: Int64] = [:]
     /// Last reported reason for a postponed partition.
     private var delayReason: String?
     private var last: PartitionKey?
@@ -77,7 +84,8 @@ package final class Forwarder {
 
     private func open(_ sender: any Sender) throws {
         let name = try file.name(of: route) ?? file.rename(route, random: host.random)
-        if try skipDelivered(try sender.open(as: name)) { return }
+        defer { if keptEnds.isEmpty { sender.neededCopies = 0 } }
+        if try skipDelivered(try sender.open(as: name), by: sender) { return }
         logger.error(
             "the data directory is a copy, and another one has delivered under its name; all waiting records are "
                 + "delivered under a new name, and some may arrive twice", ["to": route])
@@ -85,8 +93,13 @@ package final class Forwarder {
     }
 
     private func serve(_ sender: any Sender) throws {
-        let work = try store.awaitWork(after: last)
+        var work = try store.awaitWork(after: last)
+        let hasRecords = !work.partitions.isEmpty
+        work.partitions = work.partitions.compactMap(withoutKeptRecords)
         try sender.prepare(for: work)
+        if sender.neededCopies == 0, !keptEnds.isEmpty {
+            try settle(keptEnds.sorted { $0.key < $1.key }.map { DeliveryResult(key: $0, end: $1) }, by: sender)
+        }
         // After a failure, report success only after a complete cycle, which shows that the cause is gone.
         if failures == 0 { recordSuccess() }
         let now = host.now
@@ -96,7 +109,23 @@ package final class Forwarder {
         recordSuccess()
         reportDelay(now: now)
         let skipsLinger = settings.isWriteThrough || !isolations.isEmpty || bytes >= min(Self.lingerBytes, budget / 2)
-        if !work.partitions.isEmpty, partitions.isEmpty || !skipsLinger { host.pause(for: Self.lingerTime) }
+        if hasRecords, partitions.isEmpty || !skipsLinger { host.pause(for: Self.lingerTime) }
+    }
+
+    /// Returns the part of `source` that is not delivered yet; nil if there is none.
+    private func withoutKeptRecords(_ source: SpoolPartition) -> SpoolPartition? {
+        var rest = source
+        rest.start = max(source.start, keptEnds[source.key] ?? 0)
+        return rest.start < rest.end ? rest : nil
+    }
+
+    /// Stores the dead letters. Deletes the delivered records, unless the cluster has too few copies of them.
+    private func settle(_ results: [DeliveryResult], by sender: any Sender) throws {
+        let keeps = sender.neededCopies > 0
+        var settled = results
+        if keeps { for position in settled.indices { settled[position].end = 0 } }
+        try store.settle(settled)
+        for result in results { keptEnds[result.key] = keeps ? result.end : nil }
     }
 
     private func recordSuccess() { if failures.take() != nil { store.report(nil) } }
@@ -104,7 +133,7 @@ package final class Forwarder {
     private func reportDelay(now: Instant) {
         // Forget partitions that were not retried for a long time: they have been deleted or emptied in the spool.
         postponed = postponed.filter { $0.value.due + Self.postponeTime * 10 > now }
-        let reason = postponed.values.map(\.reason).min()
+        let reason = keptEnds.isEmpty ? postponed.values.map(\.reason).min() : Self.tooFewCopies
         if reason != delayReason { store.report(delayReason: reason) }
         delayReason = reason
     }
@@ -118,7 +147,8 @@ package final class Forwarder {
 
     /// Deletes the records that `progress` marks as delivered, in case the spool crashed between commit and deletion.
     /// Returns false, and deletes nothing, if `progress` does not match this spool's records.
-    private func skipDelivered(_ progress: Progress) throws -> Bool {
+    private func skipDelivered(_ progress: Progress, by sender: any Sender) throws -> Bool {
+        let settledEnds = exchange(&keptEnds, with: [:])
         guard let checkpoints = Checkpoint.decode(progress.checkpoints) else { return false }
         var results: [DeliveryResult] = []
         for checkpoint in checkpoints {
@@ -132,19 +162,22 @@ package final class Forwarder {
                 return false
             }
             var result = DeliveryResult(key: source.key, end: checkpoint.end)
-            if let isUnrouted = progress.isUnrouted {
-                result.deadLetters = try returns(of: source, before: checkpoint.end, by: isUnrouted)
+            if let isUnrouted = progress.isUnrouted, settledEnds[source.key] ?? 0 < checkpoint.end {
+                result.deadLetters = try returns(of: source, in: checkpoint, by: isUnrouted)
             }
             results.append(result)
         }
-        try store.settle(results)
+        try settle(results, by: sender)
         return true
     }
 
     /// Returns dead letters for the mandatory messages of the last transaction that reached no queue. If `isUnrouted`
     /// does not have one flag per message, all mandatory messages become dead letters.
-    private func returns(of source: SpoolPartition, before end: Int64, by isUnrouted: [Bool]) throws -> DeadLetters {
-        var (messages, offset) = ([Record](), source.start)
+    private func returns(of source: SpoolPartition, in checkpoint: Checkpoint, by isUnrouted: [Bool]) throws
+        -> DeadLetters
+    {
+        let end = checkpoint.end
+        var (messages, offset) = ([Record](), max(source.start, checkpoint.start))
         while offset < end {
             let stored = try store.read([(source, offset, Self.initialBudget)], total: Self.initialBudget)[0]
             for chunk in stored.chunks where chunk.offsets.lowerBound < end {
@@ -174,7 +207,7 @@ package final class Forwarder {
             defer { adapt(to: bytes, in: host.now - began) }
             try transactions.during { try sender.send(&batches) }
         }
-        try store.settle(try batches.map(makeResult))
+        try settle(try batches.map(makeResult), by: sender)
         last = batches.last { $0.acceptedCount > 0 }?.source.key ?? batches.first?.source.key ?? partitions[0].key
         return bytes
     }

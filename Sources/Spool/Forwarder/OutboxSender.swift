@@ -9,7 +9,7 @@ import HoldfastRecords
 ///
 /// Each AMQP transaction holds the messages and a progress message, which goes to a queue reserved for this spool. The
 /// cluster commits them as one log entry. It also notes in the progress message which of the messages reached no queue
-/// (`Outbox.outcomeHeader`).
+/// (`Outbox.outcomeHeader`), and how many nodes must have them (`Outbox.copiesHeader`).
 final class OutboxSender: Sender {
     /// Limit at which a transaction accepts no further chunk. The cluster allows 10,000 messages and 32 MiB.
     private static let limit = (messages: 3_000, bytes: 4 << 20)
@@ -26,6 +26,9 @@ final class OutboxSender: Sender {
     private var knownMethods: Set<ByteString> = []
     /// Time of the next check of the connection. The check also serves as a heartbeat.
     private var nextCheck = Instant.zero
+    /// Position in the last progress message.
+    private var checkpoints: [Checkpoint] = []
+    var neededCopies = 0
 
     init(_ virtualHost: ByteString, _ host: any ForwarderHost, _ settings: SpoolSettings, _ file: SpoolFile) throws {
         var client = settings.client
@@ -51,26 +54,53 @@ final class OutboxSender: Sender {
             try session.call(.queueDeclare(name: ByteString(name + ".lock"), options: .exclusive))
             let arguments: FieldTable = ["x-max-length": .int32(1), "x-delivery-limit": .int32(-1)]
             try session.call(.queueDeclare(name: self.name, options: .durable, arguments: arguments))
-            // Use the last message: the queue drops an old progress message only shortly after the next one arrives.
-            var progress = Progress()
-            while case let got = try session.call(.get(queue: self.name, noAck: false)), case .getOk = got.method {
-                progress = Progress(
-                    checkpoints: got.body, isUnrouted: Outbox.outcome(in: try MessageProperties(got.properties)))
-            }
-            try session.call(.recover(requeue: true))
             try session.call(.txSelect)
-            return progress
+            return try readProgress()
         } catch let closed as OutboxSession.ChannelClosedError {
             let isLocked = closed.code == ReplyCode.resourceLocked.rawValue
             throw SpoolError("opening the queue with the spool's progress: \(closed.text)", isOutage: isLocked)
         }
     }
 
+    private func readProgress() throws -> Progress {
+        // Use the last message: the queue drops an old progress message only shortly after the next one arrives.
+        var (body, properties) = (ByteSlice.empty, MessageProperties())
+        while case let got = try session.call(.get(queue: name, noAck: false)), case .getOk = got.method {
+            (body, properties) = (got.body, try MessageProperties(got.properties))
+        }
+        try session.call(.recover(requeue: true))
+        (checkpoints, neededCopies) = (Checkpoint.decode(body) ?? [], Outbox.neededCopies(in: properties))
+        return Progress(checkpoints: body, isUnrouted: Outbox.outcome(in: properties))
+    }
+
+    /// Commits the open transaction with a progress message. Returns the other messages that the cluster has returned.
+    private func commit(_ reached: [Checkpoint]) throws -> [QueueMessage] {
+        var properties = MessageProperties()
+        properties.headers = [Outbox.outcomeHeader: .void, Outbox.copiesHeader: .int64(Int64(neededCopies))]
+        let progress = QueueMessage(
+            exchange: "", routingKey: name, properties: properties.encode(), body: Checkpoint.encode(reached))
+        session.publish(progress, isMandatory: true)
+        try session.call(.txCommit)
+        var returns = session.takeReturns()
+        neededCopies = 0
+        guard returns.last == progress else { return returns }
+        returns.removeLast()
+        // A channel error must not look like a refusal of the transaction, which is committed.
+        do { _ = try readProgress() } catch { throw SpoolError("reading the spool's progress: \(error)") }
+        return returns
+    }
+
     func prepare(for work: Work) throws {
         let now = host.now
         guard work.partitions.isEmpty, now >= nextCheck else { return }
         nextCheck = now + Self.checkInterval
-        try session.call(.txCommit)
+        guard neededCopies > 0 else {
+            try session.call(.txCommit)
+            return
+        }
+        // A node that has this empty transaction has all earlier ones, too.
+        for position in checkpoints.indices { checkpoints[position].start = checkpoints[position].end }
+        _ = try commit(checkpoints)
     }
 
     func send(_ batches: inout [DeliveryBatch]) throws {
@@ -100,14 +130,8 @@ final class OutboxSender: Sender {
                 }
             }
             batch.acceptedCount = count
-            var properties = MessageProperties()
-            properties.headers = [Outbox.outcomeHeader: .void]
-            let progress = QueueMessage(
-                exchange: "", routingKey: name, properties: properties.encode(), body: Checkpoint.encode([batch]))
-            session.publish(progress, isMandatory: false)
-            try session.call(.txCommit)
             var candidates = mandatory[...]
-            for returned in session.takeReturns() {
+            for returned in try commit(Checkpoint.list([batch])) {
                 candidates = candidates.drop { $0.message != returned }
                 // An error loses nothing here: the progress message tells the next session what was unroutable.
                 guard let found = candidates.popFirst() else { throw SpoolError("a returned message is unknown") }

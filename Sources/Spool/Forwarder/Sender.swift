@@ -31,17 +31,27 @@ struct DeliveryBatch {
 struct Checkpoint {
     let topicID: TopicID
     let partition: UInt32
+    /// First offset of the transaction that has delivered the records.
+    var start: Int64
     /// Offset after the last delivered record.
     let end: Int64
     /// Checksum of the stored batch with the last delivered record. It detects a copy of the spool that has diverged.
     let checksum: UInt32
 
-    /// Encodes a progress record as text: one line with the checkpoint of each batch that has accepted chunks.
-    static func encode(_ batches: [DeliveryBatch]) -> ByteSlice {
-        let lines = batches.filter { $0.acceptedCount > 0 }.map { batch in
+    /// Returns a checkpoint for each batch that has accepted chunks.
+    static func list(_ batches: [DeliveryBatch]) -> [Checkpoint] {
+        batches.filter { $0.acceptedCount > 0 }.map { batch in
             let (source, last) = (batch.source, batch.chunks[batch.acceptedCount - 1])
-            return "\(source.topicID.high) \(source.topicID.low) \(source.key.partition) \(last.offsets.upperBound) "
-                + "\(last.checksum)\n"
+            return Checkpoint(
+                topicID: source.topicID, partition: source.key.partition, start: source.start,
+                end: last.offsets.upperBound, checksum: last.checksum)
+        }
+    }
+
+    /// Encodes a progress record as text, with one line for each checkpoint.
+    static func encode(_ checkpoints: [Checkpoint]) -> ByteSlice {
+        let lines = checkpoints.map {
+            "\($0.topicID.high) \($0.topicID.low) \($0.partition) \($0.start) \($0.end) \($0.checksum)\n"
         }
         return ByteSlice(utf8: lines.joined())
     }
@@ -51,11 +61,13 @@ struct Checkpoint {
         var checkpoints: [Checkpoint] = []
         for line in progress.text.split(separator: "\n") {
             let words = line.split(separator: " ")
-            guard words.count == 5, let high = UInt64(words[0]), let low = UInt64(words[1]),
-                let partition = UInt32(words[2]), let end = Int64(words[3]), let checksum = UInt32(words[4])
+            guard words.count == 6, let high = UInt64(words[0]), let low = UInt64(words[1]),
+                let partition = UInt32(words[2]), let start = Int64(words[3]), let end = Int64(words[4]),
+                let checksum = UInt32(words[5])
             else { return nil }
             let id = TopicID(high: high, low: low)
-            checkpoints.append(Checkpoint(topicID: id, partition: partition, end: end, checksum: checksum))
+            checkpoints.append(
+                Checkpoint(topicID: id, partition: partition, start: start, end: end, checksum: checksum))
         }
         return checkpoints
     }
@@ -74,6 +86,9 @@ struct Progress {
 protocol Sender: AnyObject {
     /// Size in bytes at which a transaction is full. The forwarder reads no more for one cycle.
     var transactionBytes: Int { get }
+    /// Number of nodes that must have the committed records, if fewer may have them so far; otherwise 0. The spool
+    /// keeps those records meanwhile.
+    var neededCopies: Int { get set }
     /// Connects, and fences all earlier sessions with this name, so that their transactions can no longer commit.
     /// Returns the progress record of the last committed transaction.
     func open(as name: String) throws -> Progress

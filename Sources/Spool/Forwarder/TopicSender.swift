@@ -27,6 +27,8 @@ final class TopicSender: Sender {
     let host: any ForwarderHost
     let logger: any SpoolLog
     let transactionBytes = Int.max
+    /// Always 0: a batch without its copies gets an error, and is not committed.
+    var neededCopies = 0
     private let file: SpoolFile
     private(set) var name = ""
     private var producer: (id: Int64, epoch: Int16) = (-1, -1)
@@ -152,7 +154,8 @@ final class TopicSender: Sender {
         }
         try receiveResponses(&inFlight, &batches)
         var progress = RecordBatchBuilder()
-        progress.append(key: ByteSlice(utf8: "progress"), value: Checkpoint.encode(batches), timestamp: -1)
+        progress.append(
+            key: ByteSlice(utf8: "progress"), value: Checkpoint.encode(Checkpoint.list(batches)), timestamp: -1)
         try produce(progress.finish(), count: 1, to: progressDestination)
         try receiveResponse().errorCode.require("writing to topic '\(name)'")
         let commit = EndTxnRequest(

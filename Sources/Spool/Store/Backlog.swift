@@ -18,8 +18,10 @@ struct SpoolPartition: Sendable {
     let partitionCount: Int
     /// Settings of the topic that differ from the defaults, used to create it in the cluster.
     let settings: [ConfigEntry]
-    /// Offset of the first record that is not delivered. All earlier ones are deleted.
-    let start: Int64
+    /// Offset of the first record that is not delivered.
+    var start: Int64
+    /// Offset after the last record that can be delivered now.
+    let end: Int64
 }
 
 /// Next task of a forwarder. Both lists may be empty.
@@ -192,7 +194,7 @@ package final class Backlog {
         guard let topic = broker.topic(number: key.topic), let partition = broker.partition(key) else { return nil }
         return SpoolPartition(
             key: key, topic: topic.name, topicID: topic.id, partitionCount: topic.partitions.count,
-            settings: topic.overrides, start: partition.logStartOffset)
+            settings: topic.overrides, start: partition.logStartOffset, end: partition.lastStableOffset)
     }
 
     /// Calls the completion handler as soon as the route has work, or with empty work at the next tick. `last` is the

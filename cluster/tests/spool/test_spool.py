@@ -442,6 +442,40 @@ def test_through_acknowledges_by_the_cluster_and_by_the_local_disk_only_while_it
     assert values(cluster, "t") == [b"held", b"local"]
 
 
+@pytest.mark.slow
+def test_messages_stay_in_the_spool_until_their_queue_has_its_copies(new_cluster, spool):
+    cluster = new_cluster()
+    leader = cluster.leader()
+    lost = next(node for node in cluster.nodes if node is not leader)
+    assert run("policy", "set", "safe", "^strict", '{"min-insync-replicas": 3}', "--admin", cluster.admin)[0] == 0
+    one = spool(cluster, "--to-amqp", f"127.0.0.1:{leader.amqp_port}")
+    with Client(leader.amqp_port) as direct:
+        for queue in ("strict", "usual"):
+            direct.channel.queue_declare(queue, durable=True)
+
+        def send(body, queue, count):
+            with Client(one.amqp_port) as client:
+                client.publish("nobody", body, mandatory=True)
+                client.publish(queue, body)
+            direct.wait_ready(queue, count)
+
+        send(b"0", "strict", 1)
+        one.wait_empty()
+        lost.kill()
+        send(b"1", "strict", 2)
+        send(b"2", "usual", 1)
+        wait_until(lambda: "min.insync.replicas" in str(one.figures()), SECONDS, "the reason in the status")
+        assert one.figures()["waiting"]["records"] == 4
+        restart(one)
+        send(b"3", "usual", 2)
+        assert one.figures()["waiting"]["records"] == 6
+        lost.start()
+        one.wait_empty()
+        assert [bodies(direct.drain(queue)) for queue in ("strict", "usual")] == [[b"0", b"1"], [b"2", b"3"]]
+    # A crash can store a dead letter twice.
+    assert set(values(one, DEAD)) == {b"0", b"1", b"2", b"3"}
+
+
 def test_amqp_messages_are_routed_by_the_cluster(cluster, amqp, spool):
     exchange = amqp.exchange("topic")
     red, hidden, own = amqp.bound_queue(exchange, "red.*"), amqp.bound_queue(exchange, "hidden"), amqp.name()

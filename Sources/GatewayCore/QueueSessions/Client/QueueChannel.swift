@@ -101,11 +101,11 @@ package final class QueueChannel {
     package func requeueAll() { unacked.remove(0...UInt64.max) { connection.add($0, .requeue, of: self) } }
 
     /// Commits the transaction. The response to the next request tells that it is stored, unless `onFailed` is called.
-    package func commit(reportsUnrouted: Bool) {
+    package func commit(isFromSpool: Bool) {
         connection.finishOpenOperation()
         var builder = SettlementBuilder()
         for (claim, disposition) in stagedSettlements { builder.add(claim, disposition) }
-        let pending = PendingOperation(.commit(builder.settlements, reportsUnrouted: reportsUnrouted), of: self)
+        let pending = PendingOperation(.commit(builder.settlements, isFromSpool: isFromSpool), of: self)
         (pending.claims, pending.staged) = (builder.claims, staged)
         (staged, stagedSettlements) = ([], [])
         connection.submit(pending)

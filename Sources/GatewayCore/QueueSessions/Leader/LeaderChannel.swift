@@ -133,14 +133,19 @@ final class LeaderChannel {
     }
 
     /// Adds the whole transaction to the pending log entry, or nothing of it. Returns its outcome.
-    func commit(_ settlements: [Settlement], reportsUnrouted: Bool) throws(QueueError) -> OperationOutcome.Kind? {
+    func commit(_ settlements: [Settlement], isFromSpool: Bool) throws(QueueError) -> OperationOutcome.Kind? {
         defer { rollBack() }
         var publications = try manager.withoutDeletedQueues(staged.map(\.publication))
-        let copies = publications.reduce(0) { max($0, $1.map(manager.neededCopies) ?? 0) }
-        guard manager.canStore(copies: copies) else { throw .notEnoughReplicas }
-        if reportsUnrouted, case let last?? = publications.last {
+        var copies = publications.reduce(0) { max($0, $1.map(manager.neededCopies) ?? 0) }
+        var progress: UInt32?
+        if isFromSpool, case var last?? = publications.last {
+            // A spool is never refused for too few nodes. It keeps its own copy until the others exist.
             publications.removeLast()
-            publications.append(manager.recording(unrouted: publications.map { $0 == nil }, in: last))
+            manager.record(unrouted: publications.map { $0 == nil }, copies: &copies, in: &last)
+            progress = UInt32(publications.count)
+            publications.append(last)
+        } else if !manager.canStore(copies: copies) {
+            throw .notEnoughReplicas
         }
         var settled: [(delivery: Unacked, disposition: Disposition)] = []
         for settlement in settlements {
@@ -156,7 +161,7 @@ final class LeaderChannel {
         let unrouted = publications.indices.filter { publications[$0] == nil }
         for position in unrouted { session.countUnrouted(staged[position].publication, staged[position].options) }
         let positions = unrouted.map { UInt32($0) }
-        if copies > 0 { return .commitNeedsCopies(UInt8(clamping: copies), unrouted: positions) }
+        if copies > 0 { return .commitNeedsCopies(UInt8(clamping: copies), unrouted: positions, progress: progress) }
         return unrouted.isEmpty ? nil : .committed(unrouted: positions)
     }
 

@@ -163,12 +163,12 @@ final class LeaderSession {
         case .stage(var batch):
             defer { entry.operation = .stage(batch) }
             return take(&batch, from: &entry.number, on: channel(entry.channel), isStaged: true)
-        case .commit(let settlements, let reportsUnrouted):
+        case .commit(let settlements, let isFromSpool):
             let channel = channel(entry.channel)
             do {
                 if !channel.hasFailed {
                     if channel.hasStagedMessages, try mustWait(toStore: channel.stagedBytes) { return .stalled }
-                    record(entry.number, try channel.commit(settlements, reportsUnrouted: reportsUnrouted))
+                    record(entry.number, try channel.commit(settlements, isFromSpool: isFromSpool))
                 }
             } catch {
                 fail(channel, at: entry.number, error)

@@ -30,9 +30,9 @@ enum ChannelOperation: Equatable {
     case publish(MessageBatch)
     /// Routes messages, and keeps them for the channel's transaction.
     case stage(MessageBatch)
-    /// Stores the staged messages and settles deliveries, in one log entry. With `reportsUnrouted`, the last message
-    /// records which of the others have reached no queue.
-    case commit([Settlement], reportsUnrouted: Bool)
+    /// Stores the staged messages and settles deliveries, in one log entry. With `isFromSpool`, the last message
+    /// is a spool's progress message.
+    case commit([Settlement], isFromSpool: Bool)
     case rollBack
     case settle([Settlement])
     /// Sets the prefetch limit that the channel's consumers share.
@@ -152,7 +152,7 @@ extension ChannelOperation: BinaryCodable {
         switch self {
         case .publish(let batch): writer.write(Tag.publish, batch)
         case .stage(let batch): writer.write(Tag.stage, batch)
-        case .commit(let settlements, let reportsUnrouted): writer.write(Tag.commit, settlements, reportsUnrouted)
+        case .commit(let settlements, let isFromSpool): writer.write(Tag.commit, settlements, isFromSpool)
         case .rollBack: writer.write(Tag.rollBack)
         case .settle(let settlements): writer.write(Tag.settle, settlements)
         case .limitChannel(let count): writer.write(Tag.limitChannel, count)
@@ -166,7 +166,7 @@ extension ChannelOperation: BinaryCodable {
         switch try Tag(from: &reader) {
         case .publish: self = .publish(try reader.read())
         case .stage: self = .stage(try reader.read())
-        case .commit: self = .commit(try reader.read(), reportsUnrouted: try reader.read())
+        case .commit: self = .commit(try reader.read(), isFromSpool: try reader.read())
         case .rollBack: self = .rollBack
         case .settle: self = .settle(try reader.read())
         case .limitChannel: self = .limitChannel(try reader.read())
