@@ -455,8 +455,8 @@ def test_messages_stay_in_the_spool_until_their_queue_has_its_copies(new_cluster
 
         def send(body, queue, count):
             with Client(one.amqp_port) as client:
-                client.publish("nobody", body, mandatory=True)
                 client.publish(queue, body)
+                client.publish("nobody", body, mandatory=True)
             direct.wait_ready(queue, count)
 
         send(b"0", "strict", 1)
