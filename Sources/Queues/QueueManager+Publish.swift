@@ -91,13 +91,22 @@ extension QueueManager {
         return registry.hasOldPolicy(queue) ? highest : queue.policy.match.policy?.minimumCopies ?? usual
     }
 
-    /// Number of nodes that must have a message before it is confirmed; 0 if the commit is enough. A delayed message
-    /// has no queue yet, so the cluster's setting applies.
-    package func neededCopies(of publication: Publication) -> Int {
-        let usual = context.broker.configs.minimumInsyncReplicas
-        guard usual > 1 || registry.policies.highestMinimumCopies != nil else { return 0 }
-        let minimum = publication.queues.reduce(publication.delayed == nil ? 1 : usual) {
-            max($0, minimumCopies(ofQueue: $1))
+    /// Number of nodes that must have these messages before they are confirmed; 0 if the commit is enough. A delayed
+    /// message has no queue yet, so the cluster's setting applies.
+    package func neededCopies(of publications: some Sequence<Publication>) -> Int {
+        guard highestMinimumCopies > 1 else { return 0 }
+        // Some policies are looked up beyond the turn's budget. Otherwise a busy leader would assume the strictest, and
+        // refuse messages for ordinary queues while a node is down.
+        var (minimum, lookups) = (1, 64)
+        for publication in publications {
+            if publication.delayed != nil { minimum = max(minimum, context.broker.configs.minimumInsyncReplicas) }
+            for id in publication.queues {
+                if lookups > 0, let queue = registry.queue(id), registry.hasOldPolicy(queue) {
+                    lookups -= 1
+                    registry.updatePolicy(of: queue)
+                }
+                minimum = max(minimum, minimumCopies(ofQueue: id))
+            }
         }
         return context.replica.membership.copiesBeyondMajority(minimum)
     }

@@ -118,6 +118,7 @@ final class ClusterObserver {
         let before = observed[machine.number]
         observed[machine.number] = ObservedState()
         observed[machine.number].lostDiskIndexes = (before.onDisk, before.inMemory)
+        observed[machine.number].highestFlushed = before.highestFlushed
     }
 
     func started(_ machine: Machine) { observed[machine.number].isRestarted = true }

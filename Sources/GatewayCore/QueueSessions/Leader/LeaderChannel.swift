@@ -136,7 +136,7 @@ final class LeaderChannel {
     func commit(_ settlements: [Settlement], isFromSpool: Bool) throws(QueueError) -> OperationOutcome.Kind? {
         defer { rollBack() }
         var publications = try manager.withoutDeletedQueues(staged.map(\.publication))
-        var copies = publications.reduce(0) { max($0, $1.map(manager.neededCopies) ?? 0) }
+        var copies = manager.neededCopies(of: publications.lazy.compactMap { $0 })
         var progress: UInt32?
         if isFromSpool, case var last?? = publications.last {
             // A spool is never refused for too few nodes. It keeps its own copy until the others exist.

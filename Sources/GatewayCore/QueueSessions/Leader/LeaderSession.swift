@@ -236,7 +236,7 @@ final class LeaderSession {
 
     /// Without a confirm, `min.insync.replicas` does not apply: the publisher would not learn of a refusal.
     private func publish(_ publication: Publication, number: UInt64, isConfirmed: Bool) {
-        let copies = isConfirmed ? manager.neededCopies(of: publication) : 0
+        let copies = isConfirmed ? manager.neededCopies(of: CollectionOfOne(publication)) : 0
         guard manager.canStore(copies: copies) else { return record(number, .refused) }
         let success: OperationOutcome.Kind? = copies == 0 ? nil : .needsCopies(UInt8(clamping: copies))
         let isTaken = manager.publish(publication, as: OperationID(id, number), success: success)
