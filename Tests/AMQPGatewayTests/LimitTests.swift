@@ -174,6 +174,20 @@ struct LimitTests {
         #expect(try first.drain().count == 1 && cluster.gateway.metrics.abandoned == 1)
     }
 
+    @Test func theNameOfAReplyQueueIsNoKey() throws {
+        let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.superUsers) = (true, ["User:a"]) })
+        let rule = AclRule(principal: "User:eve", host: "*", operation: .write, isDenial: false)
+        cluster.apply(.access(.add([AclBinding(resource: AclResource(type: .topic, name: "*"), rule: rule)])))
+        let (caller, replies) = (try cluster.connect(declaring: "q", user: "a"), QueueName.replyPrefix)
+        try caller.call(.consume(replies, .noAck), .publish("request") { $0.replyTo = replies })
+        let key = try #require(try caller.call(.get).last?.properties.replyTo)
+        let name = QueueName.replyQueue(forKey: key)
+        let copy = ByteSlice.publish("copied") { $0.headers = ["CC": .array([.text(name)])] }
+        #expect(try cluster.connect(user: "eve").ending(after: copy) == "channel 403")
+        try cluster.connect(user: "eve").call(.publish("forged", to: name), .publish("real", to: key))
+        #expect(try caller.replies().delivered == ["real"])
+    }
+
     @Test func aUserWithoutRightsDoesNotLearnItsReplyKey() throws {
         let client = try AMQPCluster(clients: { $0.access.isEnforced = true }).connect(user: "a")
         let replies: ByteString = "amq.rabbitmq.reply-to"

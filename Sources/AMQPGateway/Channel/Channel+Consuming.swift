@@ -53,9 +53,10 @@ extension Channel {
     /// Subscribes to direct replies. They pass through an exclusive queue, so they outlive a change of leader.
     private func consumeReplies(_ tag: ByteString, _ options: ConsumerOptions, noWait: Bool) throws(AMQPError) {
         if options.acknowledges { throw AMQPError(.preconditionFailed, "reply consumer cannot acknowledge") }
-        guard replyKey == nil else { throw AMQPError(.preconditionFailed, "reply consumer already set") }
-        let name = named(gateway.newName("\(Self.replyQueue)."))
-        replyKey = name.name
+        guard replyAddress == nil else { throw AMQPError(.preconditionFailed, "reply consumer already set") }
+        let key = gateway.newName("\(Self.replyQueue).")
+        let name = named(QueueName.replyQueue(forKey: key))
+        replyAddress = (key, name.name)
         let queue = QueueDeclaration(name: name, isDurable: false, isAutoDelete: true, arguments: [:], owner: owner)
         request(.declareQueue(queue, isExclusive: true)) { [self] _ in
             subscribe(to: name, tag, options, noWait: noWait)
@@ -76,7 +77,7 @@ extension Channel {
     }
 
     private func remove(_ subscription: ChannelConsumer) {
-        if subscription.queueName.name == replyKey { replyKey = nil }
+        if subscription.queueName.name == replyAddress?.queue { replyAddress = nil }
         consumers[subscription.tag] = nil
         updateConsumerBytes()
     }

@@ -88,10 +88,10 @@ extension Channel {
         if name.hasPrefix(Self.replyQueue) {
             // A server tests in this way whether the client that it should answer is still there.
             return queues.request(
-                .inspectQueue(named(name)),
+                .inspectQueue(named(QueueName.replyQueue(forKey: name))),
                 awaitResult { result throws(AMQPError) in
                     guard case .failure(let refusal) = result, refusal.kind != .locked else { return done(0, 1) }
-                    throw isPassive ? AMQPError(refusal) : .reservedName(name)
+                    throw isPassive ? AMQPError(refusal) : .reservedName(Self.replyQueue)
                 })
         }
         if isPassive {

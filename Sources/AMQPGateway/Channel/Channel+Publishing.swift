@@ -27,8 +27,7 @@ struct IncomingMessage {
 }
 
 extension Channel {
-    /// Pseudo-queue for direct replies (RabbitMQ's "Direct Reply-to").
-    static let replyQueue: ByteString = "amq.rabbitmq.reply-to"
+    static let replyQueue = QueueName.replyPrefix
     private static let publishID = AMQPMethod.publish(exchange: "", key: "").id
 
     /// Handles a frame that follows `basic.publish`.
@@ -92,8 +91,8 @@ extension Channel {
         try checkPublisher(message, properties)
         let asksForReply = properties.replyTo == Self.replyQueue
         if asksForReply {
-            guard let replyKey else { throw AMQPError(.preconditionFailed, "fast reply consumer does not exist") }
-            properties.replyTo = replyKey
+            guard let replyAddress else { throw AMQPError(.preconditionFailed, "fast reply consumer does not exist") }
+            properties.replyTo = replyAddress.key
             message.properties = properties.encode()
             guard message.properties.count <= session.maximumPropertyBytes else {
                 throw AMQPError(.preconditionFailed, "the properties do not fit into a frame with the reply address")
@@ -107,6 +106,7 @@ extension Channel {
         if gateway.settings.isSpool {
             queues.publish(Outbox.record(of: message, head.isMandatory ? .mandatory : .publish), options)
         } else if Self.isReply(message) {
+            message.routingKey = QueueName.replyQueue(forKey: message.routingKey)
             var reply = RoutableMessage(message)
             reply.attributes = properties.attributes
             // A reply needs no right. If it came back, a user without rights would learn a key that it can write to.

@@ -49,7 +49,7 @@ extension Channel {
 
     func check(_ subscription: ChannelConsumer) {
         let name = subscription.queueName.name
-        guard state == .open, name != replyKey else { return }
+        guard state == .open, name != replyAddress?.queue else { return }
         do throws(AMQPError) {
             try require(.read, .queue, name)
             if !subscription.ownsQueue { try requireNoDenialOfDelete(.queue, name) }

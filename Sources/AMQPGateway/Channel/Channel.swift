@@ -39,8 +39,8 @@ final class Channel {
     /// Tags of the consumers that have lost their queue during this channel's `queue.delete`; nil at other times. As in
     /// RabbitMQ, `basic.cancel` is sent after `delete-ok`: py-amqp treats an earlier cancel as a failed deletion.
     var deferredCancels: [ByteString]?
-    /// Name of the exclusive queue that gets this channel's direct replies; nil if it does not consume them.
-    var replyKey: ByteString?
+    /// Secret key and exclusive queue for this channel's direct replies; nil if it does not consume them.
+    var replyAddress: (key: ByteString, queue: ByteString)?
     /// Memory that is charged to the connection for consumers and unacked deliveries, in bytes.
     var consumerBytes = 0
     /// Limit for the unacked deliveries of each new consumer; 0 if there is none.

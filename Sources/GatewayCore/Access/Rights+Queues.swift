@@ -31,6 +31,8 @@ extension Rights {
     /// Whether an access rule or a permission allows the action. A deny rule takes precedence over both.
     package func allow(_ action: QueueAction, on name: QueueName, isExchange: Bool = false) -> Bool {
         if areUnlimited { return true }
+        // Only its key opens a reply queue, not its name.
+        if action == .publishByName, name.isForReplies { return false }
         let topic = name.topicName
         if allow(action.operation, .topic, topic) || action == .inspect && allow(.create, .topic, topic) { return true }
         guard let permission = permission(in: name.host), !deny(action.operation, .topic, topic) else { return false }
@@ -57,7 +59,8 @@ extension Rights {
     /// Whether a message that the client was allowed to publish may go on to `queue` through the default exchange.
     /// As in RabbitMQ, a permission's patterns do not limit dead letters and alternate exchanges.
     package func allowForwarding(to queue: QueueName) -> Bool {
-        areUnlimited || allow(.write, .topic, queue.topicName)
+        if queue.isForReplies { return areUnlimited }
+        return areUnlimited || allow(.write, .topic, queue.topicName)
             || permission(in: queue.host)?.write.isEmpty == false && !deny(.write, .topic, queue.topicName)
     }
 
