@@ -45,6 +45,7 @@ extension FixedWidthInteger {
     @inlinable package static func microseconds(_ count: some BinaryInteger) -> Self { Self(count, .microseconds) }
     @inlinable package static func milliseconds(_ count: some BinaryInteger) -> Self { Self(count, .milliseconds) }
     @inlinable package static func seconds(_ count: some BinaryInteger) -> Self { Self(count, .seconds) }
+    @inlinable package static func minutes(_ count: some BinaryInteger) -> Self { Self(count, .minutes) }
     @inlinable package static func hours(_ count: some BinaryInteger) -> Self { Self(count, .hours) }
     @inlinable package static func days(_ count: some BinaryInteger) -> Self { Self(count, .days) }
 

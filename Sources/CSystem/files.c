@@ -22,7 +22,7 @@
         if (errno != EINTR) return -errno; \
     }
 
-static int open_with(const char *path, int flags) { RETRY(int, open(path, flags | O_CLOEXEC, 0644)) }
+static int open_with(const char *path, int flags) { RETRY(int, open(path, flags | O_CLOEXEC, 0600)) }
 
 int holdfast_open(const char *path, int mode) {
     switch (mode) {
@@ -112,7 +112,7 @@ int holdfast_is_written(int fd, uint64_t offset, uint64_t length, uint64_t *end)
     return !is_hole && !(extent->fe_flags & FIEMAP_EXTENT_UNWRITTEN);
 }
 
-int holdfast_mkdir(const char *path) { return mkdir(path, 0755) == 0 ? 0 : -errno; }
+int holdfast_mkdir(const char *path) { return mkdir(path, 0700) == 0 ? 0 : -errno; }
 int holdfast_rename(const char *from, const char *to) { return rename(from, to) == 0 ? 0 : -errno; }
 int holdfast_remove(const char *path) { return remove(path) == 0 ? 0 : -errno; }
 

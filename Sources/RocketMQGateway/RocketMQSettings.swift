@@ -20,6 +20,9 @@ package struct RocketMQSettings: Sendable {
     package var ownAddresses: [String: OwnAddress] = [:]
     /// Whether clients of other hosts may use a listener without login.
     package var allowsRemoteGuests = false
+    /// Maximum distance between the date in a gRPC signature and the node's clock. Most clients sign their local time
+    /// and call it UTC, so the default covers all time zones, and 15 minutes more.
+    package var signatureWindow = Duration.minutes(855)
     /// Whether a send that names the template topic creates its topic, and a request for its route a retry topic.
     package var autoCreateTopics = true
     /// Time that a send waits for a majority. Clients give up after 3 seconds, and need time for a retry.

@@ -49,13 +49,14 @@ package final class HoldfastServer {
         try LogRebuild(disk: disk, configuration: configuration, logger: logger).resume()
         if configuration.formatsItself { try FirstStart.formatIfEmpty(disk, configuration, loop, logger) }
         let identity = try Self.identity(disk, configuration, logger)
+        // The identity proves that this is a data directory. Some file systems cannot change modes.
+        do { try disk.restrictToOwner() } catch {
+            logger.warning("other accounts may be able to read the data directory", ["reason": "\(error)"])
+        }
         let key = try configuration.readKey()
         if key == nil {
-            logger.warning(
-                "no cluster key: every process on this machine can act as a node",
-                [
-                    "missing": "\(configuration.data)/\(ClusterKey.fileName)"
-                ])
+            let path = "\(configuration.data)/\(ClusterKey.fileName)"
+            logger.warning("no cluster key: every process on this machine can act as a node", ["missing": path])
         }
         let (links, entropy) = (try Self.openLinks(loop, identity, key, configuration, logger), SystemEntropy())
         let environment = NodeEnvironment(

@@ -12,6 +12,8 @@ extension FuzzTarget {
             var headers = CallHeaders()
             (headers[.timeout], headers[.authorization], headers[.date]) = (input.text, input.text, "20260101T000000Z")
             _ = (headers.timeout, headers.credential)
+            headers[.date] = input.text
+            _ = headers.signedMilliseconds
             guard let sent = accepted({ try GRPCMessage(ProtobufMessage(input).message(1)) }),
                 sent.properties.bytes.count < ProtobufMessage.maximumFields
             else { return }

@@ -6,7 +6,7 @@ import HoldfastPorts
 
 extension FuzzTarget {
     private static let adminGuard = AdminGuard(
-        keys: KeyRing(ClusterKey(bytes: ByteSlice(Array(1...32)))), names: ["a"], hasOpenReads: true)
+        keys: KeyRing(ClusterKey(bytes: ByteSlice(Array(1...32)))), names: ["a"], anonymousReads: .everything)
 
     static let httpRequest = FuzzTarget(
         "http-request", "request lines and headers at the admin port",

@@ -23,16 +23,57 @@ import Testing
         #expect(codes == [.ok, .ok, .messageNotFound, .ok])
     }
 
-    @Test func aClientOfAnotherHostLogsInOnlyWithTLS() throws {
-        let (cluster, secret) = (try RocketMQCluster(count: 1), ByteSlice(utf8: "secret"))
+    /// The simulated clock begins at 2023-11-14T22:13:20Z.
+    private func signedHeaders(_ cluster: RocketMQCluster, date: String = "20231114T221320Z") throws -> CallHeaders {
+        let secret = ByteSlice(utf8: "secret")
         try cluster.apply(.access(.setAccessKey(user: "ann", secret: secret)))
         var headers = CallHeaders()
-        headers[.date] = "20260101T000000Z"
-        let signature = Digest.sha1.authenticate(ByteSlice(utf8: headers[.date]), key: secret).upperHex.text
+        headers[.date] = date
+        let signature = Digest.sha1.authenticate(ByteSlice(utf8: date), key: secret).upperHex.text
         headers[.authorization] = "MQv2-HMAC-SHA1 Credential=ann, Signature=\(signature)"
+        return headers
+    }
+
+    @Test func aClientOfAnotherHostLogsInOnlyWithTLS() throws {
+        let cluster = try RocketMQCluster(count: 1)
+        let headers = try signedHeaders(cluster)
         let codes = try [RocketMQListener.plain, .tls].map {
             try cluster.connectGRPC(from: "10.0.0.1", by: $0, needsLogin: true).code(.sendMessage, headers: headers)
         }
         #expect(codes == [.unauthorized, .ok])
+    }
+
+    @Test(arguments: [
+        ("20231115T121320Z", true), ("20231114T101320Z", true), ("20231115T131320Z", false),
+        ("20231113T221320Z", false), ("99991231T235959Z", false), ("20231114T221320", false),
+    ])
+    func aSignatureCountsOnlyNearTheClockOfSomeTimeZone(date: String, isAccepted: Bool) throws {
+        let cluster = try RocketMQCluster(count: 1)
+        let headers = try signedHeaders(cluster, date: date)
+        let code = try cluster.connectGRPC(needsLogin: true).code(.sendMessage, headers: headers)
+        #expect(code == (isAccepted ? .ok : .unauthorized))
+    }
+
+    @Test(arguments: ["20231114T221320Z", "2023-11-15T06:13:20.123456789+08:00", "2023-11-14T18:43:20-03:30"])
+    func datesOfAllClientsAreRead(date: String) {
+        var headers = CallHeaders()
+        headers[.date] = date
+        #expect(headers.signedMilliseconds == 1_700_000_000_000)
+    }
+
+    @Test func aStreamOutlivesItsSignature() throws {
+        let cluster = try RocketMQCluster(count: 1)
+        // This signature expires one minute after the start.
+        let headers = try signedHeaders(cluster, date: "20231114T075920Z")
+        let client = try cluster.connectGRPC(needsLogin: true)
+        var codes = [try client.code(.telemetry, headers: headers)]
+        for _ in 0..<4 {
+            cluster.run(milliseconds: 20_000)
+            client.deliver(CallInput(.message, stream: 1, message: GRPCMethod.telemetry.sample).frame)
+            cluster.run(milliseconds: 500)
+            codes.append(GRPCCode(rawValue: try client.takeMessages().last?.message(1).integer(1) ?? 0))
+        }
+        codes.append(try cluster.connectGRPC(needsLogin: true).code(.sendMessage, headers: headers))
+        #expect(codes == [.ok, .ok, .ok, .ok, .ok, .unauthorized])
     }
 }

@@ -1,3 +1,5 @@
+import HoldfastBroker
+import HoldfastBytes
 import Testing
 
 @testable import HoldfastServer
@@ -11,19 +13,19 @@ import Testing
     }
 
     private func verdict(
-        _ line: String, _ headers: String..., key: ClusterKey? = Self.key, hasOpenReads: Bool = true
+        _ line: String, _ headers: String..., key: ClusterKey? = Self.key, reads: AnonymousReads = .everything
     ) throws -> String {
         let head = ([line + " HTTP/1.1"] + headers).joined(separator: "\r\n")
         let request = try HTTPRequest(head: Array(head.utf8)[...])
         let keys = key.map { KeyRing($0) }
-        return AdminGuard(keys: keys, names: ["One.example"], hasOpenReads: hasOpenReads).check(request)?.code
+        return AdminGuard(keys: keys, names: ["One.example"], anonymousReads: reads).check(request)?.code
             ?? "served"
     }
 
     @Test func thePageIsOpenAndMessagesAreNot() throws {
-        #expect(try verdict("GET /", hasOpenReads: false) == "served")
-        #expect(try verdict("GET /api/v1/openapi.json", hasOpenReads: false) == "served")
-        #expect(try verdict("GET /api/v1/topics", hasOpenReads: false) == "no-token")
+        #expect(try verdict("GET /", reads: .nothing) == "served")
+        #expect(try verdict("GET /api/v1/openapi.json", reads: .nothing) == "served")
+        #expect(try verdict("GET /api/v1/topics", reads: .nothing) == "no-token")
         #expect(try verdict("GET /api/v1/messages") == "no-token")
         #expect(try verdict("GET /api/v1/outcome?topic=t&message%2Did=m") == "no-token")
         #expect(try verdict("GET /api/v1/%6dessages") == "no-token")
@@ -49,15 +51,33 @@ import Testing
     @Test func aBackupTokenMakesOnlyBackups() throws {
         #expect(try verdict("POST /api/v1/backup/begin", bearer(.backup)) == "served")
         for line in ["POST /api/v1/topic/delete", "POST /api/v1/backups", "GET /api/v1/messages", "GET /metrics"] {
-            #expect(try verdict(line, bearer(.backup), hasOpenReads: false) == "backup-only", "\(line)")
+            #expect(try verdict(line, bearer(.backup), reads: .nothing) == "backup-only", "\(line)")
         }
     }
 
     @Test(arguments: ["GET", "HEAD"]) func readsCanBeClosed(_ method: String) throws {
         #expect(try verdict("\(method) /metrics") == "served")
-        #expect(try verdict("\(method) /metrics", hasOpenReads: false) == "no-token")
-        #expect(try verdict("\(method) /metrics", bearer(.read), hasOpenReads: false) == "served")
-        #expect(try verdict("\(method) /health/ready", hasOpenReads: false) == "served")
+        #expect(try verdict("\(method) /metrics", reads: .nothing) == "no-token")
+        #expect(try verdict("\(method) /metrics", bearer(.read), reads: .nothing) == "served")
+        #expect(try verdict("\(method) /health/ready", reads: .nothing) == "served")
+    }
+
+    @Test func anAnonymousCallerGetsOnlyProbesRoleAndPublicNames() throws {
+        let lines =
+            AdminRoute.published.map { "\($0.value.method.rawValue) \(AdminAPI.prefix)\($0.key)" }
+            + ["GET /metrics", "GET /status", "GET /status?all=true", "GET /health/ready"]
+        let served = { reads in try lines.filter { try verdict($0, reads: reads) == "served" }.sorted() }
+        let always = ["GET /health/ready", "GET /status"]
+        #expect(try served(.nothing) == always)
+        let lists = ["access", "groups", "queues", "topics"].map { "GET /api/v1/" + $0 }
+        #expect(try served(.publicNames) == lists + always)
+        #expect(try verdict("GET /status", "Authorization: Bearer x", reads: .publicNames) == "wrong-token")
+    }
+
+    @Test func aCallerHasNoRightsUnlessItGetsThem() {
+        let caller = AdminCaller()
+        #expect(caller.isLimited && !caller.sees(.topic, "t") && !caller.sees(virtualHost: "/"))
+        #expect(!caller.unlimited.isLimited && caller.unlimited.sees(.topic, "t"))
     }
 
     @Test func onlyAddressesAndOwnNamesAreServed() throws {

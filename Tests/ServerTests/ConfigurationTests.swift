@@ -152,7 +152,7 @@ import Testing
     @Test func everyPortIsAdvertised() throws {
         func advertised(_ extra: [String]) throws -> [String] {
             let tls = ["--sasl-ssl-port-offset", "3", "--tls-certificate", "c", "--tls-key", "k"]
-            let ports = ["--sasl-port-offset", "2"] + tls
+            let ports = ["--sasl-port-offset", "2", "--authorization", "true"] + tls
             return try configuration(Self.minimum + ports + extra).nodeSettings.advertisement.listeners.map {
                 "\($0.listener) \($0.endpoint)"
             }
@@ -189,12 +189,9 @@ import Testing
         arguments: [
             ([], false), (["--amqp-login", "true"], true), (["--authorization", "true"], true),
             (["--sasl-port-offset", "1"], true), (["--authorization", "true", "--amqp-login", "false"], false),
-            (
-                ["--plain-listener", "false", "--ssl-port-offset", "1", "--tls-certificate", "c", "--tls-key", "k"],
-                true
-            ),
+            (["--rocketmq-login", "true"], true),
         ] as [([String], Bool)])
-    func amqpNeedsLoginsIfKafkaClientsAreChecked(_ extra: [String], _ expected: Bool) throws {
+    func amqpNeedsLoginsIfOtherClientsAreChecked(_ extra: [String], _ expected: Bool) throws {
         #expect(try amqpListeners(extra).map { $0.listener.needsLogin } == [expected])
         let said = complaint(Self.minimum + extra + ["--amqp-remote-guests", "true"])
         #expect(said.contains(expected ? "AMQP clients must log in" : "accepted"))
@@ -213,6 +210,30 @@ import Testing
         }
         #expect(ports.joined(separator: ", ") == expected)
         #expect(complaint(Self.minimum + ["--rocketmq-listen", "0.0.0.0:1"]).contains("set rocketmq-advertise"))
+    }
+
+    /// `open` names the ports without a login.
+    @Test(arguments: [
+        ("", "kafka amqp rocketmq management admin"), ("first-user-file=u", ""), ("amqp-login=true", ""),
+        ("rocketmq-login=true", ""), ("sasl-port-offset=1", ""), ("listeners=amqp:a=a:1\tlogin=true", ""),
+        ("tls-client-ca=a ssl-port-offset=1", "kafka-ssl"), ("authorization=true", "kafka"),
+        ("first-user-file=u super-users=User:ANONYMOUS", "kafka"), ("first-user-file=u plain-listener=true", "kafka"),
+        ("first-user-file=u amqp-login=false", "amqp"), ("first-user-file=u rocketmq-login=false", "rocketmq"),
+        ("first-user-file=u admin-open-reads=true", "admin"), ("admin-open-reads=false", "kafka amqp rocketmq"),
+    ])
+    func oneCheckedPortClosesAllOthers(_ settings: String, _ open: String) throws {
+        let extra = "\(settings) tls-certificate=c tls-key=k".split(separator: " ").map { "--\($0)" }
+        let made = try configuration(Self.minimum + extra, files: ["u": "ann:secret"])
+        var names = made.access.listeners.filter { !$0.listener.needsLogin }.map(\.listener.name)
+        if !made.management.needsLogin { names.append("management") }
+        if made.access.anonymousReads == .everything { names.append("admin") }
+        #expect(names.joined(separator: " ") == open)
+    }
+
+    @Test func aTLSPortMustNotBypassLogins() {
+        let extra = ["--amqp-login=true", "--ssl-port-offset=1", "--tls-certificate=c", "--tls-key=k"]
+        #expect(complaint(Self.minimum + extra).contains("set tls-client-ca or authorization"))
+        #expect(complaint(Self.minimum + ["--ssl-principal-mapping-rules=RULE:a"]).contains("rule 1 is not"))
     }
 
     @Test func delayLevelsAreWrittenAsInRocketMQ() throws {

@@ -47,14 +47,15 @@ def encrypted_node(folder):
     return EncryptedNode
 
 
-def secure_options(folder, *, needs_client=True):
+def secure_options(folder, *, needs_client=True, has_plain_port=True):
     """Options of `holdfast serve` for listeners with TLS, with logins and with both.
 
     Their ports are SSL, SASL and SASL_SSL above the Kafka port of each node.
     """
     authority = ("--tls-client-ca", str(folder / "ca.crt")) if needs_client else ()
     return ("--ssl-port-offset", str(SSL), "--sasl-port-offset", str(SASL), "--sasl-ssl-port-offset", str(SASL_SSL),
-            "--tls-certificate", str(folder / "server.crt"), "--tls-key", str(folder / "server.key"), *authority)
+            "--tls-certificate", str(folder / "server.crt"), "--tls-key", str(folder / "server.key"), *authority,
+            "--plain-listener", str(has_plain_port).lower())
 
 
 SSL, SASL, SASL_SSL = 10, 20, 30

@@ -1,5 +1,6 @@
 """The key of a local cluster: .cluster/NAME/cluster.key. `holdfast format` copies it into each data directory."""
 
+import hashlib
 import hmac
 import os
 from contextlib import suppress
@@ -17,7 +18,10 @@ def key_file(cluster):
 
 def admin_token(cluster):
     """Token for the header "Authorization: Bearer", as `holdfast token` prints it."""
-    return "admin-" + hmac.digest(key_file(cluster).read_bytes(), b"holdfast admin token\0admin", "sha256").hex()
+    key = key_file(cluster).read_bytes()
+    if len(key) != 32:  # The file holds the key as text.
+        key = key.strip() if len(key.strip()) == 32 else hashlib.sha256(key.strip()).digest()
+    return "admin-" + hmac.digest(key, b"holdfast admin token\0admin", "sha256").hex()
 
 
 def keyed_environment(cluster):

@@ -26,7 +26,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from errors import ClusterError
-from keys import keyed_environment, link_key
+from keys import admin_token, keyed_environment, link_key
 from ports import KINDS, Ports, free_ports, port_is_free
 
 REPOSITORY = Path(__file__).resolve().parents[2]
@@ -214,10 +214,13 @@ class Node:
         return None if self.child is None else self.child.returncode
 
     def get(self, path, seconds=2.0, **headers):
-        """Requests `path` from the admin port. Returns (HTTP status, body), or None if there is no answer."""
+        """Requests `path` from the admin port, with the admin token unless `headers` has another Authorization.
+
+        Returns (HTTP status, body), or None if there is no answer.
+        """
         connection = http.client.HTTPConnection(self.host, self.admin_port, timeout=seconds)
         try:
-            connection.request("GET", path, headers=headers)
+            connection.request("GET", path, headers={"Authorization": "Bearer " + admin_token(self.cluster), **headers})
             response = connection.getresponse()
             return response.status, response.read()
         except (OSError, http.client.HTTPException):

@@ -48,7 +48,7 @@ monitoring:
   rules: true
   # Labels by which your Prometheus selects them.
   labels: {}
-  # Secret with the entry token, from `holdfast token --read-only`. Needed if admin-open-reads is false.
+  # Secret with the entry token, from `holdfast token --read-only`. Needed unless admin-open-reads is true.
   tokenSecret: ""
 
 backup:

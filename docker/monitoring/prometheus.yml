@@ -15,7 +15,7 @@ scrape_configs:
       # those in its setting admin-hosts.
       - targets: ["node1:8081", "node2:8081", "node3:8081"]
     # With admin-tls, add 'scheme: https' and 'tls_config: {ca_file: ca.crt}'.
-    # The file holds the output of 'holdfast token --read-only'. Nodes need it if admin-open-reads is false.
+    # The file holds the output of 'holdfast token --read-only'. Nodes need it if they check their clients.
     authorization:
       credentials_file: holdfast.token
 

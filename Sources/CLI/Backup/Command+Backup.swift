@@ -31,8 +31,6 @@ extension Command {
             ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil
         let keep = arguments.has("keep") ? try arguments.integer("keep", in: 1...10_000) : nil
         let nodes = try AdminNodes(arguments)
-        // Keep the files private: they hold all records, and the hashes of all passwords.
-        umask(0o077)
         try namingErrors(with: path) {
             Progress.show("checking \(path)")
             let series = keep == nil ? nil : try BackupSeries(path)

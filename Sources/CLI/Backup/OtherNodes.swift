@@ -22,7 +22,7 @@ struct OtherNodes {
             Progress.show("asking \(address)")
             do {
                 let response = try BlockingHTTP.get(
-                    address, path: "/status", token: token,
+                    address, path: ClusterStatus.fullPath, token: token,
                     timeoutMilliseconds: timeoutMilliseconds)
                 if response.status == 503, AdminErrorResponse(response).code == "not-formatted" {
                     lines.append("\(address): an empty node, which waits to join")

@@ -39,11 +39,14 @@ extension Command {
 }
 
 extension ClusterStatus {
+    /// Path of one node's whole status. With a query, a node refuses a caller that may see only its role and term.
+    package static let fullPath = "/status?all=false"
+
     /// Asks all nodes at the same time. The reports have the order of the addresses.
     package static func query(
         _ addresses: [AdminAddress], token: AdminToken?, timeoutMilliseconds: Int
     ) -> [NodeReport] {
-        addresses.mapInThreads { query($0, "/status", token, timeoutMilliseconds) }
+        addresses.mapInThreads { query($0, fullPath, token, timeoutMilliseconds) }
     }
 
     /// Adds the other members if there are fewer addresses than members. One node relays their reports, because the

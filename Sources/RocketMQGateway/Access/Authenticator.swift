@@ -2,6 +2,8 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastDigests
 import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
 import HoldfastRocketMQWire
 
 /// Decides whether a request's sender may use the node at all, and as which user. The handlers check the user's rights.
@@ -30,10 +32,10 @@ final class Authenticator {
     init(_ gateway: RocketMQGateway) { self.gateway = gateway }
 
     /// Returns whether the request may be handled now. Otherwise this method has ended it. `headers` are those of a
-    /// gRPC call.
-    func admit(_ request: Request, headers: CallHeaders? = nil) -> Bool {
+    /// gRPC call. `isNew` is false for a later message of a stream: a client signs a stream only once.
+    func admit(_ request: Request, headers: CallHeaders? = nil, isNew: Bool = true) -> Bool {
         let link = request.session.link
-        if link.client.listener.needsLogin { return admitSigned(request, headers) }
+        if link.client.listener.needsLogin { return admitSigned(request, headers, isNew: isNew) }
         if gateway.settings.allowsRemoteGuests || link.client.isOnLoopback || !link.client.isAnonymous {
             request.session.needsNoSignature = true
             return true
@@ -45,10 +47,10 @@ final class Authenticator {
         return false
     }
 
-    private func admitSigned(_ request: Request, _ headers: CallHeaders?) -> Bool {
+    private func admitSigned(_ request: Request, _ headers: CallHeaders?, isNew: Bool) -> Bool {
         let (session, fields) = (request.session, request.command.fields)
         let (link, credential) = (session.link, headers?.credential)
-        // The signature of a gRPC call covers only a date, so it can be replayed like a password.
+        // The signature of a gRPC call covers only a date, so it can be replayed until it expires.
         guard headers == nil || link.client.listener.usesTLS || link.client.isOnLoopback else {
             return refuse(request, "gRPC clients of other hosts must use TLS to log in")
         }
@@ -67,10 +69,21 @@ final class Authenticator {
             let kind = headers?[.path] ?? "\(request.command.code) from \(request.command.language.name)"
             return refuse(request, "the access key or the signature is wrong", of: attempt.user, kind: kind)
         }
+        if let headers, isNew, !isCurrent(headers) {
+            let remark =
+                "the signed date \(headers[.date]) is too far from the node's clock; see rocketmq-signature-minutes"
+            return refuse(request, remark, of: attempt.user)
+        }
         if !isProven { signers[session.number, default: (link, [:])].secrets[attempt.user] = secret }
         // The producers and consumers of one process share their connections, and each may have its own key.
         if link.mustLogIn || link.client.user != attempt.user { link.acceptLogin(of: attempt.user) }
         return true
+    }
+
+    private func isCurrent(_ headers: CallHeaders) -> Bool {
+        guard let signed = headers.signedMilliseconds else { return false }
+        return abs(signed - gateway.hub.node.clock.wallMilliseconds)
+            <= gateway.settings.signatureWindow.wholeMilliseconds
     }
 
     /// Checks an HMAC-SHA1: in base64 for remoting, and hexadecimal for gRPC. The comparison takes constant time.

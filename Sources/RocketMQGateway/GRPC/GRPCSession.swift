@@ -64,7 +64,10 @@ final class GRPCSession: ClientSession {
         let request = Request(command: command, frame: frame, responder: Responder(base, command))
         let call = GRPCCall(self, method, request.responder, timeout: headers.timeout)
         calls.updateValue(call, forKey: input.stream)?.onCancel.take()?()
-        guard base.needsNoSignature || gateway.authenticator.admit(request, headers: headers) else { return }
+        let isNew = input.kind == .begin
+        guard base.needsNoSignature || gateway.authenticator.admit(request, headers: headers, isNew: isNew) else {
+            return
+        }
         if link.summary.name == nil { link.summary.setName(Array(headers[.clientID].utf8)) }
         link.beginQuotas(clientID: nil)
         do {

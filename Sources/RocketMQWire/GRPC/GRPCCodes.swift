@@ -102,6 +102,39 @@ extension CallHeaders {
         else { return nil }
         return (ByteSlice(user.prefix { $0 != UInt8(ascii: "/") }), ByteSlice(utf8: Substring(signature).uppercased()))
     }
+
+    /// The signed date in milliseconds since 1970; nil if it is malformed. Most clients write `20260301T143000Z`. The
+    /// client for Rust writes RFC 3339, such as `2026-03-01T14:30:00.25+08:00`.
+    package var signedMilliseconds: Int64? {
+        var rest = self[.date].utf8[...]
+        func number(_ length: Int, after separators: String, in range: ClosedRange<Int64>) -> Int64? {
+            if let first = rest.first, separators.utf8.contains(first) { rest.removeFirst() }
+            let digits = rest.prefix(length).map { Int64($0) - Int64(UInt8(ascii: "0")) }
+            guard digits.count == length, digits.allSatisfy({ 0 <= $0 && $0 <= 9 }) else { return nil }
+            rest.removeFirst(length)
+            let value = digits.reduce(0) { $0 * 10 + $1 }
+            return range.contains(value) ? value : nil
+        }
+        guard let year = number(4, after: "", in: 1...9999), let month = number(2, after: "-", in: 1...12),
+            let day = number(2, after: "-", in: 1...31), let hour = number(2, after: "T", in: 0...23),
+            let minute = number(2, after: ":", in: 0...59), let second = number(2, after: ":", in: 0...60)
+        else { return nil }
+        // Years begin in March here, so that a leap day is the last of its year.
+        let (years, months) = month > 2 ? (year, month - 3) : (year - 1, month + 9)
+        let leapDays: Int64 = years / 4 - years / 100 + years / 400
+        let dayOfYear: Int64 = (153 * months + 2) / 5 + day - 1
+        let days: Int64 = years * 365 + leapDays + dayOfYear - 719_468
+        let clock = Duration.hours(hour) + .minutes(minute) + .seconds(second)
+        let time = days.converted(from: .days, to: .milliseconds) + clock.wholeMilliseconds
+        rest = rest.drop(while: ".0123456789".utf8.contains)
+        if rest.elementsEqual("Z".utf8) { return time }
+        let isBehind = rest.first == UInt8(ascii: "-")
+        guard let hours = number(2, after: "+-", in: 0...23), let minutes = number(2, after: ":", in: 0...59),
+            rest.isEmpty
+        else { return nil }
+        let shift = (Duration.hours(hours) + .minutes(minutes)).wholeMilliseconds
+        return isBehind ? time + shift : time - shift
+    }
 }
 
 extension ByteSlice {

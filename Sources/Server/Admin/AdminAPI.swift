@@ -146,6 +146,7 @@ final class AdminAPI: AdminHandler {
 
     /// Checks a user's rights, and logs a change.
     private func authorize(_ parameters: Parameters, isChange: Bool) throws(AdminError) {
+        if parameters.caller.hasNoRights { throw .wrongLogin }
         let (check, members) = (RightsCheck(parameters.caller, context), parameters.unread)
         try check?.require(for: parameters)
         guard isChange, !Self.unloggedSteps.contains(parameters.path) else { return }

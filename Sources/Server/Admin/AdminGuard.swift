@@ -10,14 +10,15 @@ struct AdminGuard {
     let keys: KeyRing?
     /// Accepted host names, in lower case.
     private let names: [String]
-    private let hasOpenReads: Bool
+    private let anonymousReads: AnonymousReads
+    private var hasOpenReads: Bool { anonymousReads == .everything }
     /// Whether the client ports check no logins or rights. A token then cannot hide messages from local processes.
     private var hasOpenClients = false
 
-    init(keys: KeyRing?, names: [String], hasOpenReads: Bool) {
+    init(keys: KeyRing?, names: [String], anonymousReads: AnonymousReads) {
         self.keys = keys
         self.names = ["localhost"] + names.map { $0.lowercased() }
-        self.hasOpenReads = hasOpenReads
+        self.anonymousReads = anonymousReads
     }
 
     init(keys: KeyRing?, _ configuration: Configuration) {
@@ -27,13 +28,22 @@ struct AdminGuard {
             + configuration.access.listeners.compactMap { $0.advertised?.host }
         self.init(
             keys: keys, names: own + advertised + configuration.trust.adminHosts,
-            hasOpenReads: configuration.trust.hasOpenReads)
+            anonymousReads: configuration.access.anonymousReads)
         hasOpenClients = !configuration.access.checksClients
     }
 
     /// Returns the error for `request`; nil if it may be served. `isLocal` is true if it comes from a loopback address.
     func check(_ request: HTTPRequest, isLocal: Bool = false) -> AdminError? {
         checkOrigin(request) ?? checkToken(request, isLocal: isLocal)
+    }
+
+    /// Whether `request` has neither a login nor a token, while reads are not open to everybody.
+    func isAnonymous(_ request: HTTPRequest) -> Bool { !hasOpenReads && request.header("authorization") == nil }
+
+    /// Whether an anonymous caller may ask this. The response has only role and term, or only public names.
+    private func servesAnonymously(_ request: HTTPRequest) -> Bool {
+        if request.path == "/status" { return request.query.isEmpty }
+        return anonymousReads == .publicNames && AdminRight.publicPaths.contains(request.path)
     }
 
     /// Rights of the token in `request`, for `/api/v1/access`.
@@ -83,6 +93,7 @@ struct AdminGuard {
         let showsRights = request.path == AdminAPI.prefix + "/users" && !hasOpenClients
         let isOpen = isContent ? showsMessages(to: request, isLocal: isLocal) : hasOpenReads && !showsRights
         if isRead, isOpen || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
+        if isRead, !isContent, isAnonymous(request), servesAnonymously(request) { return nil }
         guard keys != nil else {
             return AdminError(
                 403, "no-key",

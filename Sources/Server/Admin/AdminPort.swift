@@ -76,8 +76,10 @@ final class AdminPort {
             return refuse(reply, error)
         }
         if AdminGuard.probes.contains(request.path) || scope == .admin {
-            return route(request, reply, caller)
+            return route(request, reply, caller.unlimited)
         }
+        let isAnonymous = adminGuard.isAnonymous(request) && !PageFiles.has(request.path)
+        if isAnonymous, request.path == "/status" { return reply.send(status.role.response) }
         guard pendingRequests[host, default: 0] < Self.maximumRequestsPerHost else {
             let message = "\(Self.maximumRequestsPerHost) requests of \(host) wait for their answers; ask again"
             return reply.send(AdminError(503, "busy", message).response)
@@ -87,8 +89,9 @@ final class AdminPort {
             self?.pendingRequests[host]? -= 1
             if self?.pendingRequests[host] == 0 { self?.pendingRequests[host] = nil }
         }
-        guard hasLogin else { return route(request, reply, caller) }
+        guard hasLogin || isAnonymous else { return route(request, reply, caller.unlimited) }
         if let error = context.startup?.loginError { return reply.send(error.response) }
+        if isAnonymous { return route(request, reply, caller.anonymous(context.hub)) }
         logins.check(request, reply) { [self] user in
             if let user { route(request, reply, user) } else { refuse(reply, .wrongLogin) }
         }

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastClientSockets
 import HoldfastGatewayCore
+import HoldfastNamePatterns
 import HoldfastNode
 import HoldfastSystemIO
 
@@ -28,6 +29,7 @@ final class ClientListeners {
     private let hub: GatewayHub
     private let logger: LineLogger
     private let maximumConnections: Int
+    private let subjects: SubjectMapping
 
     /// Opens all ports. `gateways` has one element for each protocol of the configuration, in the same order.
     init(
@@ -35,6 +37,7 @@ final class ClientListeners {
         files: SystemDiskQueue, logger: LineLogger
     ) throws(ServerError) {
         (self.loop, self.files, self.hub, self.logger) = (loop, files, hub, logger)
+        do { subjects = try configuration.access.makeSubjectMapping() } catch { throw .configuration(error) }
         memory = ReceiveMemory(loop: loop, limit: configuration.arrivingRequestBytes)
         loginMemory = ReceiveMemory(loop: loop, limit: 32 << 20, frameTimeout: .seconds(2))
         memory.isOverloaded = { [limit = configuration.arrivingRequestBytes] in
@@ -119,6 +122,9 @@ final class ClientListeners {
         // Refuse a client whose TLS handshake finished after the ports were closed.
         if isClosed { return arrival.stream.refuse() }
         var listener = port.configuration.listener
+        let user = arrival.stream.peerSubject.flatMap { self.user(of: $0, arrival, listener) }
+        // On a port with logins, a client whose certificate names no user can still send a password.
+        if user == nil, arrival.stream.peerSubject != nil, !listener.needsLogin { return arrival.stream.refuse() }
         let isSelfSigned = !listener.usesTLS && port.configuration.optionalTLSFiles == nil
         if isSelfSigned, !exchange(&hasWarnedOfCertificate, with: true) {
             logger.warning(
@@ -128,8 +134,24 @@ final class ClientListeners {
         // Without a login the listener stays plain, so that a guest does not lose rights by choosing TLS.
         if listener.needsLogin { listener = ClientListener(name: listener.name, usesTLS: true, needsLogin: true) }
         port.listener.adopt(arrival.stream.descriptor, tls: arrival.stream, peer: arrival.peer) {
-            serve($0, listener, port.gateway, subject: arrival.stream.peerSubject, optionalTLS: nil)
+            serve($0, listener, port.gateway, subject: user, optionalTLS: nil)
         }
+    }
+
+    /// User of a client's certificate; nil if it names none.
+    private func user(of subject: String, _ arrival: TLSListener.Arrival, _ listener: ClientListener) -> String? {
+        var reason = "a rule gives the name ANONYMOUS"
+        do {
+            let user = try subjects.user(of: subject)
+            if user != "ANONYMOUS" { return user }
+        } catch {
+            reason = error.description
+        }
+        if listener.needsLogin { return nil }
+        hub.auditRefusedLogin(
+            of: nil, host: withoutPort(arrival.peer), listener: listener.name,
+            reason: "certificate '\(subject)': \(reason); see ssl-principal-mapping-rules")
+        return nil
     }
 
     /// Every connection begins in the gateway's own protocol, so its limits hold for a client that sends nothing.

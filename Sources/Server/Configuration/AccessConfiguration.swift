@@ -1,4 +1,5 @@
 import HoldfastGatewayCore
+import HoldfastNamePatterns
 import HoldfastSystemIO
 
 /// Settings of the client protocols, and of the access control that they share.
@@ -10,6 +11,9 @@ struct AccessConfiguration: Sendable {
     let settings: AccessSettings
     /// Whether clients are authenticated or authorised on any listener.
     let checksClients: Bool
+    let anonymousReads: AnonymousReads
+    /// Text of a valid `SubjectMapping`.
+    private let mappingRules: String
     /// Path of the file with the first users, permissions and queues.
     let definitionsFile: String?
     let firstUser: FirstUser?
@@ -20,20 +24,40 @@ struct AccessConfiguration: Sendable {
         definitionsFile = try values.optionalText("definitions-file")
         var protocols: [any ProtocolConfiguration] = []
         let named = try NamedListener.all(in: values)
-        var checksClients = settings.isEnforced || named.contains { $0.needsLogin == true }
+        let policy = try PortPolicy(values, named: named, settings)
+        (checksClients, anonymousReads) = (policy.checksClients, try policy.anonymousReads(values, settings))
         for type in Protocols.all {
             let own = named.filter { $0.protocolName == type.name }
-            let configuration = try type.init(values, named: own, checksClients: checksClients)
-            checksClients = checksClients || configuration.checksClients
-            protocols.append(configuration)
+            protocols.append(try type.init(values, named: own, policy: policy))
         }
         let usesTLS = protocols.contains { $0.listeners.contains { $0.listener.usesTLS && $0.tlsFiles == nil } }
-        let tlsFiles = try usesTLS ? Self.tlsFiles(values) : nil
+        tlsFiles = try usesTLS ? Self.tlsFiles(values) : nil
         self.protocols = protocols
-        self.tlsFiles = tlsFiles
-        self.checksClients =
-            checksClients || tlsFiles?.clientAuthorities != nil
-            || named.contains { $0.tlsFiles?.clientAuthorities != nil }
+        mappingRules = try values.text("ssl-principal-mapping-rules")
+        _ = try makeSubjectMapping()
+    }
+
+    func makeSubjectMapping() throws(ConfigurationError) -> SubjectMapping {
+        do { return try SubjectMapping(mappingRules) } catch {
+            throw ConfigurationError("ssl-principal-mapping-rules: \(error)")
+        }
+    }
+
+    /// Logs which ports are open although others check their clients, and how to open Kafka's plain port.
+    func logPolicy(to logger: LineLogger) {
+        guard checksClients else { return }
+        let hasOpenRules = !settings.isEnforced || settings.allowsWithoutACL
+        let isSuperUser = settings.superUsers.contains(ClientIdentity.principal(of: "ANONYMOUS"))
+        for port in listeners where !port.listener.needsLogin {
+            if port.listener.usesTLS, (port.tlsFiles ?? tlsFiles)?.clientAuthorities != nil { continue }
+            guard hasOpenRules || isSuperUser && port.listener.isPlain else { continue }
+            logger.warning("a setting opens this port to clients without a login", ["port": port.address])
+        }
+        if anonymousReads == .everything {
+            logger.warning("admin-open-reads shows all names and metrics to callers without a login")
+        }
+        let ways = "plain-listener=true opens kafka-listen, amqp-login=false and rocketmq-login=false open those ports"
+        logger.info("ports check their clients", ["exceptions": ways + ", and admin-open-reads=true opens /metrics"])
     }
 
     /// Listeners of all protocols.

@@ -98,7 +98,8 @@ package struct Configuration: Sendable {
         }
         logLevel = parsed
         access = try AccessConfiguration(values)
-        management = try ManagementConfiguration(values, needsLogin: access.checksClients || !trust.hasOpenReads)
+        let needsLogin = access.checksClients || access.anonymousReads != .everything
+        management = try ManagementConfiguration(values, needsLogin: needsLogin)
         try checkConsistency()
     }
 

@@ -72,7 +72,7 @@ struct NamedListener: Sendable {
                 "clients cannot connect to \(advertised): set advertise= to the address by which they reach this node")
         }
         usesTLS = options.isGiven("tls") ? try options.boolean("tls") : false
-        needsLogin = options.isGiven("login") ? try options.boolean("login") : nil
+        needsLogin = try options.givenBoolean("login")
         if !usesTLS, let option = ["certificate", "key", "client-ca"].first(where: options.isGiven) {
             throw ConfigurationError("\(option) needs tls=true")
         }

@@ -22,14 +22,14 @@ protocol ProtocolConfiguration: Sendable {
     /// Finds the place that a message id encodes; nil if the id names no offset that a visible topic has had.
     static func place(ofMessageID id: String, in broker: Broker) -> (key: PartitionKey, offset: Int64)?
 
-    /// Reads the protocol's settings. `checksClients` is true if ACLs are enforced, or if a named listener or an
-    /// earlier protocol in `Protocols.all` authenticates its clients. `named` has this protocol's further listeners.
-    init(_ values: SettingValues, named: [NamedListener], checksClients: Bool) throws(ConfigurationError)
+    /// Whether one of the protocol's own settings asks for logins.
+    static func asksForLogins(_ values: SettingValues) throws(ConfigurationError) -> Bool
+
+    /// Reads the protocol's settings. `named` has this protocol's further listeners.
+    init(_ values: SettingValues, named: [NamedListener], policy: PortPolicy) throws(ConfigurationError)
 
     /// Ports of the protocol. The main listener comes first.
     var listeners: [ListenerConfiguration] { get }
-    /// Whether the protocol's listeners authenticate their clients.
-    var checksClients: Bool { get }
     /// Host name by which clients know this node; nil if the protocol advertises none.
     var advertisedHost: String? { get }
 

@@ -32,6 +32,9 @@ package struct Setting: Sendable {
         Setting("tls-certificate", "FILE", "the node's certificate and the intermediate ones, PEM"),
         Setting("tls-key", "FILE", "key of the node's certificate, PEM"),
         Setting("tls-client-ca", "FILE", "clients need a certificate signed by one of these authorities, PEM"),
+        Setting(
+            "ssl-principal-mapping-rules", "RULE,...", "user of a certificate's subject, such as RULE:CN=(.*)/$1/L",
+            "DEFAULT"),
         Setting("authorization", "true|false", "clients may do only what ACLs or permissions allow", "false"),
         Setting("allow-without-acl", "true|false", "clients may use everything that no ACL mentions", "false"),
         Setting("super-users", "User:NAME;...", "users who may do everything"),
@@ -45,7 +48,8 @@ package struct Setting: Sendable {
         Setting("admin-listen", "HOST:PORT", "address for the page, the API and /metrics", "127.0.0.1:8081"),
         Setting("admin-tls", "true|false", "the admin port takes only HTTPS, with tls-certificate", "false"),
         Setting("admin-hosts", "NAME,...", "further host names by which the admin port is reached"),
-        Setting("admin-open-reads", "true|false", "GET requests need no token; /health never needs one", "true"),
+        Setting(
+            "admin-open-reads", "true|false", "GET requests need no token (default: true unless clients are checked)"),
         Setting("metrics-max-queues", "N", "maximum number of queues with their own series in /metrics", "1000"),
         Setting("metrics-max-topics", "N", "maximum number of topics with their own series in /metrics", "1000"),
         Setting("metrics-max-groups", "N", "maximum number of groups with their own series in /metrics", "1000"),

@@ -117,6 +117,9 @@ package struct SettingValues: Sendable {
     /// Whether a flag, the environment or the file has the setting, so that its default does not apply.
     func isGiven(_ name: String) -> Bool { values[name] != nil }
 
+    /// Value of a setting whose default depends on other settings; nil if it is not given.
+    func givenBoolean(_ name: String) throws(ConfigurationError) -> Bool? { isGiven(name) ? try boolean(name) : nil }
+
     package func text(_ name: String) throws(ConfigurationError) -> String {
         guard let value = value(name), !value.isEmpty else { throw ConfigurationError("--\(name) is required") }
         return value

@@ -10,8 +10,6 @@ struct TrustConfiguration: Sendable {
     let adminFiles: TLSFiles?
     /// Further host names of the admin port.
     let adminHosts: [String]
-    /// Whether GET requests need no token.
-    let hasOpenReads: Bool
 
     init(_ values: SettingValues) throws(ConfigurationError) {
         keyFile = try values.optionalText("cluster-key-file")
@@ -27,7 +25,6 @@ struct TrustConfiguration: Sendable {
         for name in adminHosts where !name.allSatisfy({ $0.isLetter || $0.isNumber || "-._".contains($0) }) {
             throw ConfigurationError("admin-hosts: '\(name)' is not a host name; give whole names without a port")
         }
-        hasOpenReads = try values.boolean("admin-open-reads")
     }
 
     private static func peerFiles(_ values: SettingValues) throws(ConfigurationError) -> TLSFiles {

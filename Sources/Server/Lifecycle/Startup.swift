@@ -32,9 +32,7 @@ final class Startup {
         }
         context.peers.links.onInquiry = joining.onInquiry
         hub.users.areStale = configuration.access.checksClients
-        for port in configuration.access.listeners where firstUser != nil && !port.listener.needsLogin {
-            context.logger.warning("first-user-file is set, but a port asks for no password", ["port": port.address])
-        }
+        configuration.access.logPolicy(to: context.logger)
         node.serve(Self.indexRequest) { [unowned self] _, respond in
             var writer = ByteWriter(capacity: 8)
             writer.uint64(leadersIndex)

@@ -40,6 +40,9 @@ final class StatusReporter: AdminHandler {
 
     func respond(_ respond: @escaping Responder) { requests.request(respond) }
 
+    /// The part of `/status` that needs no right.
+    var role: Document { ["node": localID, "role": "\(node.status.role)", "term": node.status.term] }
+
     /// Responds with the status of every member.
     func respondForAll(_ respond: @escaping Responder) { clusterRequests.request(respond) }
 

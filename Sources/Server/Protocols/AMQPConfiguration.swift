@@ -13,7 +13,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
             Setting("amqp-tls-listen", "HOST:PORT|off", "address for RabbitMQ clients with TLS", "off"),
             Setting(
                 "amqp-login", "true|false",
-                "check the passwords of RabbitMQ clients (default: true if Kafka clients are checked)"),
+                "check the passwords of RabbitMQ clients (default: true if other clients are checked)"),
             Setting("amqp-remote-guests", "true|false", "without amqp-login, serve other machines, too", "false"),
             Setting("amqp-vhosts", "NAME;...|*", "virtual hosts to create once; * allows any name", "/"),
             Setting("amqp-hung-consumer-ms", "MS", "time without an ack after which the web page warns", "120000"),
@@ -26,10 +26,12 @@ struct AMQPConfiguration: ProtocolConfiguration {
     private let hungConsumerMilliseconds: Int
     private let virtualHosts: Set<ByteString>?
 
-    /// Reads the AMQP settings. If other ports check their clients, AMQP requires logins by default, so that clients
-    /// cannot bypass those checks.
-    init(_ values: SettingValues, named: [NamedListener], checksClients: Bool) throws(ConfigurationError) {
-        let needsLogin = values.isGiven("amqp-login") ? try values.boolean("amqp-login") : checksClients
+    static func asksForLogins(_ values: SettingValues) throws(ConfigurationError) -> Bool {
+        try values.givenBoolean("amqp-login") == true
+    }
+
+    init(_ values: SettingValues, named: [NamedListener], policy: PortPolicy) throws(ConfigurationError) {
+        let login = try values.givenBoolean("amqp-login")
         maximumMessageBytes = try values.integer("amqp-max-message-bytes", in: 1024...(32 << 20))
         hungConsumerMilliseconds = try values.integer("amqp-hung-consumer-ms", in: 1...Int(Int32.max))
         settings.allowsRemoteGuests = try values.boolean("amqp-remote-guests")
@@ -38,12 +40,16 @@ struct AMQPConfiguration: ProtocolConfiguration {
         if hosts.utf8.count > 1 << 16 || virtualHosts?.contains(where: { $0.count > 255 }) == true {
             throw ConfigurationError("amqp-vhosts may have 255 bytes in a name, and 65536 in all")
         }
-        if needsLogin, settings.allowsRemoteGuests, !named.contains(where: { $0.needsLogin == false }) {
+        if policy.needsLogin(given: login), settings.allowsRemoteGuests,
+            !named.contains(where: { $0.needsLogin == false })
+        {
             throw ConfigurationError(
                 "amqp-remote-guests is true, but AMQP clients must log in; remove it, or set amqp-login to false")
         }
         for (setting, kind) in [("amqp-listen", AMQPListener.plain), ("amqp-tls-listen", .tls)]
         where try values.text(setting) != "off" {
+            let checksCertificates = kind == .tls && values.isGiven("tls-client-ca")
+            let needsLogin = policy.needsLogin(given: login, checksCertificates: checksCertificates)
             // Failing to open the default port is not fatal: another node or RabbitMQ on this machine may be using it.
             listeners.append(
                 ListenerConfiguration(
@@ -53,11 +59,9 @@ struct AMQPConfiguration: ProtocolConfiguration {
         }
         for one in named {
             let kind: AMQPListener = one.usesTLS ? .tls : .plain
-            listeners.append(one.port(like: kind.listener(needsLogin: one.needsLogin ?? needsLogin)))
+            listeners.append(one.port(like: kind.listener(needsLogin: policy.needsLogin(one, given: login))))
         }
     }
-
-    var checksClients: Bool { listeners.contains { $0.listener.needsLogin } }
 
     func configure(_ node: inout NodeSettings, _ common: Configuration) {
         node.maximumQueueMessageBytes = maximumMessageBytes

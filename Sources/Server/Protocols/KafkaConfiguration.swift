@@ -12,7 +12,9 @@ struct KafkaConfiguration: ProtocolConfiguration {
         Setting("kafka-advertise", "HOST:PORT", "address that Kafka clients are told (default: kafka-listen)"),
         Setting("rack", "NAME", "rack or zone of this machine; Kafka consumers with this client.rack read here"),
         Setting("first-broker-id", "N", "Kafka's broker id of node 1; node 2 has the next one", "1"),
-        Setting("plain-listener", "true|false", "listen on kafka-listen itself, without TLS and logins", "true"),
+        Setting(
+            "plain-listener", "true|false",
+            "serve kafka-listen without a login (default: true unless clients are checked and authorization is off)"),
         Setting("ssl-port-offset", "N", "also listen with TLS, on port kafka-listen + N"),
         Setting("sasl-port-offset", "N", "also listen for logins without TLS, on port kafka-listen + N"),
         Setting("sasl-ssl-port-offset", "N", "also listen for logins with TLS, on port kafka-listen + N"),
@@ -46,20 +48,30 @@ struct KafkaConfiguration: ProtocolConfiguration {
     private(set) var settings = KafkaSettings()
     let advertisedHost: String?
 
-    init(_ values: SettingValues, named: [NamedListener], checksClients: Bool) throws(ConfigurationError) {
+    static func asksForLogins(_ values: SettingValues) -> Bool {
+        values.isGiven("sasl-port-offset") || values.isGiven("sasl-ssl-port-offset")
+    }
+
+    init(_ values: SettingValues, named: [NamedListener], policy: PortPolicy) throws(ConfigurationError) {
         let (listen, advertised) = (try values.address("kafka-listen"), try values.optionalAddress("kafka-advertise"))
         advertisedHost = (advertised ?? listen).host
-        if try values.boolean("plain-listener") {
+        let secure = try Self.secureListeners(values, listen: listen, advertised: advertised)
+        if !policy.admitsKafkaGuests, values.isGiven("ssl-port-offset"), !values.isGiven("tls-client-ca") {
+            throw ConfigurationError(
+                "the port of ssl-port-offset would serve anybody, while other ports check their clients; set "
+                    + "tls-client-ca or authorization, or use sasl-ssl-port-offset")
+        }
+        // A port that may not serve guests asks for a login. Beside a secure port, it is not opened at all.
+        if try values.givenBoolean("plain-listener") ?? (policy.admitsKafkaGuests || secure.isEmpty) {
+            let kind: KafkaListener = policy.admitsKafkaGuests ? .plain : .sasl
             listeners.append(
                 ListenerConfiguration(
-                    setting: "kafka-listen", listener: KafkaListener.plain.listener, address: listen,
+                    setting: "kafka-listen", listener: kind.listener, address: listen,
                     sharesConnectionLimit: true, advertised: try Self.reachable(advertised ?? listen)))
         }
-        listeners += try Self.secureListeners(values, listen: listen, advertised: advertised)
-        // A further port must not bypass the checks of the others, unless the operator says so.
-        let loginDefault = checksClients || self.checksClients
+        listeners += secure
         for one in named {
-            let kinds: [KafkaListener] = one.needsLogin ?? loginDefault ? [.sasl, .saslSSL] : [.plain, .ssl]
+            let kinds: [KafkaListener] = policy.needsLogin(one) ? [.sasl, .saslSSL] : [.plain, .ssl]
             listeners.append(one.port(like: kinds[one.usesTLS ? 1 : 0].listener))
         }
         guard !listeners.isEmpty else {
@@ -75,10 +87,6 @@ struct KafkaConfiguration: ProtocolConfiguration {
         settings.publishesOffsets = try values.boolean("offsets-topic")
         settings.firstBrokerID = Int32(try values.integer("first-broker-id", in: 0...1_000_000))
         settings.listeners = listeners.map { ListenerAddress($0.listener.name, $0.address.endpoint) }
-    }
-
-    var checksClients: Bool {
-        listeners.first?.listener != KafkaListener.plain.listener || listeners.contains { $0.listener.needsLogin }
     }
 
     func makeGateway(_ hub: GatewayHub, _ common: Configuration, _ logger: LineLogger) -> any Gateway {

@@ -18,6 +18,7 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             "rocketmq-login", "true|false",
             "check the signatures of RocketMQ clients (default: true if other clients are checked)"),
         Setting("rocketmq-remote-guests", "true|false", "without rocketmq-login, serve other machines, too", "false"),
+        Setting("rocketmq-signature-minutes", "N", "how far a gRPC signature's date may be from this clock", "855"),
     ]
 
     static let featureSettings = [
@@ -36,13 +37,18 @@ struct RocketMQConfiguration: ProtocolConfiguration {
     private(set) var addresses: [Address] = []
     private(set) var settings = RocketMQSettings()
 
-    /// Reads the RocketMQ settings. If other ports check their clients, RocketMQ requires signatures by default, so
-    /// that clients cannot bypass those checks.
-    init(_ values: SettingValues, named: [NamedListener], checksClients: Bool) throws(ConfigurationError) {
-        let needsLogin = values.isGiven("rocketmq-login") ? try values.boolean("rocketmq-login") : checksClients
+    static func asksForLogins(_ values: SettingValues) throws(ConfigurationError) -> Bool {
+        try values.givenBoolean("rocketmq-login") == true
+    }
+
+    init(_ values: SettingValues, named: [NamedListener], policy: PortPolicy) throws(ConfigurationError) {
+        let login = try values.givenBoolean("rocketmq-login")
+        settings.signatureWindow = .minutes(try values.integer("rocketmq-signature-minutes", in: 1...1440))
         settings.autoCreateTopics = try values.boolean("auto-create-topics")
         settings.allowsRemoteGuests = try values.boolean("rocketmq-remote-guests")
-        if needsLogin, settings.allowsRemoteGuests, !named.contains(where: { $0.needsLogin == false }) {
+        if policy.needsLogin(given: login), settings.allowsRemoteGuests,
+            !named.contains(where: { $0.needsLogin == false })
+        {
             throw ConfigurationError(
                 "rocketmq-remote-guests is true, but RocketMQ clients must log in; remove it, or set rocketmq-login "
                     + "to false")
@@ -67,6 +73,8 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             // The default port may be taken by another node or by RocketMQ itself. That is not fatal, so other nodes
             // must not send their clients there.
             let isDefault = !values.isGiven(setting)
+            let checksCertificates = kind == .tls && values.isGiven("tls-client-ca")
+            let needsLogin = policy.needsLogin(given: login, checksCertificates: checksCertificates)
             listeners.append(
                 ListenerConfiguration(
                     setting: setting, listener: kind.listener(needsLogin: needsLogin), address: address,
@@ -76,7 +84,7 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         }
         for one in named {
             let kind: RocketMQListener = one.usesTLS ? .tls : .plain
-            var port = one.port(like: kind.listener(needsLogin: one.needsLogin ?? needsLogin))
+            var port = one.port(like: kind.listener(needsLogin: policy.needsLogin(one, given: login)))
             port.optionalTLSFiles = files
             listeners.append(port)
             addresses.append(port.advertised ?? port.address)
@@ -114,8 +122,6 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         throw ConfigurationError(
             "clients cannot connect to \(address): set \(setting) to the address by which they reach this node")
     }
-
-    var checksClients: Bool { listeners.contains { $0.listener.needsLogin } }
 
     func makeGateway(_ hub: GatewayHub, _ common: Configuration, _ logger: LineLogger) -> any Gateway {
         var settings = settings

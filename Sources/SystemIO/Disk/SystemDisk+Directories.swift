@@ -38,6 +38,22 @@ extension SystemDisk {
         if result < 0 { throw diskFailure("creating directory", path, -result) }
     }
 
+    /// Takes all permissions from group and others, for the root and for everything below it. Symbolic links are not
+    /// followed. Files of other owners stay as they are: in Kubernetes, the volume itself belongs to root.
+    package func restrictToOwner() throws(DiskError) { try restrictToOwner(".", isRoot: true) }
+
+    private func restrictToOwner(_ path: String, isRoot: Bool = false) throws(DiskError) {
+        var status = stat()
+        guard lstat(root + "/" + path, &status) == 0 else { throw diskFailure("reading the mode", path, errno) }
+        let (kind, isOwn) = (status.st_mode & S_IFMT, status.st_uid == geteuid())
+        guard kind == S_IFDIR || kind == S_IFREG else { return }
+        if isOwn, status.st_mode & 0o077 != 0, chmod(absolute(path), status.st_mode & 0o7700) != 0 {
+            throw diskFailure("chmod", path, errno)
+        }
+        guard kind == S_IFDIR, isOwn || isRoot else { return }
+        for entry in try list(path) { try restrictToOwner(path + "/" + entry.name) }
+    }
+
     package func rename(_ from: String, to: String) throws(DiskError) {
         let result = holdfast_rename(absolute(from), absolute(to))
         if result < 0 { throw diskFailure("rename to \(to)", from, -result) }

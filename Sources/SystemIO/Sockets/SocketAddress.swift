@@ -63,7 +63,9 @@ package func resolveIPv4(_ host: String) -> String? {
 }
 
 /// Host of "host:port".
-func withoutPort(_ address: String) -> String { String(address[..<(address.lastIndex(of: ":") ?? address.endIndex)]) }
+package func withoutPort(_ address: String) -> String {
+    String(address[..<(address.lastIndex(of: ":") ?? address.endIndex)])
+}
 
 /// "host:port", with brackets around an IPv6 address.
 func hostAndPort(_ host: String, _ port: UInt16) -> String {

@@ -65,7 +65,13 @@ final class OpenSSLContext: @unchecked Sendable {
             throw TLSSetupError("tls-client-ca", authorities, without: "certificate")
         }
         SSL_CTX_set_client_CA_list(context, names)
-        SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
+        SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT) { isTrusted, store in
+            guard isTrusted == 1, X509_STORE_CTX_get_error_depth(store) == 0 else { return isTrusted }
+            // A certificate without a subject names no user.
+            if X509_NAME_entry_count(X509_get_subject_name(X509_STORE_CTX_get_current_cert(store))) > 0 { return 1 }
+            X509_STORE_CTX_set_error(store, X509_V_ERR_SUBJECT_NAME_EMPTY)
+            return 0
+        }
         // Without this name, OpenSSL refuses to resume the session of a client that has shown a certificate.
         let name = Array("holdfast".utf8)
         SSL_CTX_set_session_id_context(context, name, UInt32(name.count))

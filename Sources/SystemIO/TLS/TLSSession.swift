@@ -72,13 +72,15 @@ final class TLSSession {
         _ = SSL_shutdown(session)
     }
 
-    /// Subject of the other side's certificate (RFC 2253); nil if it has shown none.
+    /// Subject of the other side's certificate (RFC 2253); nil if it has shown none. A subject that is too long is
+    /// empty, because its beginning could be the subject of somebody else.
     var peerSubject: String? {
+        guard SSL_get0_peer_certificate(session) != nil else { return nil }
         var text = [UInt8](repeating: 0, count: 1024)
         let length = text.withUnsafeMutableBytes {
             holdfast_tls_peer_subject(session, $0.bindMemory(to: CChar.self).baseAddress, Int32($0.count))
         }
-        return length > 0 ? String(decoding: text.prefix(Int(length)), as: UTF8.self) : nil
+        return length < text.count ? String(decoding: text.prefix(Int(length)), as: UTF8.self) : ""
     }
 
     var peerCommonName: String { OpenSSLContext.commonName(of: SSL_get0_peer_certificate(session)) }

@@ -467,8 +467,9 @@ def test_a_guarded_cluster_with_old_segments_loses_one_node_and_then_its_leader(
     api, stranger = Api(target, admin_token(cluster)), Api(target)
     reader, monitor = (Api(target, run("token", "--key-file", key_file(cluster), scope)[1].strip())
                        for scope in ("--read-messages", "--read-only"))
-    assert [one("/access")["token"] for one in (api, reader, monitor, stranger, Api(target, "admin-0"))] \
-        == ["admin", "messages", "read", "none", "none"]
+    assert [one("/access")["token"] for one in (api, reader, monitor, stranger)] \
+        == ["admin", "messages", "read", "none"]
+    assert Api(target, "admin-0")("/access", 401)["code"] == "wrong-token"
     api("/topic/create", name="old")
     api("/topic/create", name="strict", settings={"min.insync.replicas": "3"})
     api("/queue/declare", name="jobs")
@@ -479,7 +480,7 @@ def test_a_guarded_cluster_with_old_segments_loses_one_node_and_then_its_leader(
     assert not monitor("/access")["messages"] and monitor("/messages", 403, topic="old")["code"] == "figures-only"
     assert reader("/topic/delete", 403, name="old")["code"] == "read-only"
     assert [one["key"]["data"] for one in walk(reader, topic="old", limit=7)] == [str(n) for n in range(39, -1, -1)]
-    assert stranger("/trace", topic="old", offset=0)["index"] > 0
+    assert monitor("/trace", topic="old", offset=0)["index"] > 0
     api("/group/reset-offsets", name="late", topic="old", to="earliest")
     api.until(lambda answer: answer["lagMilliseconds"], "/group", name="late")
     metrics = cluster.leader().get("/metrics", 30)[1].decode()

@@ -175,7 +175,7 @@ def test_the_first_user_is_created_once_and_never_refused(new_cluster, scratch):
 def test_a_restarted_node_does_not_accept_the_password_in_its_snapshot(new_cluster, scratch):
     (scratch / "user").write_text("ann:old")
     cluster = new_cluster(nodes=2, serve_options=(
-        "--amqp-login=true", f"--first-user-file={scratch}/user", f"--snapshot-bytes={1 << 20}"))
+        "--plain-listener=true", f"--first-user-file={scratch}/user", f"--snapshot-bytes={1 << 20}"))
     node = cluster.wait_ready()
     create_topic(kafka_ports(cluster), "filler", 1)
     for _ in range(3):

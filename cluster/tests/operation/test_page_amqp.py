@@ -6,7 +6,7 @@ import confluent_kafka
 import pytest
 
 from amqp_client import Client, Consumer, bodies
-from api_client import Api, ClosedNode
+from api_client import Api
 from browser import chromium
 from clusters import delete_checked, follower
 from commands import allow, tool
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.slow(seconds=20), pytest.mark.xdist_group("page-amqp")
 @pytest.fixture(scope="module")
 def cluster():
     options = ("--amqp-hung-consumer-ms", "300", "--authorization", "true", "--super-users", "User:ANONYMOUS",
-               "--amqp-login", "false")
+               "--amqp-login", "false", "--admin-open-reads", "true")
     cluster = ephemeral_cluster("test-page-amqp", next_offset(), require_binary(), serve_options=options)
     try:
         with Client(cluster.leader().amqp_port) as client:
@@ -135,8 +135,8 @@ def test_users_are_shown_with_their_rights(cluster, tab):
 
 
 def test_a_user_logs_in_and_has_only_its_rights(new_cluster, tab):
-    options = ("--authorization", "true", "--super-users", "User:ANONYMOUS", "--admin-open-reads", "false")
-    closed = new_cluster(nodes=1, node_type=ClosedNode, serve_options=options)
+    options = ("--authorization", "true", "--super-users", "User:ANONYMOUS")
+    closed = new_cluster(nodes=1, serve_options=options)
     tool(closed, "user", "set", "eve", stdin="sécret\n")
     allow(closed, "--user", "eve", "--topic", "mine", "--operation", "all")
     tab.open(closed.leader(), "topics")

@@ -25,7 +25,7 @@ SUFFIX = f"{NAMESPACE}.svc.cluster.local"
 VALUES = {
     "image": "holdfast", "minReadySeconds": 0, "tlsSecret": "tls", "peerTLSSecret": "peer",
     "backup": {"claim": "backups"}, "external": {"domain": "example.com"}, "monitoring": {"enabled": True},
-    "settings": {"cache-bytes": 1 << 25, "election-ms": 1000},
+    "settings": {"cache-bytes": 1 << 25, "election-ms": 1000, "admin-open-reads": True},
 }
 UPGRADE = "helm upgrade holdfast docker/helm -f my.yaml"
 PATIENCE = 90

@@ -22,12 +22,14 @@ def helm(*words):
 
 @pytest.mark.slow
 def test_the_chart_passes_lint_and_refuses_wrong_values():
-    for values in ("replicas=1", "tlsSecret=t,external.domain=d,monitoring.enabled=true,backup.claim=b"):
+    monitoring = "monitoring.enabled=true"
+    for values in ("replicas=1", f"tlsSecret=t,external.domain=d,{monitoring},monitoring.tokenSecret=m,backup.claim=b"):
         done = helm("lint", "--strict", CHART, "--set", f"image=i,{values}")
         assert done.returncode == 0, done.stdout + done.stderr
     for values, words in (("image=", "set image"), ("external.domain=d", "needs tlsSecret"), ("replicas=0", "at least"),
                           ("repair.action=restore", "needs backup.claim"), ("tlsSecrets=t", "no value tlsSecrets"),
-                          ("external.sourceRange=r", "no value external.sourceRange;")):
+                          ("external.sourceRange=r", "no value external.sourceRange;"),
+                          (monitoring, "needs monitoring.")):
         assert words in helm("template", CHART, "--set", f"image=i,{values}").stderr
     rendered = helm("template", CHART, "--set", "image=i,keySecret=k,userSecret=u").stdout
     assert "kind: StatefulSet" in rendered and "helm.sh/hook" not in rendered

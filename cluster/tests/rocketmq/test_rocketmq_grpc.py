@@ -260,7 +260,8 @@ def test_logins_rights_and_quotas_hold(new_cluster, clients):
     allow(cluster, "--user", "alice", "--operation", "write", "--topic", "orders")
     allow(cluster, "--user", "bob", "--operation", "read", "--topic", "orders")
     allow(cluster, "--user", "bob", "--operation", "read", "--group", "bob")
-    for wrong in ((), (("alice", "guess"),), (("nobody", "no such user"),), (keys["alice"], "aliceorders12345")):
+    for wrong in ((), (("alice", "guess"),), (("nobody", "no such user"),), (keys["alice"], "aliceorders12345"),
+                  (keys["alice"], "20200101T000000Z")):
         assert clients.calls(node, *wrong).send("orders", b"forbidden").status.code == Code.UNAUTHORIZED
     clients.producer([node], "orders", credentials=keys["alice"]).send(message("orders", b"allowed"))
     consumer = clients.simple([node], "bob", "orders", credentials=keys["bob"])

@@ -53,7 +53,7 @@ def test_a_silent_client_is_disconnected(new_cluster):
 @pytest.mark.slow
 def test_secure_ports_work_alone_and_share_the_limit_of_a_host(new_cluster, certificates):  # noqa: F811
     cluster = new_cluster(nodes=1, serve_options=(
-        "--plain-listener", "false", "--max-connections-per-host", "4", *secure_options(certificates)))
+        "--max-connections-per-host", "4", *secure_options(certificates, has_plain_port=False)))
     port = cluster.nodes[0].kafka_port
     with pytest.raises(ConnectionRefusedError):
         Connection(port)

@@ -6,7 +6,7 @@ import pytest
 from test_renewal import load
 
 import remoting
-from api_client import Api, ClosedNode
+from api_client import Api
 from clusters import delete_checked, follower, metric
 from commands import allow, tool
 from keys import admin_token
@@ -25,8 +25,7 @@ def cluster():
     """Root may do everything, and nobody nothing. Ann has access rules, and bob a permission, for their own names."""
     options = ("--authorization", "true", "--super-users", "User:ANONYMOUS;User:root", "--admin-open-reads", "false",
                "--sasl-port-offset", "10")
-    cluster = ephemeral_cluster("test-logins", next_offset(), require_binary(), node_type=ClosedNode,
-                                serve_options=options)
+    cluster = ephemeral_cluster("test-logins", next_offset(), require_binary(), serve_options=options)
     try:
         for name in ("root", "nobody", "ann", "bob"):
             tool(cluster, "user", "set", name, stdin=PASSWORD + "\n")
@@ -217,7 +216,7 @@ def test_without_authorization_only_a_tag_makes_an_administrator(new_cluster):
 
 @pytest.mark.parametrize("options", [(), ("--authorization=true", "--allow-without-acl=true")])
 def test_a_user_that_any_client_can_create_does_not_pass_for_a_token(new_cluster, options):
-    cluster = new_cluster(nodes=1, node_type=ClosedNode, serve_options=("--admin-open-reads=false", *options))
+    cluster = new_cluster(nodes=1, serve_options=("--admin-open-reads=false", *options))
     name, token = "(admin token)", Api(cluster.leader(), admin_token(cluster))
     tool(cluster, "user", "set", name, stdin=PASSWORD + "\n")
     eve = login(token.node, name)

@@ -50,7 +50,7 @@ def test_a_guest_is_local_and_no_administrator(cluster, scratch):
 
 
 def test_an_imported_guest_cannot_be_taken_over(new_cluster):
-    cluster = new_cluster(serve_options=("--amqp-login", "true"))
+    cluster = new_cluster(serve_options=("--amqp-login", "true", "--plain-listener", "true"))
     node, users = cluster.leader(), [{"name": "guest", "password": "guest", "tags": "administrator"}]
     Api(node, admin_token(cluster))("/definitions/import", definitions={"users": users})
     api = Management(node.management_port)

@@ -87,6 +87,7 @@ def secure_node(mount):
             files = {"certificate": f"{self.number}.crt", "key": f"{self.number}.key"}
             return [*super().serve_command(), f"--ssl-port-offset={SSL}", "--admin-tls=true", "--election-ms=2000",
                     f"--management-tls-listen={self.host}:{self.management_port + 10}",
+                    "--plain-listener=true", "--amqp-login=false", "--rocketmq-login=false", "--admin-open-reads=true",
                     f"--tls-client-ca={mount}/ca.crt", f"--peer-tls-ca={mount}/ca.crt",
                     *(f"--{port}tls-{name}={mount}/{file}" for port in ("", "peer-") for name, file in files.items())]
 

@@ -141,7 +141,7 @@ def test_commands_find_their_token_and_reads_can_be_closed(new_cluster, scratch)
                          (("--token-file", scratch / "admin"), "not a member"), (("--key-file", key), "not a member")):
         code, _, errors = elsewhere("cluster", "remove", "--node", 9, *flags)
         assert code == 1 and words in errors, errors
-    assert node.get("/metrics")[0] == 401 and "needs a token" in elsewhere("status")[1]
+    assert node.get("/metrics", Authorization="")[0] == 401 and "needs a token" in elsewhere("status")[1]
     assert elsewhere("status", "--token-file", scratch / "read")[0] == 0
     assert run("status", "--admin", node.admin)[0] == 0, "the key of a local cluster is found"
     assert request(node, "GET", "/health/live", Host="one.example") == 200

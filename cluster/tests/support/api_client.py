@@ -5,17 +5,9 @@ import http.client
 import json
 from urllib.parse import urlencode
 
-from keys import admin_token
-from nodes import Node, wait_until
+from nodes import wait_until
 
 TYPES = {"object": dict, "array": list, "string": str, "integer": int, "boolean": bool, "null": type(None)}
-
-
-class ClosedNode(Node):
-    """A node with admin-open-reads = false."""
-
-    def get(self, path, seconds=2.0):
-        return super().get(path, seconds, Authorization="Bearer " + admin_token(self.cluster))
 
 
 class Api:

@@ -3,6 +3,7 @@
 import asyncio
 import hmac
 import os
+import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
@@ -59,7 +60,8 @@ def configure(cluster, kind, name, settings):
 class Calls:
     """A connection without Telemetry and heartbeats, which makes exactly the calls that a test names."""
 
-    def __init__(self, node, credentials=None, date="20260101T000000Z"):
+    def __init__(self, node, credentials=None, date=None):
+        date = date or time.strftime("%Y%m%dT%H%M%SZ")
         self.channel = grpc.insecure_channel(node.rocketmq, [
             ("grpc.use_local_subchannel_pool", 1), ("grpc.max_receive_message_length", -1)])
         self.headers = [("x-mq-client-id", "test"), ("x-mq-date-time", date)]

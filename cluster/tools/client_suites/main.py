@@ -86,7 +86,7 @@ def play_amqp(suite, arguments):
     print(f"{suite.client} {suite.version}, against three nodes, through the {arguments.through}", flush=True)
     folder = certificates(suite)
     options = (*suite.serve_options, "--amqp-login", "true", "--tls-certificate", str(folder / "server.crt"),
-               "--tls-key", str(folder / "server.key"))
+               "--tls-key", str(folder / "server.key"), "--plain-listener", "true")
     with new_cluster(3, options, arguments, TLSNode) as cluster:
         leader = cluster.wait_ready()
         subprocess.run([cluster.binary, "user", "set", "guest", "--bootstrap", leader.bootstrap], input=b"guest\n",

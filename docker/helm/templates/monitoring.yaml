@@ -1,4 +1,7 @@
 {{- if .Values.monitoring.enabled }}
+{{- if not (or .Values.monitoring.tokenSecret (eq (toString (get .Values.settings "admin-open-reads")) "true")) }}
+{{- fail "monitoring needs monitoring.tokenSecret, or the setting admin-open-reads: true; see values.yaml" }}
+{{- end }}
 {{- $name := include "holdfast.name" . }}
 {{- $labels := merge (include "holdfast.labels" . | fromYaml) .Values.monitoring.labels }}
 apiVersion: monitoring.coreos.com/v1

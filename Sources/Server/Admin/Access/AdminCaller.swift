@@ -9,17 +9,25 @@ struct AdminCaller {
     /// Start of a path on the `AdminChannel` that names its caller. A JSON object follows.
     private static let forwardingPrefix = "caller:"
 
+    enum Authority {
+        /// No rights at all.
+        case nothing
+        /// No access rule applies: the caller is a node, or `AdminGuard` has allowed the request.
+        case unlimited
+        case user(Rights)
+        /// Rights of a user whom no rule names.
+        case anonymous(Rights)
+    }
+
     /// Name in the audit trail. Without a user, it is in parentheses.
-    private(set) var name = "(token)"
+    private(set) var name = "(no token)"
     private(set) var host = "unknown"
-    /// Rights of the user; nil for other callers, which `AdminGuard` has checked.
-    private(set) var rights: Rights?
+    private(set) var authority = Authority.nothing
     /// Response of `/access` for a caller that is no user.
     private(set) var access: Document = [:]
     /// Makes a session token with the given end; nil unless the request has the password.
     var makeSession: ((Int64) -> String)?
 
-    /// Another node, which has not named its caller.
     init() {}
 
     init(scope: AdminToken.Scope?, host: String, access: Document) {
@@ -27,24 +35,51 @@ struct AdminCaller {
     }
 
     init(user: String, host: String, _ hub: GatewayHub) {
-        (name, self.host, rights) = (user, host, hub.users.rights(of: user, at: host, listener: Self.listener))
+        (name, self.host) = (user, host)
+        authority = .user(hub.users.rights(of: user, at: host, listener: Self.listener))
     }
 
-    /// Whether access rules limit what the caller sees.
-    var isLimited: Bool { rights?.areUnlimited == false }
+    /// This caller, free of all access rules.
+    var unlimited: AdminCaller {
+        var caller = self
+        caller.authority = .unlimited
+        return caller
+    }
+
+    /// This caller as a user without a name. Rules and `super-users` for `User:ANONYMOUS` do not apply to it.
+    func anonymous(_ hub: GatewayHub) -> AdminCaller {
+        var caller = self
+        caller.authority = .anonymous(hub.users.rights(of: "", at: host, listener: Self.listener))
+        return caller
+    }
+
+    /// Rights by the access rules; nil if the caller has all rights, or none.
+    var rights: Rights? {
+        switch authority {
+        case .user(let rights), .anonymous(let rights): rights
+        case .nothing, .unlimited: nil
+        }
+    }
+
+    var isUser: Bool { if case .user = authority { true } else { false } }
+    var hasNoRights: Bool { if case .nothing = authority { true } else { false } }
+    /// Whether the caller may be unable to see something.
+    var isLimited: Bool { !may { $0.areUnlimited } }
     /// User whose rights and quota apply to the dead letters of a queue that the caller declares.
-    var owner: ByteString { rights == nil ? "" : ByteString(name) }
+    var owner: ByteString { isUser ? ByteString(name) : "" }
+
+    func may(_ isAllowed: (Rights) -> Bool) -> Bool { rights.map(isAllowed) ?? !hasNoRights }
 
     func sees(_ type: AclResourceType, _ name: @autoclosure () -> String) -> Bool {
-        rights?.allow(.describe, type, name()) != false
+        may { $0.allow(.describe, type, name()) }
     }
 
-    func sees(_ name: QueueName) -> Bool { rights?.allow(.inspect, on: name) != false }
-    func sees(virtualHost: ByteString) -> Bool { rights?.allowOpening(virtualHost) != false }
+    func sees(_ name: QueueName) -> Bool { may { $0.allow(.inspect, on: name) } }
+    func sees(virtualHost: ByteString) -> Bool { may { $0.allowOpening(virtualHost) } }
 
     func event(_ kind: AuditEvent.Kind, _ action: String, _ resource: String, _ details: String) -> AuditEvent {
         // A user must not pass for a token.
-        let user = rights != nil && name.hasPrefix("(") ? "User:" + name : name
+        let user = isUser && name.hasPrefix("(") ? "User:" + name : name
         return AuditEvent(
             kind, user: user, host: host, listener: Self.listener.name, action: action, resource: resource,
             details: details)
@@ -53,19 +88,27 @@ struct AdminCaller {
     // MARK: Forwarding
 
     func forwarding(_ path: String) -> String {
-        let document: Document = ["path": path, "name": name, "host": host, "isToken": rights == nil]
+        let kind =
+            switch authority {
+            case .nothing: "nothing"
+            case .unlimited: "unlimited"
+            case .user: "user"
+            case .anonymous: "anonymous"
+            }
+        let document: Document = ["path": path, "name": name, "host": host, "authority": kind]
         return Self.forwardingPrefix + document.jsonValue.encoded
     }
 
-    /// Splits a path from the `AdminChannel`.
+    /// Splits a path from the `AdminChannel`. A path without a caller is the other node's own request.
     static func split(_ path: String, _ hub: GatewayHub) throws(AdminError) -> (caller: AdminCaller, path: String) {
-        guard path.hasPrefix(forwardingPrefix) else { return (AdminCaller(), path) }
+        guard path.hasPrefix(forwardingPrefix) else { return (AdminCaller().unlimited, path) }
         var fields = try Parameters(path: path, body: ByteSlice(utf8: path).dropFirst(forwardingPrefix.utf8.count))
         var caller = AdminCaller(user: try fields.required("name"), host: try fields.required("host"), hub)
-        if try fields.flag("isToken") {
-            caller.rights = nil
-        } else if !hub.broker.users.contains(caller.name) {
-            throw .wrongLogin
+        switch try fields.required("authority") {
+        case "unlimited": caller = caller.unlimited
+        case "anonymous": caller = caller.anonymous(hub)
+        case "user" where hub.broker.users.contains(caller.name): break
+        default: throw .wrongLogin
         }
         return (caller, try fields.required("path"))
     }

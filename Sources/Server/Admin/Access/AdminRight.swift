@@ -4,6 +4,8 @@ import HoldfastGatewayCore
 /// Right that a user needs for a route of the admin API. It is the right that the same operation needs over Kafka or
 /// AMQP. `RightsCheck` decides it.
 enum AdminRight: Sendable {
+    /// Like `login`, but `AnonymousReads.publicNames` also lets a caller without a login ask.
+    case anybody
     /// Every user may ask. The handler leaves out what the user may not see.
     case login
     /// `describe` on the cluster, unless reads are open to everybody.
@@ -25,8 +27,13 @@ enum AdminRight: Sendable {
             paths.split(separator: " ").map { (String($0), rights) }
         })
 
+    /// Whole paths of the routes with the right `anybody`.
+    static let publicPaths = Set(
+        byPath.compactMap { path, rights in if case .anybody? = rights.first { AdminAPI.prefix + path } else { nil } })
+
     private static let table: KeyValuePairs<String, [AdminRight]> = [
-        "/access /login /topics /groups /queues /queue/list /exchanges /vhosts /policies": [.login],
+        "/access /topics /groups /queues": [.anybody],
+        "/login /queue/list /exchanges /vhosts /policies": [.login],
         "/overview /digest /connections /channels /history /half-messages /muted /definitions/progress": [.monitor],
         "/users /user/keys": [.describeCluster],
         "/history/named": [.history],

@@ -10,13 +10,14 @@ struct RightsCheck {
     private let rights: Rights
     private let context: AdminContext
 
-    /// Nil if the caller is no user.
+    /// Nil if access rules do not apply to the caller.
     init?(_ caller: AdminCaller, _ context: AdminContext) {
         guard let rights = caller.rights else { return nil }
         (self.rights, self.context) = (rights, context)
     }
 
     private var broker: Broker { context.hub.broker }
+    private var hasOpenReads: Bool { context.configuration.access.anonymousReads == .everything }
     private var needsTag: Bool { context.hub.users.areOpenToClients }
     private var tags: [String] { broker.accounts[rights.client.user]?.tags ?? [] }
 
@@ -26,7 +27,7 @@ struct RightsCheck {
     }
 
     /// Whether reads need a login, and this user may have made its login itself.
-    var isStranger: Bool { !context.configuration.trust.hasOpenReads && needsTag && !isAdministrator }
+    var isStranger: Bool { !hasOpenReads && needsTag && !isAdministrator }
 
     /// Checks all rights of the request's route. The names are read with the functions that the handler uses.
     func require(for parameters: Parameters) throws(AdminError) {
@@ -39,7 +40,7 @@ struct RightsCheck {
 
     private func require(_ right: AdminRight, _ parameters: inout Parameters) throws(AdminError) {
         switch right {
-        case .login: break
+        case .anybody, .login: break
         case .monitor: try requireMonitor()
         case .describeCluster: try requireDescribingCluster()
         case .administrator: try requireAdministrator()
@@ -77,7 +78,7 @@ struct RightsCheck {
     }
 
     func requireMonitor() throws(AdminError) {
-        if !context.configuration.trust.hasOpenReads { try requireDescribingCluster() }
+        if !hasOpenReads { try requireDescribingCluster() }
     }
 
     private func requireDescribingCluster() throws(AdminError) {

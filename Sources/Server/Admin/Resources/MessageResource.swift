@@ -37,7 +37,7 @@ final class MessageResource: AdminHandler {
         batch.append(key: key, value: value, headers: headers, timestamp: context.loop.wallMilliseconds)
         let target = PartitionKey(topic: topic.number, partition: UInt32(partition))
         let bytes = batch.finish()
-        if parameters.caller.rights != nil {
+        if parameters.caller.isUser {
             guard hub.chargeProduce(0, to: parameters.caller.owner) == 0 else {
                 throw AdminError(503, "busy", "the user's quota for producing is used up; ask again")
             }

@@ -36,7 +36,9 @@ final class OverviewResource: AdminHandler {
 
     func access(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (caller, ports) = (parameters.caller, ["listeners": context.listeners.documents] as Document)
-        guard let check = RightsCheck(caller, context) else { return respond((caller.access + ports).response) }
+        guard caller.isUser, let check = RightsCheck(caller, context) else {
+            return respond((caller.access + ports).response)
+        }
         let document: Document = [
             "token": "none", "messages": true, "user": caller.name, "administrator": check.isAdministrator,
             "cluster": "\(node.identity.cluster)",

@@ -61,7 +61,7 @@ final class TopicResource: AdminHandler {
             ]
             return own + common
         }
-        let hidesSettings = parameters.caller.rights?.allow(.describeConfigs, .topic, name) == false
+        let hidesSettings = !parameters.caller.may { $0.allow(.describeConfigs, .topic, name) }
         let overrides = hidesSettings ? [] : topic.overrides
         let all = hub.gateways.flatMap { hidesSettings ? [] : $0.settings(of: topic) }.map { setting -> Document in
             ["name": setting.name, "value": setting.value, "default": setting.fallback, "help": setting.help]
