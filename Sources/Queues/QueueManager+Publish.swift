@@ -93,7 +93,7 @@ extension QueueManager {
 
     /// Number of nodes that must have these messages before they are confirmed; 0 if the commit is enough. A delayed
     /// message has no queue yet, so the cluster's setting applies.
-    package func neededCopies(of publications: some Sequence<Publication>) -> Int {
+    package func neededCopies(of publications: some Swift.Sequence<Publication>) -> Int {
         guard highestMinimumCopies > 1 else { return 0 }
         // Some policies are looked up beyond the turn's budget. Otherwise a busy leader would assume the strictest, and
         // refuse messages for ordinary queues while a node is down.
