@@ -23,9 +23,9 @@ package final class AMQPGateway: Gateway {
     let maximumBodyBytes: Int
     package internal(set) var metrics = AMQPMetrics()
     /// Called when a connection is closed because of its client, for the operator's log.
-    package var onWarning: ((_ host: String, _ reason: String) -> Void)?
+    package var onWarning: ((_ host: ByteString, _ reason: String) -> Void)?
     /// Called when a connection has ended without a leader, or blocked. `abandoned` messages may not be stored.
-    package var onSessionLost: ((_ host: String, _ reason: String, _ abandoned: Int) -> Void)?
+    package var onSessionLost: ((_ host: ByteString, _ reason: String, _ abandoned: Int) -> Void)?
 
     /// All sessions, oldest first. Ended sessions stay here until `tick` removes them.
     private(set) var sessions: [AMQPSession] = []

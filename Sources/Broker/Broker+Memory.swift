@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension Broker {
     /// Reason why the leader must not propose a command of a client; nil if the state has memory for it.
     ///
@@ -13,13 +15,13 @@ extension Broker {
         case .groups(.change(let change)): return memoryLimitError(group: change.group, limit: limit)
         case .groups(.lock(let group, let client, let taken, _)):
             let locks = locks(ofGroup: group)
-            guard taken.contains(where: { locks?.holder(of: $0)?.utf8.count ?? -1 < client.utf8.count }) else {
+            guard taken.contains(where: { locks?.holder(of: $0)?.count ?? -1 < client.count }) else {
                 return nil
             }
             if groupBytes >= limit { return .tooMany("bytes for locks of partitions", limit: limit) }
             return locks == nil ? memoryLimitError(group: group, limit: limit) : nil
         case .transactions(.initialize(let name, _, _)):
-            guard name.utf8.count > 255, state.transactions.nameBytes >= limit / 4, transaction(named: name) == nil
+            guard name.count > 255, state.transactions.nameBytes >= limit / 4, transaction(named: name) == nil
             else { return nil }
             return .tooMany("bytes for long transactional ids", limit: limit / 4)
         default: return nil
@@ -30,7 +32,8 @@ extension Broker {
         state.offsets.memoryBytes + state.groups.memoryBytes + state.locks.groups.memoryBytes
     }
 
-    private func memoryLimitError(group: String, committing offsets: [CommittedOffset] = [], limit: Int) -> BrokerError?
+    private func memoryLimitError(group: ByteString, committing offsets: [CommittedOffset] = [], limit: Int)
+        -> BrokerError?
     {
         let used = groupBytes
         if used < limit / 2 { return nil }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Changes to a restored state from which a new cluster starts. These changes are not in the log. So they must be made
 /// before any node runs, and all nodes must get the result as a snapshot.
 extension Broker {

@@ -1,21 +1,22 @@
+import HoldfastBytes
 import HoldfastRecords
 
 /// Reason why the broker refuses a command or a batch. A refusal is a normal result, and the same on every node.
 package enum BrokerError: Error, Equatable, Sendable {
     case unknownTopic
     case unknownPartition
-    case topicExists(name: String)
-    case invalidTopicName(String, InvalidTopicNameReason)
+    case topicExists(name: ByteString)
+    case invalidTopicName(ByteString, InvalidTopicNameReason)
     /// Two topic names differ only in '.' and '_'. Metrics write both characters as '_', so the names would be equal.
-    case topicNameCollision(name: String, existing: String)
+    case topicNameCollision(name: ByteString, existing: ByteString)
     case invalidTopicID
     case invalidPartitionCount(Int, limit: Int)
     case partitionCountNotLarger(current: Int, requested: Int)
     case tooManyTopics(limit: Int)
     case tooManyPartitions(limit: Int)
-    case unknownConfig(name: String)
-    case invalidConfig(name: String, value: String, expected: String)
-    case duplicateConfig(name: String)
+    case unknownConfig(name: ByteString)
+    case invalidConfig(name: ByteString, value: ByteString, expected: String)
+    case duplicateConfig(name: ByteString)
     case invalidBatch(RecordError)
     case messageTooLarge(size: Int, limit: Int)
     /// The key and the headers of a record for a queue would not fit into the properties of an AMQP message.

@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 protocol Named {
-    var name: String { get }
+    var name: ByteString { get }
     /// Approximate memory of the element, in bytes.
     var memoryBytes: Int { get }
 }
@@ -10,11 +10,11 @@ protocol Named {
 struct NameTable<Element: Named & Sendable>: Sendable {
     /// Elements in no fixed order: a removal moves the last element into the free slot.
     private(set) var elements: [Element] = []
-    private var slotOfName: [String: Int] = [:]
+    private var slotOfName: [ByteString: Int] = [:]
     /// Approximate memory of all elements, in bytes.
     private(set) var memoryBytes = 0
 
-    func slot(_ name: String) -> Int? { slotOfName[name] }
+    func slot(_ name: ByteString) -> Int? { slotOfName[name] }
 
     subscript(slot: Int) -> Element {
         get { elements[slot] }
@@ -25,7 +25,7 @@ struct NameTable<Element: Named & Sendable>: Sendable {
         }
     }
 
-    subscript(name: String) -> Element? { slotOfName[name].map { elements[$0] } }
+    subscript(name: ByteString) -> Element? { slotOfName[name].map { elements[$0] } }
 
     /// Adds an element, whose name must be unused. Returns its position.
     @discardableResult mutating func insert(_ element: Element) -> Int {

@@ -5,22 +5,27 @@ extension ByteString {
     /// The bytes as text; `init(escaped:)` reverses this. Invalid UTF-8 is escaped, and so is a backslash that looks
     /// like the start of an escape.
     package var escaped: String {
-        guard bytes.contains(Self.backslash) else { return String(escapingInvalid: bytes) }
+        guard contains(ascii: "\\") else { return description }
+        let bytes = bytes
         return String(
             escapingInvalid: bytes.indices.flatMap {
                 Self.escapedByte(at: $0, in: bytes) == nil ? [bytes[$0]] : Array(String(escaping: bytes[$0]).utf8)
             })
     }
 
-    package init(escaped text: String) {
-        let given = Array(text.utf8)
+    package init(escaped text: String) { self = ByteString(text).unescaped }
+
+    /// The text with a byte in place of each `\xNN`.
+    package var unescaped: ByteString {
+        guard contains(ascii: "\\") else { return self }
+        let given = self.bytes
         var (bytes, position) = ([UInt8](), 0)
         while position < given.count {
             let byte = Self.escapedByte(at: position, in: given)
             bytes.append(byte ?? given[position])
             position += byte == nil ? 1 : 4
         }
-        self.init(bytes)
+        return ByteString(bytes)
     }
 
     private static let backslash = UInt8(ascii: "\\")
@@ -56,21 +61,50 @@ extension String {
         self = text
     }
 
-    /// The text with `\xNN` for the bytes of each unprintable character.
+    /// The text with `\xNN` for the bytes of each character that `InvisibleCharacters` finds.
     package var printable: String {
-        guard unicodeScalars.contains(where: \.isUnprintable) else { return self }
-        return unicodeScalars.map { $0.isUnprintable ? $0.utf8.map(String.init(escaping:)).joined() : String($0) }
-            .joined()
+        if utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7f }) { return self }
+        var (text, invisible) = ("", InvisibleCharacters())
+        for scalar in unicodeScalars {
+            if invisible.includes(next: scalar) {
+                for byte in scalar.utf8 { text += String(escaping: byte) }
+            } else {
+                text.unicodeScalars.append(scalar)
+            }
+        }
+        return text
     }
 }
 
-extension Unicode.Scalar {
-    /// Whether the character controls a terminal, or changes how a viewer shows the rest of the line.
-    package var isUnprintable: Bool {
-        if isASCII { return value < 0x20 || value == 0x7f }
-        switch properties.generalCategory {
-        case .control, .format, .lineSeparator, .paragraphSeparator, .surrogate, .unassigned, .privateUse: return true
-        default: return false
+/// Finds the characters of a text that a reader would not see, or that change how a viewer shows the rest of the line.
+/// The page has the same rule.
+package struct InvisibleCharacters {
+    /// Number of combining marks that one letter may carry. No script needs more, and more would cover other lines.
+    private static let maximumMarks = 6
+
+    /// Number of further marks that would be visible. A mark needs a visible letter before it.
+    private var allowedMarks = 0
+
+    package init() {}
+
+    /// Whether the next character of the text must be shown as an escape.
+    package mutating func includes(next scalar: Unicode.Scalar) -> Bool {
+        let properties = scalar.properties
+        var isInvisible = scalar.value < 0x20 || scalar.value == 0x7f
+        if !scalar.isASCII {
+            // U+2800 is the blank pattern of Braille.
+            isInvisible = properties.isDefaultIgnorableCodePoint || scalar.value == 0x2800
+            switch properties.generalCategory {
+            case .control, .format, .surrogate, .unassigned, .privateUse, .spaceSeparator, .lineSeparator,
+                .paragraphSeparator:
+                isInvisible = true
+            case .nonspacingMark where !isInvisible, .spacingMark where !isInvisible, .enclosingMark:
+                allowedMarks -= 1
+                return allowedMarks < 0
+            default: break
+            }
         }
+        allowedMarks = isInvisible ? 0 : Self.maximumMarks
+        return isInvisible
     }
 }

@@ -1,58 +1,159 @@
-/// A name or text that is compared byte by byte, and owns its memory. `String` treats two encodings of "é" as equal,
-/// and cannot hold invalid UTF-8.
-package struct ByteString: Hashable, Comparable, Sendable, ExpressibleByStringLiteral, CustomStringConvertible {
-    package var bytes: [UInt8]
+/// A name or text that is compared, sorted and hashed byte by byte, and owns its memory.
+///
+/// Every name that a client chooses has this type. `String` treats two encodings of "é" as equal, cuts between visible
+/// letters, and cannot hold invalid UTF-8. It also needs quadratic time to compare a long run of accents.
+package struct ByteString: Sendable {
+    /// The same bytes can be in either case, and no operation shows the difference.
+    private enum Storage {
+        /// Only the UTF-8 of the string is ever read. Literals and texts of up to 15 bytes need no allocation.
+        case text(String)
+        case array([UInt8])
+    }
 
-    @inlinable package init(_ bytes: [UInt8]) { self.bytes = bytes }
-    package init(_ slice: ByteSlice) { bytes = slice.isEmpty ? [] : slice.array }
-    package init(_ text: String) { bytes = Array(text.utf8) }
-    package init(stringLiteral text: String) { self.init(text) }
+    private static let maximumInlineBytes = 15
 
-    @inlinable package var isEmpty: Bool { bytes.isEmpty }
-    @inlinable package var count: Int { bytes.count }
+    private let storage: Storage
 
-    /// The bytes as UTF-8 text. Invalid bytes become U+FFFD.
-    package var description: String { String(decoding: bytes, as: UTF8.self) }
+    package init() { storage = .text("") }
+    package init(_ bytes: [UInt8]) { storage = .array(bytes) }
+    package init(_ bytes: some Sequence<UInt8>) { self.init(Array(bytes)) }
+    package init(_ slice: ByteSlice) { self = slice.withUnsafeBytes { ByteString(copying: $0) } }
+    package init(_ text: String) { storage = .text(text) }
 
-    package func hasPrefix(_ prefix: ByteString) -> Bool { bytes.starts(with: prefix.bytes) }
+    package init(copying bytes: UnsafeRawBufferPointer) {
+        let isInline = bytes.count <= Self.maximumInlineBytes && bytes.allSatisfy { $0 < 0x80 }
+        storage = isInline ? .text(String(decoding: bytes, as: UTF8.self)) : .array(Array(bytes))
+    }
 
+    /// The bytes as an array. This may allocate, so code for each message uses `withUnsafeBytes`.
+    package var bytes: [UInt8] {
+        switch storage {
+        case .text(let text): Array(text.utf8)
+        case .array(let bytes): bytes
+        }
+    }
+
+    package func withUnsafeBytes<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+        switch storage {
+        case .text(var text): return text.withUTF8 { body(UnsafeRawBufferPointer($0)) }
+        case .array(let bytes): return bytes.withUnsafeBytes(body)
+        }
+    }
+
+    /// The bytes as a `String`; nil if they are not UTF-8.
+    package var validText: String? {
+        switch storage {
+        case .text(let text): text
+        case .array(let bytes): String(validating: bytes, as: UTF8.self)
+        }
+    }
+}
+
+extension ByteString: RandomAccessCollection {
+    package var startIndex: Int { 0 }
+    package var endIndex: Int { count }
+    package var isEmpty: Bool { count == 0 }
+
+    package var count: Int {
+        switch storage {
+        case .text(let text): text.utf8.count
+        case .array(let bytes): bytes.count
+        }
+    }
+
+    package subscript(position: Int) -> UInt8 {
+        switch storage {
+        case .text(let text): text.utf8[text.utf8.index(text.startIndex, offsetBy: position)]
+        case .array(let bytes): bytes[position]
+        }
+    }
+}
+
+extension ByteString: Hashable, Comparable {
     package func hash(into hasher: inout Hasher) {
         hasher.combine(count)
-        bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+        withUnsafeBytes { hasher.combine(bytes: $0) }
     }
 
     /// Negative if this text sorts before `other`, 0 if both are equal, and otherwise positive.
     package func compare(_ other: ByteString) -> Int {
-        bytes.withUnsafeBytes { own in
-            other.bytes.withUnsafeBytes { theirs in
-                let common = min(own.count, theirs.count)
-                var position = 0
-                while position + 8 <= common,
-                    own.loadUnaligned(fromByteOffset: position, as: UInt64.self)
-                        == theirs.loadUnaligned(fromByteOffset: position, as: UInt64.self)
-                { position += 8 }
-                while position < common, own[position] == theirs[position] { position += 1 }
-                return position < common ? Int(own[position]) - Int(theirs[position]) : own.count - theirs.count
-            }
-        }
+        withUnsafeBytes { own in other.withUnsafeBytes { Self.compare(own, $0) } }
+    }
+
+    private static func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
+        let common = Swift.min(left.count, right.count)
+        var position = 0
+        while position + 8 <= common,
+            left.loadUnaligned(fromByteOffset: position, as: UInt64.self)
+                == right.loadUnaligned(fromByteOffset: position, as: UInt64.self)
+        { position += 8 }
+        while position < common, left[position] == right[position] { position += 1 }
+        return position < common ? Int(left[position]) - Int(right[position]) : left.count - right.count
+    }
+
+    package static func == (left: ByteString, right: ByteString) -> Bool {
+        left.count == right.count && left.compare(right) == 0
     }
 
     package static func < (left: ByteString, right: ByteString) -> Bool { left.compare(right) < 0 }
+}
+
+extension ByteString: CustomStringConvertible, CustomDebugStringConvertible {
+    /// The bytes as text for people. Each byte that is not UTF-8 becomes `\xNN`.
+    package var description: String { validText ?? String(escapingInvalid: bytes) }
+    package var debugDescription: String { description.debugDescription }
+}
+
+extension ByteString: ExpressibleByStringInterpolation {
+    /// Joins the parts of a literal. A `ByteString` keeps its exact bytes; other values add their description.
+    package struct StringInterpolation: StringInterpolationProtocol {
+        fileprivate var text = ""
+        /// All parts so far, once one of them was not UTF-8; `text` is then unused.
+        fileprivate var bytes: [UInt8]?
+
+        package init(literalCapacity: Int, interpolationCount: Int) {}
+
+        package mutating func appendLiteral(_ literal: String) {
+            if bytes == nil { text += literal } else { bytes? += literal.utf8 }
+        }
+
+        package mutating func appendInterpolation(_ part: ByteString) {
+            if let valid = part.validText { return appendLiteral(valid) }
+            bytes = (bytes ?? Array(text.utf8)) + part.bytes
+        }
+
+        package mutating func appendInterpolation(_ value: some CustomStringConvertible) {
+            appendLiteral(value.description)
+        }
+    }
+
+    package init(stringLiteral text: String) { self.init(text) }
+
+    package init(stringInterpolation parts: StringInterpolation) {
+        storage = parts.bytes.map { .array($0) } ?? .text(parts.text)
+    }
+}
+
+extension ByteSlice {
+    package init(_ text: ByteString) { self = text.withUnsafeBytes { ByteSlice($0) } }
 }
 
 extension ByteReader {
     /// Reads a string with a length prefix (u8).
     package mutating func shortString() throws(DecodeError) -> ByteString {
         let count = Int(try uint8())
-        return count == 0 ? ByteString([]) : ByteString(try bytes(count))
+        return ByteString(try bytes(count))
     }
+
+    /// Reads `count` bytes that must be UTF-8, as a name.
+    package mutating func name(_ count: Int) throws(DecodeError) -> ByteString { ByteString(try text(count)) }
 
     /// Like `shortString`, but keeps `text` if it has the same bytes. That saves an allocation.
     package mutating func shortString(replacing text: inout ByteString) throws(DecodeError) {
         let count = Int(try uint8())
         try require(count)
         let found = UnsafeRawBufferPointer(rebasing: slice.unsafeBytes[position..<position + count])
-        if count != text.count || !text.bytes.elementsEqual(found) { text = ByteString(Array(found)) }
+        if !text.withUnsafeBytes({ $0.elementsEqual(found) }) { text = ByteString(copying: found) }
         position += count
     }
 
@@ -61,16 +162,19 @@ extension ByteReader {
 }
 
 extension ByteWriter {
+    /// Writes the bytes without their length.
+    package mutating func text(_ text: ByteString) { text.withUnsafeBytes { bytes($0) } }
+
     /// Writes a string with a length prefix (u8). A string of more than 255 bytes is truncated.
     package mutating func shortString(_ text: ByteString) {
         let count = min(text.count, 255)
         uint8(UInt8(count))
-        text.bytes.withUnsafeBytes { bytes(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
+        text.withUnsafeBytes { bytes(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
     }
 
     /// Writes a string with a length prefix (u32).
     package mutating func longString(_ text: ByteString) {
         uint32(UInt32(text.count))
-        bytes(text.bytes)
+        self.text(text)
     }
 }

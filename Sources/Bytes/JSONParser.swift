@@ -67,12 +67,12 @@ private struct JSONParser {
 
     private mutating func object(depth: Int) throws(JSONError) -> JSONValue {
         position += 1
-        var members: [(String, JSONValue)] = []
+        var members: [(ByteString, JSONValue)] = []
         if take(UInt8(ascii: "}")) { return .object(members) }
         repeat {
             skipSpace()
             guard next == UInt8(ascii: "\"") else { throw error("expected a member name") }
-            let name = try string()
+            let name = ByteString(try string())
             guard take(UInt8(ascii: ":")) else { throw error("expected ':'") }
             members.append((name, try value(depth: depth + 1)))
         } while take(UInt8(ascii: ","))

@@ -1,4 +1,5 @@
-/// A JSON value (RFC 8259). Members keep their order. Numbers that fit into `Int64` are integers, all others doubles.
+/// A JSON value (RFC 8259). Members keep their order, and their names are compared by bytes. Numbers that fit into
+/// `Int64` are integers, all others doubles.
 package enum JSONValue: Equatable, Sendable {
     case null
     case bool(Bool)
@@ -6,7 +7,7 @@ package enum JSONValue: Equatable, Sendable {
     case double(Double)
     case string(String)
     case array([JSONValue])
-    case object([(String, JSONValue)])
+    case object([(ByteString, JSONValue)])
 
     package static func == (left: JSONValue, right: JSONValue) -> Bool {
         switch (left, right) {
@@ -14,15 +15,23 @@ package enum JSONValue: Equatable, Sendable {
         case (.bool(let a), .bool(let b)): a == b
         case (.integer(let a), .integer(let b)): a == b
         case (.double(let a), .double(let b)): a == b
-        case (.string(let a), .string(let b)): a == b
+        case (.string(let a), .string(let b)): ByteString(a) == ByteString(b)
         case (.array(let a), .array(let b)): a == b
         case (.object(let a), .object(let b)): a.elementsEqual(b) { $0.0 == $1.0 && $0.1 == $1.1 }
         default: false
         }
     }
 
+    /// An object whose member names are the program's own texts.
+    @_disfavoredOverload package static func object(_ members: [(String, JSONValue)]) -> JSONValue {
+        let named: [(ByteString, JSONValue)] = members.map { (ByteString($0.0), $0.1) }
+        return .object(named)
+    }
+
     /// The first member with this name; nil if there is none, or if the value is not an object.
-    package subscript(name: String) -> JSONValue? {
+    package subscript(name: String) -> JSONValue? { member(named: ByteString(name)) }
+
+    package func member(named name: ByteString) -> JSONValue? {
         guard case .object(let members) = self else { return nil }
         return members.first { $0.0 == name }?.1
     }
@@ -31,6 +40,12 @@ package enum JSONValue: Equatable, Sendable {
         guard case .string(let value) = self else { return nil }
         return value
     }
+
+    /// The bytes of a string. Compare and store a client's text only in this form.
+    package var name: ByteString? { text.map { ByteString($0) } }
+
+    /// A string with these bytes. Bytes that are not UTF-8 become `\xNN`.
+    package static func name(_ name: ByteString) -> JSONValue { .string(name.description) }
 
     package var int: Int64? {
         guard case .integer(let value) = self else { return nil }
@@ -74,7 +89,7 @@ extension JSONValue {
             bytes.append(UInt8(ascii: "{"))
             for (position, (name, value)) in members.enumerated() {
                 if position > 0 { bytes.append(UInt8(ascii: ",")) }
-                Self.quote(name, into: &bytes)
+                Self.quote(name.description, into: &bytes)
                 bytes.append(UInt8(ascii: ":"))
                 value.encode(into: &bytes)
             }

@@ -22,7 +22,7 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection {
     /// `subject` is the subject of the client's TLS certificate; nil if the client has no certificate.
     package init(
         _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, _ hub: GatewayHub,
-        subject: String?, memory: ReceiveMemory, logger: LineLogger
+        subject: ByteString?, memory: ReceiveMemory, logger: LineLogger
     ) {
         self.connection = connection
         self.logger = logger
@@ -106,6 +106,6 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection {
 
     package var queuedBytes: Int { connection.queuedBytes }
 
-    package var clientHost: String { HostLimit.host(of: connection.peer) }
+    package var clientHost: ByteString { ByteString(HostLimit.host(of: connection.peer)) }
     package var clientAddress: String? { connection.peer }
 }

@@ -48,7 +48,7 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection {
     private var stallTimer: TimerID?
 
     package init(
-        _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, user: String?, shared: Shared
+        _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, user: ByteString?, shared: Shared
     ) {
         let session = HTTP2Session()
         (self.connection, self.shared, self.session) = (connection, shared, session)
@@ -141,7 +141,7 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection {
     }
 
     package var queuedBytes: Int { connection.queuedBytes + (session?.unsentBytes ?? 0) }
-    package var clientHost: String { HostLimit.host(of: connection.peer) }
+    package var clientHost: ByteString { ByteString(HostLimit.host(of: connection.peer)) }
     package var clientAddress: String? { connection.peer }
 
     // MARK: Closing

@@ -34,15 +34,15 @@ package protocol Gateway: GatewayReporting {
     var hasWaitingReaders: Bool { get }
 
     /// Text that tells why no client may create or write the topic `name`; nil if this protocol does not reserve it.
-    func reservationReason(ofTopic name: String) -> String?
+    func reservationReason(ofTopic name: ByteString) -> String?
     /// Group or cluster whose access rules hold for the topic `name`, in all protocols; nil if the topic has its own.
-    func owner(ofTopic name: String) -> AclResource?
+    func owner(ofTopic name: ByteString) -> AclResource?
     /// Called when the node begins to stop. Its connections stay open until `LeaderProxy` has no pending work.
     func onStopping()
     /// Whether clients of this protocol are members of the consumer group. Only the leader can tell.
-    func hasMembers(inGroup name: String) -> Bool
+    func hasMembers(inGroup name: ByteString) -> Bool
     /// Called on the leader after it has deleted a consumer group.
-    func onGroupDeleted(_ name: String)
+    func onGroupDeleted(_ name: ByteString)
 }
 
 extension Gateway {
@@ -54,11 +54,11 @@ extension Gateway {
     package func onProxyConnected() {}
     package func onProxyClosed(_ session: ProxySession) {}
     package var hasWaitingReaders: Bool { false }
-    package func reservationReason(ofTopic name: String) -> String? { nil }
-    package func owner(ofTopic name: String) -> AclResource? { nil }
+    package func reservationReason(ofTopic name: ByteString) -> String? { nil }
+    package func owner(ofTopic name: ByteString) -> AclResource? { nil }
     package func onStopping() {}
-    package func hasMembers(inGroup name: String) -> Bool { false }
-    package func onGroupDeleted(_ name: String) {}
+    package func hasMembers(inGroup name: ByteString) -> Bool { false }
+    package func onGroupDeleted(_ name: ByteString) {}
 }
 
 /// Requests of one session whose responses are not sent yet.

@@ -85,10 +85,11 @@ package final class GatewayHub {
     /// Opens a link for a new connection. `user` is the subject of the client's certificate; nil if it has no
     /// certificate.
     package func open(
-        _ connection: any ClientConnection, by listener: ClientListener, of gateway: any Gateway, user: String? = nil
+        _ connection: any ClientConnection, by listener: ClientListener, of gateway: any Gateway,
+        user: ByteString? = nil
     ) -> ClientLink {
         let client = ClientIdentity(
-            principal: user.map(ClientIdentity.principal(of:)) ?? ClientIdentity.anonymous,
+            principal: user.map(Principal.user) ?? Principal.anonymous,
             host: connection.clientHost, listener: listener)
         let link = open(connection, client, of: gateway, isForwarded: false)
         if listener.needsLogin {
@@ -106,7 +107,7 @@ package final class GatewayHub {
 
     func awaitLogin(of link: ClientLink, _ login: Login) {
         link.login = login
-        guard let evicted = awaitingLogin.add(link, id: link.number, host: link.client.host) else { return }
+        guard let evicted = awaitingLogin.add(link, id: link.number, host: link.client.host.description) else { return }
         metrics.closedBeforeLogin += 1
         evicted.abort(reason: "more than \(maximumWaitingLogins) connections have not logged in")
     }

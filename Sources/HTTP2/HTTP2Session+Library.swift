@@ -10,8 +10,8 @@ func callback(_ owner: UnsafeMutableRawPointer?, _ body: (HTTP2Session) -> Void)
     return session.failure == nil ? 0 : NGHTTP2_ERR_CALLBACK_FAILURE.rawValue
 }
 
-private func text(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> String {
-    String(decoding: UnsafeBufferPointer(start: bytes, count: count), as: UTF8.self)
+private func text(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> ByteString {
+    ByteString(copying: UnsafeRawBufferPointer(start: bytes, count: count))
 }
 
 extension nghttp2_frame_hd {
@@ -93,9 +93,9 @@ extension HTTP2Session {
         if credit.isExhausted { fail(NGHTTP2_ENHANCE_YOUR_CALM, "too many resets, or frames without a request") }
     }
 
-    private func onHeader(_ id: Int32, _ name: String, _ value: String) {
+    private func onHeader(_ id: Int32, _ name: ByteString, _ value: ByteString) {
         guard let stream = streams[id] else { return }
-        let size = name.utf8.count + value.utf8.count + 32
+        let size = name.count + value.count + 32
         stream.headerBytes += size
         heldBytes += size
         // Failing only the call is not enough: the library would have to decompress all its other headers.

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 
@@ -45,4 +46,11 @@ struct ApiError: Error {
     static let tooManyItems = ApiError(.policyViolation, "too many items in one request; split it")
     static let unknownPartition = ApiError(.unknownPartition)
     static let unknownTopic = ApiError(.unknownTopicOrPartition, "this node knows no topic of that name")
+}
+
+extension NameKind {
+    /// Throws if `name` is too long.
+    func check(_ name: ByteString, else code: KafkaErrorCode = .invalidRequest) throws(ApiError) {
+        if let refusal = refusal(of: name) { throw ApiError(code, refusal) }
+    }
 }

@@ -10,7 +10,7 @@ extension KafkaGateway {
     package func traffic(ofTopic number: UInt32) -> Traffic { traffic[number] }
 
     package func details(of topic: Topic) -> TopicDetails? {
-        (KafkaUUID(topic.id).description, topic.name == OffsetsPublisher.topic)
+        ("\(KafkaUUID(topic.id))", topic.name == OffsetsPublisher.topic)
     }
 
     package func settings(of topic: Topic) -> [TopicSettingReport] {
@@ -36,7 +36,7 @@ extension KafkaGateway {
 
     /// Kafka's name for the state of a group. Only the leader knows of rebalances; other nodes report "Empty" or
     /// "Stable".
-    package func state(of group: ConsumerGroup) -> String? {
+    package func state(of group: ConsumerGroup) -> ByteString? {
         coordinator.active(group.name)?.stateName ?? (group.memberCount == 0 ? "Empty" : "Stable")
     }
 
@@ -61,7 +61,7 @@ extension KafkaGateway {
         reportTransactions(to: &page)
     }
 
-    private var counters: [(name: String, help: String, count: UInt64)] {
+    private var counters: [(name: ByteString, help: String, count: UInt64)] {
         [
             ("requests", "requests received", metrics.requests),
             ("malformed_requests", "requests that could not be decoded", metrics.malformedRequests),

@@ -24,10 +24,10 @@ package final class KafkaGateway: Gateway {
 
     /// Optional filter for fetches, by the topic's internal id and the client's rack. Only a spool (a store-and-forward
     /// node) sets it.
-    package var mayFetch: ((_ topic: UInt32, _ rack: String) -> Bool)?
+    package var mayFetch: ((_ topic: UInt32, _ rack: ByteString) -> Bool)?
     /// Called with the names of topics that are about to be created automatically. The creation waits for `proceed`. A
     /// spool (a store-and-forward node) uses this hook to copy the definitions of these topics from its cluster.
-    package var beforeCreating: (_ names: [String], _ proceed: @escaping () -> Void) -> Void = { $1() }
+    package var beforeCreating: (_ names: [ByteString], _ proceed: @escaping () -> Void) -> Void = { $1() }
 
     /// The node's other ports as JSON, for Holdfast's command line.
     package var portDirectory = "null"
@@ -89,21 +89,21 @@ package final class KafkaGateway: Gateway {
         followerReads.tick(now: now)
     }
 
-    package func reservationReason(ofTopic name: String) -> String? {
+    package func reservationReason(ofTopic name: ByteString) -> String? {
         InternalTopics.contains(name) ? InternalTopics.reservationReason : nil
     }
 
-    package func hasMembers(inGroup name: String) -> Bool {
+    package func hasMembers(inGroup name: ByteString) -> Bool {
         coordinator.refusal == nil
             && (coordinator.findAny(name)?.hasMembers == true || coordinator.shareGroups.hasMembers(name))
     }
 
     /// Whether the group has members of another protocol.
-    func hasForeignMembers(inGroup name: String) -> Bool {
+    func hasForeignMembers(inGroup name: ByteString) -> Bool {
         hub.gateways.contains { $0 !== self && $0.hasMembers(inGroup: name) }
     }
 
-    package func onGroupDeleted(_ name: String) { coordinator.onDeleted(name) }
+    package func onGroupDeleted(_ name: ByteString) { coordinator.onDeleted(name) }
 
     // MARK: Leadership transfers
 

@@ -26,7 +26,7 @@ package final class KafkaSession: ClientSession {
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
     /// Last group whose offsets this connection has set without being a member, and when that was logged.
-    var auditedCommit = (group: "", time: Instant.zero)
+    var auditedCommit = (group: ByteString(), time: Instant.zero)
     /// Parts of the state that a held request needs, and that earlier requests may still change. Empty if none is held.
     private var heldFor: StateParts = []
     private var changes = PendingChanges()
@@ -96,7 +96,7 @@ package final class KafkaSession: ClientSession {
     /// Counts a request. If this connection must not send it, closes the connection and returns false.
     private func begin(_ header: KafkaRequestHeader) -> Bool {
         gateway.metrics.count(header.apiKey)
-        if link.summary.name == nil { link.summary.setName(header.clientId?.array) }
+        if link.summary.name == nil { link.summary.setName(header.clientIdText) }
         link.beginQuotas(clientID: header.clientId)
         if link.isForwarded, !Self.forwardable.contains(header.apiKey) {
             link.close(reason: "\(header.apiKey) is not a request to be forwarded")

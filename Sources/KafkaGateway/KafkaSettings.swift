@@ -1,10 +1,11 @@
+import HoldfastBytes
 import HoldfastNode
 
 package struct KafkaSettings: Sendable {
     package var autoCreateTopics = true
     package var defaultPartitions = 1
     /// Directory of this node's log, as DescribeLogDirs reports it.
-    package var dataDirectory = ""
+    package var dataDirectory: ByteString = ""
     /// Addresses that this node listens on, for DescribeConfigs.
     package var listeners: [ListenerAddress] = []
     /// Value of `socket.request.max.bytes` that DescribeConfigs reports. The server, not the gateway, enforces it.

@@ -8,7 +8,7 @@ import HoldfastRecords
 /// Fills the empty log of a one-node cluster with entries of one small record each, for measurements. It writes the
 /// same files as a running node, but syncs only once for thousands of entries. All calls block.
 package final class LogFiller {
-    package static let topic = "filled"
+    package static let topic: ByteString = "filled"
     private static let entriesPerSync: UInt64 = 8_192
     private static let term: UInt64 = 1
 

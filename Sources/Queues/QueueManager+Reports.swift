@@ -78,12 +78,12 @@ extension QueueManager {
     /// Reports on at most `limit` queues, sorted by `QueueName.topicName`, from `first` on. A nil `host` selects all
     /// virtual hosts.
     package func reports(
-        host: ByteString?, from first: String, limit: Int, withExclusive: Bool = true
+        host: ByteString?, from first: ByteString, limit: Int, withExclusive: Bool = true
     ) -> [QueueReport] {
         guard isOpen else { return [] }
         // The topic names of a virtual host have a common prefix, which is empty for the default virtual host.
         let prefix = host.map { QueueName(host: $0, name: "").topicName } ?? ""
-        var found: [(name: String, queue: LeaderQueue)] = []
+        var found: [(name: ByteString, queue: LeaderQueue)] = []
         let exclusive = context.broker.exclusiveQueues.byName
         for (name, number) in exclusive[exclusive.lowerBound { $0.topic < max(first, prefix) }...] {
             if !withExclusive || found.count == limit || !name.hasPrefix(prefix) { break }

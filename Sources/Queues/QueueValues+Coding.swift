@@ -65,7 +65,7 @@ extension RoutableMessage: BinaryCodable {
         writer.int16(attributes.priority.map { Int16($0) } ?? -1)
         let hasKeys = recordKey != nil || !extraKeys.isEmpty || !hiddenKeys.isEmpty
         writer.uint8(hasKeys ? 1 : 0)
-        if hasKeys { writer.write(recordKey, extraKeys, hiddenKeys) }
+        if hasKeys { writer.write(recordKey, extraKeys.map(ShortName.init), hiddenKeys.map(ShortName.init)) }
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -76,7 +76,7 @@ extension RoutableMessage: BinaryCodable {
         attributes.priority = UInt8(exactly: try reader.int16())
         guard try reader.uint8() != 0 else { return }
         recordKey = try ByteSlice?(from: &reader)
-        (extraKeys, hiddenKeys) = (try reader.read(), try reader.read())
+        (extraKeys, hiddenKeys) = (try reader.shortStrings(), try reader.shortStrings())
     }
 }
 
@@ -115,11 +115,13 @@ extension StreamStart: BinaryCodable {
 }
 
 extension BindingRequest: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(source, target, destination, key, arguments) }
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(source, target, ShortName(destination), ShortName(key), arguments)
+    }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            source: try reader.read(), target: try reader.read(), destination: try reader.read(),
-            key: try reader.read(), arguments: try reader.read())
+            source: try reader.read(), target: try reader.read(), destination: try reader.shortString(),
+            key: try reader.shortString(), arguments: try reader.read())
     }
 }

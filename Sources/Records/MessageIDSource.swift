@@ -13,8 +13,8 @@ package final class MessageIDSource: Sendable {
     private let isRecordKey: Bool
 
     /// Interprets the setting `holdfast.dedup.id`. AMQP's and RocketMQ's names for a record's key stand for that key.
-    package init(setting: String) {
-        (name, fallback) = setting.isEmpty ? (Self.messageID, "UNIQ_KEY") : (ByteString(setting), nil)
+    package init(setting: ByteString) {
+        (name, fallback) = setting.isEmpty ? (Self.messageID, "UNIQ_KEY") : (setting, nil)
         isRecordKey = name == QueueMessage.keyHeader || name == "KEYS"
     }
 
@@ -105,7 +105,7 @@ package final class MessageIDSource: Sendable {
         if isRecordKey {
             id = key
         } else if id.isEmpty {
-            if !envelope.isEmpty, let id = self.id(inEnvelope: envelope) { return id.bytes.withUnsafeBytes(found) }
+            if !envelope.isEmpty, let id = self.id(inEnvelope: envelope) { return id.withUnsafeBytes(found) }
             id = other
         }
         if !id.isEmpty { found(id) }

@@ -1,11 +1,11 @@
 import HoldfastBytes
 
 package struct RecordHeader: Equatable, Sendable {
-    package var name: String
+    package var name: ByteString
     /// Value of the header; nil for a null value, which differs from an empty one.
     package var value: ByteSlice?
 
-    package init(name: String, value: ByteSlice?) {
+    package init(name: ByteString, value: ByteSlice?) {
         self.name = name
         self.value = value
     }

@@ -32,7 +32,7 @@ package struct RecordBatchBuilder {
     ) {
         var size = fieldSize(key) + fieldSize(value) + varintSize(Int64(headers.count))
         for header in headers {
-            let nameSize = header.name.utf8.count
+            let nameSize = header.name.count
             size += varintSize(Int64(nameSize)) + nameSize + fieldSize(header.value)
         }
         beginRecord(contentSize: size, timestamp: timestamp)
@@ -99,7 +99,7 @@ extension ByteWriter {
         recordField(value)
         varint(Int64(headers.count))
         for header in headers {
-            varint(Int64(header.name.utf8.count))
+            varint(Int64(header.name.count))
             text(header.name)
             recordField(header.value)
         }

@@ -98,7 +98,7 @@ package struct RecordIterator {
                 _ = try fields.bytes(nameLength)
                 _ = try nullableBytes(&fields)
             } else {
-                let name = try fields.text(nameLength)
+                let name = try fields.name(nameLength)
                 headers.append(RecordHeader(name: name, value: try nullableBytes(&fields)))
             }
         }

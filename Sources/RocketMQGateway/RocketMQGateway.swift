@@ -70,7 +70,7 @@ package final class RocketMQGateway: Gateway {
         return RocketMQSession(self, link, number: openedSessions)
     }
 
-    package func owner(ofTopic name: String) -> AclResource? {
+    package func owner(ofTopic name: ByteString) -> AclResource? {
         if name == RocketMQTopic.parked.storedName { return AclResource(type: .cluster, name: AclResource.clusterName) }
         return RocketMQTopic(storedName: name)?.group.map { AclResource(type: .group, name: $0) }
     }
@@ -88,7 +88,7 @@ package final class RocketMQGateway: Gateway {
     package func onRoleChange() { consumers.onRoleChange() }
     package func onProxyClosed(_ session: ProxySession) { consumers.members.onProxyClosed(session) }
     package var hasWaitingReaders: Bool { consumers.pulls.weight > 0 }
-    package func hasMembers(inGroup name: String) -> Bool { consumers.members.hasMembers(inGroup: name) }
+    package func hasMembers(inGroup name: ByteString) -> Bool { consumers.members.hasMembers(inGroup: name) }
 
     package func onApplied(_ changes: BrokerChanges) {
         if changes.parts.contains(.access) { authenticator.onAccessChanged() }

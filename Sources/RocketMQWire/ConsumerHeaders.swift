@@ -16,8 +16,8 @@ package struct PullRequest: RemotingHeader {
         package static let isLitePull = Flags(rawValue: 16)
     }
 
-    package var group = ""
-    package var topic = ""
+    package var group: ByteString = ""
+    package var topic: ByteString = ""
     package var partition: Int32 = 0
     package var offset: Int64 = 0
     package var maxMessages: Int32 = 32
@@ -27,11 +27,11 @@ package struct PullRequest: RemotingHeader {
     package var commitOffset: Int64 = 0
     /// Longest wait for messages. The client may send any number.
     package var suspendMilliseconds: Int64 = 0
-    package var subscription: String?
+    package var subscription: ByteString?
     package var subscriptionVersion: Int64 = 0
     /// "TAG" or "SQL92". An empty text means "TAG".
-    package var expressionType = "TAG"
-    package var brokerName: String?
+    package var expressionType: ByteString = "TAG"
+    package var brokerName: ByteString?
 
     package init() {}
 
@@ -77,8 +77,8 @@ package struct PullResponse: RemotingHeader {
 
 /// Header of the request for a group's offset (14). The response is an `OffsetResponse`.
 package struct QueryOffsetRequest: RemotingHeader {
-    package var group = ""
-    package var topic = ""
+    package var group: ByteString = ""
+    package var topic: ByteString = ""
     package var partition: Int32 = 0
     /// False if a group without an offset must get code 22, and never the log start.
     package var allowsLogStart = true
@@ -95,8 +95,8 @@ package struct QueryOffsetRequest: RemotingHeader {
 
 /// Header of the request that stores a group's offset (15).
 package struct UpdateOffsetRequest: RemotingHeader {
-    package var group = ""
-    package var topic = ""
+    package var group: ByteString = ""
+    package var topic: ByteString = ""
     package var partition: Int32 = 0
     package var offset: Int64 = 0
 
@@ -112,7 +112,7 @@ package struct UpdateOffsetRequest: RemotingHeader {
 
 /// Header of the requests for a partition's end (30), its start (31), and the time of its first message (32).
 package struct PartitionRequest: RemotingHeader {
-    package var topic = ""
+    package var topic: ByteString = ""
     package var partition: Int32 = 0
 
     package init() {}
@@ -125,11 +125,11 @@ package struct PartitionRequest: RemotingHeader {
 
 /// Header of the request for the offset at a time (29). The response is an `OffsetResponse`.
 package struct SearchOffsetRequest: RemotingHeader {
-    package var topic = ""
+    package var topic: ByteString = ""
     package var partition: Int32 = 0
     /// Time in milliseconds since 1970.
     package var timestamp: Int64 = 0
-    package var boundaryType: String?
+    package var boundaryType: ByteString?
 
     package init() {}
 
@@ -165,29 +165,29 @@ package struct TimestampResponse: RemotingHeader {
 
 /// Header of the request for a group's members (38), and of the notice that they have changed (40).
 package struct GroupRequest: RemotingHeader {
-    package var group = ""
+    package var group: ByteString = ""
 
     package init() {}
-    package init(group: String) { self.group = group }
+    package init(group: ByteString) { self.group = group }
     package mutating func map(_ mapper: inout FieldMapper) { mapper.required("consumerGroup", &group) }
 }
 
 /// Header of the request for a topic's route (105). The body of the response is a `TopicRoute`.
 package struct TopicRequest: RemotingHeader {
-    package var topic = ""
+    package var topic: ByteString = ""
 
     package init() {}
-    package init(topic: String) { self.topic = topic }
+    package init(topic: ByteString) { self.topic = topic }
     package mutating func map(_ mapper: inout FieldMapper) { mapper.required("topic", &topic) }
 }
 
 /// Header of the request with which a client leaves a group (35).
 package struct UnregisterRequest: RemotingHeader {
-    package var clientID = ""
+    package var clientID: ByteString = ""
     /// The producer group that the client leaves; empty if it leaves none.
-    package var producerGroup = ""
+    package var producerGroup: ByteString = ""
     /// The consumer group that the client leaves; empty if it leaves none.
-    package var consumerGroup = ""
+    package var consumerGroup: ByteString = ""
 
     package init() {}
 

@@ -152,6 +152,16 @@ extension String: FieldValue {
     package func writeField(into writer: inout ByteWriter) { writer.text(self) }
 }
 
+extension ByteString: FieldValue {
+    /// Fails unless the field is UTF-8, which clients need to read a name in a response.
+    package init?(field: ByteSlice) {
+        guard let text = String(field: field) else { return nil }
+        self.init(text)
+    }
+
+    package func writeField(into writer: inout ByteWriter) { writer.text(self) }
+}
+
 extension ByteSlice: FieldValue {
     package init?(field: ByteSlice) { self = field }
     package func writeField(into writer: inout ByteWriter) { writer.bytes(self) }

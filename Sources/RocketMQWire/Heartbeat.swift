@@ -2,14 +2,14 @@ import HoldfastBytes
 
 /// Body of a heartbeat (34): all producers and consumers of one client.
 package struct Heartbeat: RemotingBody {
-    package var clientID: String
-    package var producerGroups: [String]
+    package var clientID: ByteString
+    package var producerGroups: [ByteString]
     package var consumers: [Consumer]
     /// True in the short form of 5.x's heartbeat V2, whose consumers list no subscriptions. A client uses that form
     /// only after a response with the field `IS_SUPPORT_HEART_BEAT_V2`.
     package var omitsSubscriptions = false
 
-    package init(clientID: String, producerGroups: [String] = [], consumers: [Consumer] = []) {
+    package init(clientID: ByteString, producerGroups: [ByteString] = [], consumers: [Consumer] = []) {
         self.clientID = clientID
         self.producerGroups = producerGroups
         self.consumers = consumers
@@ -17,15 +17,15 @@ package struct Heartbeat: RemotingBody {
 
     package init(json: JSONValue) throws(RocketMQError) {
         clientID = try json.requiredText("clientID")
-        producerGroups = json["producerDataSet"]?.elements.compactMap { $0["groupName"]?.text } ?? []
+        producerGroups = json["producerDataSet"]?.elements.compactMap { $0["groupName"]?.name } ?? []
         consumers = try json.list("consumerDataSet")
         omitsSubscriptions = json["withoutSub"]?.flag ?? false
     }
 
     package var json: JSONValue {
         .object([
-            ("clientID", .string(clientID)), ("consumerDataSet", .list(consumers)),
-            ("producerDataSet", .array(producerGroups.map { .object([("groupName", .string($0))]) })),
+            ("clientID", .name(clientID)), ("consumerDataSet", .list(consumers)),
+            ("producerDataSet", .array(producerGroups.map { .object([("groupName", .name($0))]) })),
             ("withoutSub", .bool(omitsSubscriptions)),
         ])
     }
@@ -56,14 +56,14 @@ extension Heartbeat {
             case timestamp = "CONSUME_FROM_TIMESTAMP"
         }
 
-        package var group: String
+        package var group: ByteString
         package var kind: Kind
         package var model: Model
         package var start: Start
         package var subscriptions: [Subscription]
 
         package init(
-            group: String, kind: Kind = .push, model: Model = .clustering, start: Start = .lastOffset,
+            group: ByteString, kind: Kind = .push, model: Model = .clustering, start: Start = .lastOffset,
             subscriptions: [Subscription]
         ) {
             self.group = group
@@ -83,14 +83,14 @@ extension Heartbeat {
 
         /// Reads a case by its position or by its name. Older Go clients write names such as "BroadCasting".
         private static func choice<Choice: CaseIterable & RawRepresentable<String>>(_ json: JSONValue?) -> Choice? {
-            if let name = json?.text { return Choice(rawValue: name.uppercased()) }
+            if let name = json?.name { return Choice(named: name.uppercased()) }
             return Choice.allCases.enumerated().first { Int64($0.offset) == json?.int }?.element
         }
 
         package var json: JSONValue {
             .object([
                 ("consumeFromWhere", .string(start.rawValue)), ("consumeType", .string(kind.rawValue)),
-                ("groupName", .string(group)), ("messageModel", .string(model.rawValue)),
+                ("groupName", .name(group)), ("messageModel", .string(model.rawValue)),
                 ("subscriptionDataSet", .list(subscriptions)),
             ])
         }
@@ -99,15 +99,17 @@ extension Heartbeat {
 
 /// A consumer's interest in one topic.
 package struct Subscription: RemotingBody {
-    package var topic: String
+    package var topic: ByteString
     /// The filter, such as "a || b".
-    package var expression: String
+    package var expression: ByteString
     /// "TAG" or "SQL92".
-    package var expressionType: String
+    package var expressionType: ByteString
     /// A number that grows when the client changes the subscription.
     package var version: Int64
 
-    package init(topic: String, expression: String = "*", expressionType: String = "TAG", version: Int64 = 0) {
+    package init(
+        topic: ByteString, expression: ByteString = "*", expressionType: ByteString = "TAG", version: Int64 = 0
+    ) {
         self.topic = topic
         self.expression = expression
         self.expressionType = expressionType
@@ -116,30 +118,30 @@ package struct Subscription: RemotingBody {
 
     package init(json: JSONValue) throws(RocketMQError) {
         topic = try json.requiredText("topic")
-        expression = json["subString"]?.text ?? "*"
-        expressionType = json["expressionType"]?.text.flatMap { $0.isEmpty ? nil : $0 } ?? "TAG"
+        expression = json["subString"]?.name ?? "*"
+        expressionType = json["expressionType"]?.name.flatMap { $0.isEmpty ? nil : $0 } ?? "TAG"
         // C++ clients write the version as a string.
-        version = json["subVersion"].flatMap { $0.int ?? $0.text.flatMap { Int64($0) } } ?? 0
+        version = json["subVersion"].flatMap { $0.int ?? $0.name.flatMap { Int64($0) } } ?? 0
     }
 
     package var json: JSONValue { .object(members) }
 
     /// The subscription with a list of its tags, by which tools tell whether a group filters a message out.
-    package func json(withTags tags: [String]) -> JSONValue {
-        .object(members + [("tagsSet", .array(tags.map { .string($0) }))])
+    package func json(withTags tags: [ByteString]) -> JSONValue {
+        .object(members + [("tagsSet", .array(tags.map { .name($0) }))])
     }
 
-    private var members: [(String, JSONValue)] {
+    private var members: [(ByteString, JSONValue)] {
         [
-            ("expressionType", .string(expressionType)), ("subString", .string(expression)),
-            ("subVersion", .integer(version)), ("topic", .string(topic)),
+            ("expressionType", .name(expressionType)), ("subString", .name(expression)),
+            ("subVersion", .integer(version)), ("topic", .name(topic)),
         ]
     }
 }
 
 /// Body of the request that checks whether the broker can run a filter (46). Java sends it for SQL filters.
 package struct CheckClientRequest: RemotingBody {
-    package var group: String
+    package var group: ByteString
     package var subscription: Subscription
 
     package init(json: JSONValue) throws(RocketMQError) {
@@ -147,5 +149,5 @@ package struct CheckClientRequest: RemotingBody {
         subscription = try Subscription(json: json["subscriptionData"] ?? .null)
     }
 
-    package var json: JSONValue { .object([("group", .string(group)), ("subscriptionData", subscription.json)]) }
+    package var json: JSONValue { .object([("group", .name(group)), ("subscriptionData", subscription.json)]) }
 }

@@ -102,7 +102,7 @@ package struct StoredMessage: Equatable, Sendable {
     private static let bornHostIsIPv6: Int32 = 16
     private static let storeHostIsIPv6: Int32 = 32
 
-    package var topic: String
+    package var topic: ByteString
     package var partition: Int32
     package var offset: Int64
     /// The number that clients know as `commitLogOffset`.
@@ -125,7 +125,7 @@ package struct StoredMessage: Equatable, Sendable {
     package var preparedLocator: Int64 = 0
 
     package init(
-        topic: String, partition: Int32, offset: Int64, locator: Int64, body: ByteSlice, bodyCRC: UInt32,
+        topic: ByteString, partition: Int32, offset: Int64, locator: Int64, body: ByteSlice, bodyCRC: UInt32,
         properties: PropertyList
     ) {
         self.topic = topic
@@ -137,11 +137,11 @@ package struct StoredMessage: Equatable, Sendable {
         self.properties = properties
     }
 
-    private var hasLongTopic: Bool { topic.utf8.count > Int8.max }
+    private var hasLongTopic: Bool { topic.count > Int8.max }
 
     /// Size on the wire, in bytes.
     package var encodedSize: Int {
-        (hasLongTopic ? 76 : 75) + bornHost.encodedSize + storeHost.encodedSize + body.count + topic.utf8.count
+        (hasLongTopic ? 76 : 75) + bornHost.encodedSize + storeHost.encodedSize + body.count + topic.count
             + properties.bytes.count
     }
 
@@ -165,7 +165,7 @@ package struct StoredMessage: Equatable, Sendable {
         writer.int64(preparedLocator)
         writer.uint32(UInt32(body.count))
         writer.bytes(body)
-        if hasLongTopic { writer.uint16(UInt16(topic.utf8.count)) } else { writer.uint8(UInt8(topic.utf8.count)) }
+        if hasLongTopic { writer.uint16(UInt16(topic.count)) } else { writer.uint8(UInt8(topic.count)) }
         writer.text(topic)
         writer.uint16(UInt16(properties.bytes.count))
         writer.bytes(properties.bytes)
@@ -201,7 +201,7 @@ package struct StoredMessage: Equatable, Sendable {
         reconsumeTimes = try reader.int32()
         preparedLocator = try reader.int64()
         body = try reader.bytes(Int(try reader.int32()))
-        topic = try reader.text(magic == Self.magic ? Int(try reader.int8()) : Int(try reader.int16()))
+        topic = try reader.name(magic == Self.magic ? Int(try reader.int8()) : Int(try reader.int16()))
         properties = try reader.properties()
         try reader.requireEnd()
     }

@@ -2,15 +2,15 @@ import HoldfastBytes
 
 /// Header of a POP request (200050).
 package struct PopRequest: RemotingHeader {
-    package var group = ""
-    package var topic = ""
+    package var group: ByteString = ""
+    package var topic: ByteString = ""
     /// Partition to take from; negative for all.
     package var partition: Int32 = -1
     package var maxMessages: Int32 = 32
     package var invisibleMilliseconds: Int64 = 0
     package var waitMilliseconds: Int64 = 0
-    package var expressionType = "TAG"
-    package var expression = "*"
+    package var expressionType: ByteString = "TAG"
+    package var expression: ByteString = "*"
     package var isOrdered = false
     private var initMode: Int32 = 1
 
@@ -35,8 +35,8 @@ package struct PopRequest: RemotingHeader {
 
 /// Header of the requests that acknowledge a popped message (200051) or change its invisible time (200053).
 package struct PopAckRequest: RemotingHeader {
-    package var group = ""
-    package var topic = ""
+    package var group: ByteString = ""
+    package var topic: ByteString = ""
     package var partition: Int32 = 0
     package var offset: Int64 = 0
     /// The message's property `POP_CK`.

@@ -68,7 +68,7 @@ package struct PropertyWriter {
 
     /// Adds a property. Returns false and adds nothing if the list would become too long, if the name is empty, or if
     /// the name or the value contains a separator. A separator would let a value forge another property.
-    @discardableResult package mutating func add(_ name: String, _ value: some FieldValue) -> Bool {
+    @discardableResult package mutating func add(_ name: ByteString, _ value: some FieldValue) -> Bool {
         let start = writer.count
         writer.text(name)
         writer.uint8(1)

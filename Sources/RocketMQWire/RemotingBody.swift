@@ -20,14 +20,16 @@ extension JSONValue {
         guard body.count <= Self.maximumBodyBytes else {
             throw .malformed("the JSON body has \(body.count) bytes; the limit is \(Self.maximumBodyBytes)")
         }
-        do { try self.init(parsing: body.text) } catch { throw .malformed("the body is \(error)") }
+        // Replacing invalid bytes would make one name of two.
+        guard let text = String(field: body) else { throw .malformed("the body is not UTF-8") }
+        do { try self.init(parsing: text) } catch { throw .malformed("the body is \(error)") }
     }
 
     package var body: ByteSlice { ByteSlice(utf8: encoded) }
 
     /// The text of a member that must exist.
-    package func requiredText(_ name: String) throws(RocketMQError) -> String {
-        guard let text = self[name]?.text else { throw .malformed("the body has no text \(name)") }
+    package func requiredText(_ name: String) throws(RocketMQError) -> ByteString {
+        guard let text = self[name]?.name else { throw .malformed("the body has no text \(name)") }
         return text
     }
 
@@ -48,11 +50,11 @@ extension JSONValue {
 
 /// A partition as clients name it. RocketMQ calls it a message queue.
 package struct MessageQueue: RemotingBody, Hashable {
-    package var topic: String
-    package var brokerName: String
+    package var topic: ByteString
+    package var brokerName: ByteString
     package var partition: Int32
 
-    package init(topic: String, brokerName: String, partition: Int32) {
+    package init(topic: ByteString, brokerName: ByteString, partition: Int32) {
         self.topic = topic
         self.brokerName = brokerName
         self.partition = partition
@@ -66,18 +68,18 @@ package struct MessageQueue: RemotingBody, Hashable {
 
     package var json: JSONValue {
         .object([
-            ("brokerName", .string(brokerName)), ("queueId", .integer(Int64(partition))), ("topic", .string(topic)),
+            ("brokerName", .name(brokerName)), ("queueId", .integer(Int64(partition))), ("topic", .name(topic)),
         ])
     }
 }
 
 /// Body of the requests that lock (41) and unlock (42) partitions.
 package struct LockRequest: RemotingBody {
-    package var group: String
-    package var clientID: String
+    package var group: ByteString
+    package var clientID: ByteString
     package var queues: [MessageQueue]
 
-    package init(group: String, clientID: String, queues: [MessageQueue]) {
+    package init(group: ByteString, clientID: ByteString, queues: [MessageQueue]) {
         self.group = group
         self.clientID = clientID
         self.queues = queues
@@ -90,7 +92,7 @@ package struct LockRequest: RemotingBody {
     }
 
     package var json: JSONValue {
-        .object([("clientId", .string(clientID)), ("consumerGroup", .string(group)), ("mqSet", .list(queues))])
+        .object([("clientId", .name(clientID)), ("consumerGroup", .name(group)), ("mqSet", .list(queues))])
     }
 }
 
@@ -106,24 +108,24 @@ package struct LockResponse: RemotingBody {
 
 /// Body of the response to the request for a group's members (38).
 package struct ConsumerList: RemotingBody {
-    package var clientIDs: [String]
+    package var clientIDs: [ByteString]
 
-    package init(clientIDs: [String]) { self.clientIDs = clientIDs }
-    package init(json: JSONValue) { clientIDs = json["consumerIdList"]?.elements.compactMap(\.text) ?? [] }
-    package var json: JSONValue { .object([("consumerIdList", .array(clientIDs.map { .string($0) }))]) }
+    package init(clientIDs: [ByteString]) { self.clientIDs = clientIDs }
+    package init(json: JSONValue) { clientIDs = json["consumerIdList"]?.elements.compactMap(\.name) ?? [] }
+    package var json: JSONValue { .object([("consumerIdList", .array(clientIDs.map { .name($0) }))]) }
 }
 
 /// Body of the response to the request for a topic's route (105).
 package struct TopicRoute: RemotingBody {
     /// One broker name, with the address of its master and its share of the topic.
     package struct Broker: Equatable, Sendable {
-        package var name: String
+        package var name: ByteString
         /// Host and port, as "host:port".
         package var address: String
         package var partitionCount: Int32
         package var permission: Permission
 
-        package init(name: String, address: String, partitionCount: Int32, permission: Permission) {
+        package init(name: ByteString, address: String, partitionCount: Int32, permission: Permission) {
             self.name = name
             self.address = address
             self.partitionCount = partitionCount
@@ -158,7 +160,7 @@ package struct TopicRoute: RemotingBody {
             brokers.append(
                 Broker(
                     name: try broker.requiredText("brokerName"),
-                    address: try (broker["brokerAddrs"] ?? .null).requiredText("0"),
+                    address: try (broker["brokerAddrs"] ?? .null).requiredText("0").description,
                     partitionCount: try share.requiredInt32("writeQueueNums"),
                     permission: Permission(rawValue: try share.requiredInt32("perm"))))
         }
@@ -168,7 +170,7 @@ package struct TopicRoute: RemotingBody {
         let shares = brokers.map { broker -> JSONValue in
             let count = JSONValue.integer(Int64(broker.partitionCount))
             return .object([
-                ("brokerName", .string(broker.name)), ("perm", .integer(Int64(broker.permission.rawValue))),
+                ("brokerName", .name(broker.name)), ("perm", .integer(Int64(broker.permission.rawValue))),
                 ("readQueueNums", count), ("topicSysFlag", .integer(0)), ("writeQueueNums", count),
             ])
         }
@@ -181,7 +183,7 @@ package struct TopicRoute: RemotingBody {
     /// The entry of a broker in a route. A master has the id 0.
     private func addresses(of broker: Broker) -> JSONValue {
         .object([
-            ("brokerAddrs", .object([("0", .string(broker.address))])), ("brokerName", .string(broker.name)),
+            ("brokerAddrs", .object([("0", .string(broker.address))])), ("brokerName", .name(broker.name)),
             ("cluster", .string(cluster)),
         ])
     }
@@ -207,8 +209,8 @@ package struct OffsetTable {
     package var bodyForCPP: ByteSlice {
         let elements = rows.map { queue, offset -> JSONValue in
             .object([
-                ("brokerName", .string(queue.brokerName)), ("offset", offset),
-                ("queueId", .integer(Int64(queue.partition))), ("topic", .string(queue.topic)),
+                ("brokerName", .name(queue.brokerName)), ("offset", offset),
+                ("queueId", .integer(Int64(queue.partition))), ("topic", .name(queue.topic)),
             ])
         }
         return JSONValue.object([("offsetTable", .array(elements))]).body

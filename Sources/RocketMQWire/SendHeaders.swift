@@ -5,7 +5,7 @@ package struct SendRequest: RemotingHeader {
     /// True if the fields have names of one letter, as with the codes 310 and 320.
     package var hasShortNames = true
     package var producerGroup = ByteSlice.empty
-    package var topic = ""
+    package var topic: ByteString = ""
     /// Template for a topic that does not exist. Clients name `TBW102`.
     package var defaultTopic = ByteSlice.empty
     package var defaultPartitionCount: Int32 = 4
@@ -66,11 +66,11 @@ package struct SendResponse: RemotingHeader {
     package var partition: Int32 = 0
     /// Offset of the first message.
     package var offset: Int64 = 0
-    package var transactionID: String?
+    package var transactionID: ByteString?
 
     package init() {}
 
-    package init(messageIDs: [OffsetMessageID], partition: Int32, offset: Int64, transactionID: String? = nil) {
+    package init(messageIDs: [OffsetMessageID], partition: Int32, offset: Int64, transactionID: ByteString? = nil) {
         self.messageIDs = OffsetMessageIDs(messageIDs)
         self.partition = partition
         self.offset = offset
@@ -87,13 +87,13 @@ package struct SendResponse: RemotingHeader {
 
 /// Header of a send-back (36), with which a consumer returns a message that it has failed on.
 package struct SendBackRequest: RemotingHeader {
-    package var group = ""
+    package var group: ByteString = ""
     package var locator: Int64 = 0
     /// Delay level of the retry; 0 if the broker shall choose, and negative for a dead letter.
     package var delayLevel: Int32 = 0
-    package var originMessageID: String?
+    package var originMessageID: ByteString?
     /// The topic as the application knows it. C++ clients send none.
-    package var originTopic: String?
+    package var originTopic: ByteString?
     /// Maximum number of retries; nil or negative if the client leaves that to the broker.
     package var maxReconsumeTimes: Int32?
 
@@ -111,7 +111,7 @@ package struct SendBackRequest: RemotingHeader {
 
 /// Header of the request that commits or rolls back a half message (37).
 package struct EndTransactionRequest: RemotingHeader {
-    package var producerGroup = ""
+    package var producerGroup: ByteString = ""
     /// The offset from the response to the send, or from the check.
     package var offset: Int64 = 0
     package var locator: Int64 = 0
@@ -120,8 +120,8 @@ package struct EndTransactionRequest: RemotingHeader {
     /// True if a check has caused this request.
     package var isFromCheck = false
     /// The message's `UNIQ_KEY`.
-    package var messageID = ""
-    package var transactionID: String?
+    package var messageID: ByteString = ""
+    package var transactionID: ByteString?
 
     package init() {}
 
@@ -138,13 +138,13 @@ package struct EndTransactionRequest: RemotingHeader {
 
 /// Header of a check (39). The body is the half message as a `StoredMessage`, with the property `PGROUP`.
 package struct CheckTransactionRequest: RemotingHeader {
-    package var topic: String?
+    package var topic: ByteString?
     package var offset: Int64 = 0
     package var locator: Int64 = 0
     /// The message's `UNIQ_KEY`.
-    package var messageID = ""
-    package var transactionID = ""
-    package var offsetMessageID = ""
+    package var messageID: ByteString = ""
+    package var transactionID: ByteString = ""
+    package var offsetMessageID: ByteString = ""
 
     package init() {}
 

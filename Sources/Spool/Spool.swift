@@ -26,7 +26,7 @@ package final class Spool {
         try SpoolFile.prepare(node.data, segmentBytes: settings.segmentBytes)
         var node = node
         node.becomeSpool(maximumBytes: settings.maximumBytes)
-        node.rack = SpoolSettings.rack
+        node.rack = SpoolSettings.rack.description
         server = try HoldfastServer(node)
         let file = try SpoolFile(server.disk, settings.acceptedCluster)
         guard let kafka = server.hub.gateways.lazy.compactMap({ $0 as? KafkaGateway }).first,

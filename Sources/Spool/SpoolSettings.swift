@@ -7,7 +7,7 @@ import HoldfastServer
 package struct SpoolSettings: Sendable {
     /// Rack name that a spool puts in its metadata and in its forwarders' fetches. The name tells a spool from a
     /// cluster node, and a forwarder from a consumer.
-    static let rack = "holdfast-spool"
+    static let rack: ByteString = "holdfast-spool"
 
     /// Virtual hosts that AMQP clients may open.
     package var virtualHosts: [ByteString] = []

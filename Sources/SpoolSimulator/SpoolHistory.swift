@@ -1,8 +1,10 @@
+import HoldfastBytes
+
 /// Records the messages that producers send to a spool, and checks at the end that each reached its destination.
 struct SpoolHistory {
     /// A partition or a queue of the cluster.
     struct Destination: Hashable {
-        let topic: String
+        let topic: ByteString
         var partition: Int32 = 0
     }
 

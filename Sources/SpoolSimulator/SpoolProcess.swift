@@ -112,7 +112,7 @@ final class LocalSocket: ClientConnection, Socket {
     // MARK: The spool's end
 
     var queuedBytes: Int { 0 }
-    var clientHost: String { "127.0.0.1" }
+    var clientHost: ByteString { "127.0.0.1" }
 
     func send(_ pieces: [StoredBytes]) {
         do {

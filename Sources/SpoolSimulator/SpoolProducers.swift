@@ -25,7 +25,7 @@ final class SpoolProducers {
     /// The cluster refuses batches of the topic `narrow` that are larger than this, in bytes.
     static let narrowBytes = 200
     static let narrow = Destination(topic: "narrow")
-    static let queue = Destination(topic: Simulation.guestQueue)
+    static let queue = Destination(topic: ByteString(Simulation.guestQueue))
     static let partitions = [Destination(topic: "spooled"), Destination(topic: "spooled", partition: 1), narrow]
     /// Partition of the RocketMQ producer. It is no other producer's, because protocols share no order.
     static let rocketMQPartition = Destination(topic: "spooled", partition: 2)
@@ -54,9 +54,10 @@ final class SpoolProducers {
         amqp = LocalSocket(to: process, by: AMQPListener.plain.listener(needsLogin: false))
         rocketMQ = LocalSocket(to: process, by: RocketMQListener.plain.listener(needsLogin: false))
         // The spool has not learned the cluster's topics yet. It maps its partitions onto those of the cluster.
-        let topics: [(String, UInt32)] =
-            [("spooled", 3), ("narrow", 1), (MixedStore.topic.rawValue, 3)]
-            + [MixedStore.queue, .stream].map { ($0.rawValue, 1) }
+        let topics: [(ByteString, UInt32)] = [
+            ("spooled", 3), ("narrow", 1), (MixedStore.topic.name, 3), (MixedStore.queue.name, 1),
+            (MixedStore.stream.name, 1),
+        ]
         let creations = topics.enumerated().map { number, topic in
             let id = TopicID(high: 1, low: UInt64(number) + 1)
             return Command.topics(.create(name: topic.0, id: id, partitionCount: topic.1, configs: []))
@@ -68,7 +69,7 @@ final class SpoolProducers {
             .connectionTuneOk(channelMax: 1, frameMax: 128 << 10, heartbeat: 0), .connectionOpen(host: "/"),
         ]
         for method in handshake { output.method(method, channel: 0) }
-        let declaration = AMQPMethod.queueDeclare(name: ByteString(Self.queue.topic), options: .durable)
+        let declaration = AMQPMethod.queueDeclare(name: Self.queue.topic, options: .durable)
         for method in [.channelOpen, declaration, .confirmSelect()] { output.method(method, channel: 1) }
     }
 
@@ -96,7 +97,7 @@ final class SpoolProducers {
 
     private func send(for mixed: MixedWorkload) {
         let (store, partition) = mixed.chooseLog()
-        let destination = Destination(topic: store.rawValue, partition: partition)
+        let destination = Destination(topic: store.name, partition: partition)
         switch run.random.pick([Feature.kafka, .rocketmq, .amqp]) {
         case .kafka:
             let message = mixed.sendToSpool(for: store, by: .kafka)
@@ -130,7 +131,7 @@ final class SpoolProducers {
     private func produce(_ messages: [Sent], _ batch: ByteSlice, to destination: Destination) {
         var (request, frame) = (ProduceRequest(transactionalId: nil, acks: -1, timeoutMs: 30_000), ByteWriter())
         request.append(
-            topic: ByteSlice(utf8: destination.topic),
+            topic: ByteSlice(destination.topic),
             partitions: [.init(index: destination.partition, records: batch)])
         request.encodeFrame(into: &frame, version: Self.version, correlationId: Int32(requests.count))
         requests.append(messages)
@@ -157,7 +158,7 @@ final class SpoolProducers {
         let draw = run.random.below(20)
         let (exchange, isRouted): (ByteString, Bool) = (draw == 0 ? "missing" : "", draw > 5)
         let number = run.history.add(for: isRouted ? Self.queue : nil)
-        let key = isRouted ? ByteString(Self.queue.topic) : "nowhere"
+        let key = isRouted ? Self.queue.topic : "nowhere"
         output.method(.publish(exchange: exchange, key: key, isMandatory: draw < 12), channel: 1)
         output.content(properties: MessageProperties().encode(), body: Self.body(of: number), channel: 1)
         published.append(.own(number))

@@ -64,7 +64,7 @@ package final class SpoolRun: BlockingClient {
             try SpoolFile.create(on: machine.member(1).disk)
             (self.machine, process) = (machine, try SpoolProcess(on: machine, in: self))
             tick()
-            let limit = "\(SpoolProducers.narrowBytes)"
+            let limit: ByteString = "\(SpoolProducers.narrowBytes)"
             let topic = CreateTopicsRequest.Topic(
                 name: SpoolProducers.narrow.topic, numPartitions: 1, replicationFactor: -1, assignments: [],
                 configs: [.init(name: "max.message.bytes", value: limit)])
@@ -195,7 +195,7 @@ package final class SpoolRun: BlockingClient {
         while true {
             var request = FetchRequest(maxWaitMs: 0, minBytes: 0, isolationLevel: 1)
             request.append(
-                topic: ByteSlice(utf8: destination.topic),
+                topic: ByteSlice(destination.topic),
                 partitions: [.init(index: destination.partition, fetchOffset: offset, maxBytes: 1 << 20)])
             let partition = try connection.exchange(request, FetchResponse.self).partitions.first ?? .init()
             if partition.errorCode == .unknownTopicOrPartition { return [] }

@@ -22,10 +22,10 @@ struct DeadLetterRightsTests {
         bank = try cluster.connect(declaring: "payments", user: "bank")
     }
 
-    private static func rule(_ user: String, _ name: String, isPrefix: Bool = false) -> AclBinding {
+    private static func rule(_ user: ByteString, _ name: ByteString, isPrefix: Bool = false) -> AclBinding {
         AclBinding(
             resource: AclResource(type: .topic, name: name, isPrefix: isPrefix),
-            rule: AclRule(principal: "User:" + user, host: "*", operation: .all, isDenial: false))
+            rule: AclRule(principal: .user(user), host: "*", operation: .all, isDenial: false))
     }
 
     private static func expiring(into exchange: ByteString, key: ByteString? = nil) -> FieldTable {
@@ -45,25 +45,25 @@ struct DeadLetterRightsTests {
         #expect(try bank.drain("payments") == ["first"])
         let denial = AclBinding(
             resource: AclResource(type: .topic, name: "amq.fanout", isPrefix: false),
-            rule: AclRule(principal: "User:mallory", host: "*", operation: .write, isDenial: true))
+            rule: AclRule(principal: .user("mallory"), host: "*", operation: .write, isDenial: true))
         cluster.apply(.access(.add([denial])))
         try client.call(.publish("second", to: "delay"))
         #expect(try bank.drain("payments") == [] && client.drain("dlq.delay") == ["second"])
     }
 
     @Test(arguments: ["mallory", "bank"], ["mallory", "bank"])
-    func anAlternateDefaultExchangeNeedsTheRightsOfOwnerAndPublisher(owner: String, publisher: String) throws {
+    func anAlternateDefaultExchangeNeedsTheRightsOfOwnerAndPublisher(owner: ByteString, publisher: String) throws {
         try cluster.connect(user: owner).call(Self.detour)
-        try cluster.connect(user: publisher).call(.publish("pay", to: "payments", by: "detour"))
+        try cluster.connect(user: ByteString(publisher)).call(.publish("pay", to: "payments", by: "detour"))
         #expect(try bank.drain("payments") == (owner == "bank" && publisher == "bank" ? ["pay"] : []))
     }
 
     @Test(arguments: ["mallory", "bank"], ["mallory", "bank"])
-    func aDeadLetterWithItsOwnKeyNeedsTheRightsOfOwnerAndPublisher(owner: String, publisher: String) throws {
+    func aDeadLetterWithItsOwnKeyNeedsTheRightsOfOwnerAndPublisher(owner: ByteString, publisher: String) throws {
         let client = try cluster.connect(user: owner)
         try client.declare("delay", [], Self.expiring(into: ""))
         try client.call(.methods(.queueBind(queue: "delay", exchange: "amq.fanout", key: "")))
-        try cluster.connect(user: publisher).call(.publish("pay", to: "payments", by: "amq.fanout"))
+        try cluster.connect(user: ByteString(publisher)).call(.publish("pay", to: "payments", by: "amq.fanout"))
         let isAllowed = owner == "bank" && publisher == "bank"
         #expect(try bank.drain("payments") == (isAllowed ? ["pay"] : []))
         #expect(try client.drain("dlq.delay") == (isAllowed ? [] : ["pay"]))
@@ -105,7 +105,7 @@ struct DeadLetterRightsTests {
     }
 
     @Test(arguments: [("slow", "fast"), ("fast", "slow")])
-    func deadLettersAreChargedToAQuota(owner: String, publisher: String) throws {
+    func deadLettersAreChargedToAQuota(owner: ByteString, publisher: String) throws {
         let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
         cluster.apply(.quotas(.set(QuotaEntity(user: .named("slow"), client: nil), changes: [change])))
         let client = try cluster.connect(user: owner)
@@ -113,7 +113,7 @@ struct DeadLetterRightsTests {
             try client.declare(name, [], Self.expiring(into: "amq.fanout"))
             try client.call(.methods(.queueBind(queue: ByteString(name), exchange: "amq.fanout", key: "")))
         }
-        try cluster.connect(user: publisher).call(.publish(String(repeating: "x", count: 1000), to: "q0"))
+        try cluster.connect(user: ByteString(publisher)).call(.publish(String(repeating: "x", count: 1000), to: "q0"))
         cluster.nodes.run(milliseconds: 1000)
         let manager = try #require(cluster.leader.node?.replica.leader?.queues)
         #expect(manager.totals.counters.published <= 11 && manager.totals.deadLettersWaiting > 0)

@@ -137,7 +137,8 @@ struct DeclarationTests {
             let id = TopicID(high: 1 + UInt64(number), low: 7)
             let isAutomatic = name != "wanted"
             cluster.apply(
-                .topics(.create(name: name, id: id, partitionCount: 2, configs: [], isAutomatic: isAutomatic)))
+                .topics(
+                    .create(name: ByteString(name), id: id, partitionCount: 2, configs: [], isAutomatic: isAutomatic)))
         }
         let client = try cluster.connect(declaring: "empty")
         try client.declare("own", .exclusive)

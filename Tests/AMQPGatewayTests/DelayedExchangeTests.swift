@@ -107,7 +107,7 @@ struct DelayedExchangeTests {
 
     @Test func thePublishersRightsAndQuotaApply() throws {
         let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.allowsWithoutACL) = (true, true) })
-        let rule = AclRule(principal: "User:bank", host: "*", operation: .all, isDenial: false)
+        let rule = AclRule(principal: .user("bank"), host: "*", operation: .all, isDenial: false)
         cluster.apply(.access(.add([.init(resource: .init(type: .topic, name: "pay", isPrefix: false), rule: rule)])))
         let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
         cluster.apply(.quotas(.set(QuotaEntity(user: .named("slow"), client: nil), changes: [change])))

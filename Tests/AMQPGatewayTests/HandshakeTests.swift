@@ -37,7 +37,7 @@ struct HandshakeTests {
             (AMQPFrame.protocolHeader, "ann", "connection 504"), (.login("ANONYMOUS", ""), nil, "connection 403"),
         ]
         for (number, (login, certificate, ending)) in cases.enumerated() {
-            let client = cluster.dial(from: "10.0.0.9", needsLogin: true, user: certificate)
+            let client = cluster.dial(from: "10.0.0.9", needsLogin: true, user: certificate.map { ByteString($0) })
             let message = ByteSlice.publish("x") { $0.userID = "ann" }
             #expect(try client.ending(after: login, .opening(), message) == ending, "\(number)")
         }
@@ -75,7 +75,7 @@ struct HandshakeTests {
         let cluster = try AMQPCluster(amqp: { $0.allowsRemoteGuests = allows })
         for host in ["127.0.0.2", "::1", "10.0.0.9"] {
             let message = ByteSlice.publish("x") { $0.userID = "guest" }
-            let ending = try cluster.dial(from: host).ending(after: .login(), .opening(), message)
+            let ending = try cluster.dial(from: ByteString(host)).ending(after: .login(), .opening(), message)
             #expect(ending == (host == "10.0.0.9" && !allows ? "connection 403" : "open"))
         }
     }
@@ -133,7 +133,8 @@ struct HandshakeTests {
         var refusedBefore: UInt64?
         for number in 0..<30 {
             let name = strangersHost == "10.0.0.9" ? "user\(number)" : "bob"
-            cluster.dial(from: strangersHost, needsLogin: true).send(.login("PLAIN", ByteString("\0\(name)\0guess")))
+            cluster.dial(from: ByteString(strangersHost), needsLogin: true).send(
+                .login("PLAIN", ByteString("\0\(name)\0guess")))
         }
         let link = try #require(cluster.dial(from: "10.0.0.1", needsLogin: true).socket.link)
         link.logIn(("ann", ByteSlice(utf8: "secret"))) { _ in refusedBefore = link.hub.metrics.refusedLogins }

@@ -16,7 +16,7 @@ struct LimitTests {
     private static func text(_ count: Int) -> String { String(repeating: "x", count: count) }
 
     @Test func eachMethodNeedsItsRights() throws {
-        let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.superUsers) = (true, ["User:a"]) })
+        let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.superUsers) = (true, [.user("a")]) })
         let admin = try cluster.connect(declaring: "q", "r", user: "a")
         try admin.call(.methods(.exchangeDeclare(name: "e", type: "direct")))
         let dead: FieldTable = ["x-dead-letter-exchange": .text(""), "x-dead-letter-routing-key": .text("q")]
@@ -44,11 +44,12 @@ struct LimitTests {
                 let user = "user-\(number)-\(missing)"
                 let bindings = rights.enumerated().filter { $0.offset != missing }.map { _, right in
                     AclBinding(
-                        resource: AclResource(type: .topic, name: right.1),
-                        rule: AclRule(principal: "User:" + user, host: "*", operation: right.0, isDenial: false))
+                        resource: AclResource(type: .topic, name: ByteString(right.1)),
+                        rule: AclRule(
+                            principal: .user(ByteString(user)), host: "*", operation: right.0, isDenial: false))
                 }
                 if !bindings.isEmpty { cluster.apply(.access(.add(bindings))) }
-                let ending = try cluster.connect(user: user).ending(after: input)
+                let ending = try cluster.connect(user: ByteString(user)).ending(after: input)
                 #expect(ending == (missing == rights.count ? "open" : "channel 403"), "\(user)")
             }
         }
@@ -175,8 +176,8 @@ struct LimitTests {
     }
 
     @Test func theNameOfAReplyQueueIsNoKey() throws {
-        let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.superUsers) = (true, ["User:a"]) })
-        let rule = AclRule(principal: "User:eve", host: "*", operation: .write, isDenial: false)
+        let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.superUsers) = (true, [.user("a")]) })
+        let rule = AclRule(principal: .user("eve"), host: "*", operation: .write, isDenial: false)
         cluster.apply(.access(.add([AclBinding(resource: AclResource(type: .topic, name: "*"), rule: rule)])))
         let (caller, replies) = (try cluster.connect(declaring: "q", user: "a"), QueueName.replyPrefix)
         try caller.call(.consume(replies, .noAck), .publish("request") { $0.replyTo = replies })

@@ -12,7 +12,7 @@ struct RightsTests {
 
     /// The queue "q" has one message, and is bound to the exchange "e". The user "ann" may do everything.
     init() throws {
-        cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.superUsers) = (true, ["User:a"]) })
+        cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.superUsers) = (true, [.user("a")]) })
         admin = try cluster.connect(declaring: "q", user: "a")
         try admin.call(
             .methods(
@@ -21,10 +21,10 @@ struct RightsTests {
         cluster.apply(.access(.add([Self.rule(.all, "*")])))
     }
 
-    private static func rule(_ operation: AclOperation, _ name: String, isDenial: Bool = false) -> AclBinding {
+    private static func rule(_ operation: AclOperation, _ name: ByteString, isDenial: Bool = false) -> AclBinding {
         AclBinding(
             resource: AclResource(type: .topic, name: name),
-            rule: AclRule(principal: "User:ann", host: "*", operation: operation, isDenial: isDenial))
+            rule: AclRule(principal: .user("ann"), host: "*", operation: operation, isDenial: isDenial))
     }
 
     @Test func aUserWhoIsDeniedDeleteRemovesNoMessage() throws {

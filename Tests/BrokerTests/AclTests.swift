@@ -7,12 +7,13 @@ import Testing
 /// Rules follow those of Kafka's authorizer (KIP-11, KIP-290).
 struct AclTests {
     private func binding(
-        _ name: String, _ user: String, _ operation: AclOperation, isPrefix: Bool = false, isDenial: Bool = false,
-        host: String = "*", type: AclResourceType = .topic
+        _ name: ByteString, _ user: ByteString, _ operation: AclOperation, isPrefix: Bool = false,
+        isDenial: Bool = false,
+        host: ByteString = "*", type: AclResourceType = .topic
     ) -> AclBinding {
         AclBinding(
             resource: AclResource(type: type, name: name, isPrefix: isPrefix),
-            rule: AclRule(principal: "User:" + user, host: host, operation: operation, isDenial: isDenial))
+            rule: AclRule(principal: .user(user), host: host, operation: operation, isDenial: isDenial))
     }
 
     private func table(_ bindings: AclBinding...) -> AclTable {
@@ -22,9 +23,9 @@ struct AclTests {
     }
 
     private func verdict(
-        _ table: AclTable, _ operation: AclOperation, _ name: String, by user: String, at host: String = "h"
+        _ table: AclTable, _ operation: AclOperation, _ name: ByteString, by user: ByteString, at host: ByteString = "h"
     ) -> AclTable.Decision {
-        table.authorize(operation, on: .topic, name, by: "User:" + user, at: host)
+        table.authorize(operation, on: .topic, name, by: .user(user), at: host)
     }
 
     @Test func operationsThatFollowFromOthers() {
@@ -35,6 +36,21 @@ struct AclTests {
         #expect(verdict(table, .describe, "t", by: "b") == .denied)
         for operation in AclOperation.allCases { #expect(verdict(table, operation, "t", by: "c") == .allowed) }
         #expect(verdict(table, .read, "u", by: "c") == .withoutACL)
+    }
+
+    @Test func namesAreComparedByBytes() {
+        let table = table(binding("t", "\u{e9}", .read), binding("\u{e9}", "a", .read, isPrefix: true))
+        #expect(verdict(table, .read, "t", by: "\u{e9}") == .allowed)
+        #expect(verdict(table, .read, "t", by: "e\u{301}") == .denied)
+        #expect(verdict(table, .read, "\u{e9}x", by: "a") == .allowed)
+        #expect(verdict(table, .read, "e\u{301}x", by: "a") == .withoutACL)
+    }
+
+    /// Case 202: the colon and a joiner after it are one visible letter, and both were cut off.
+    @Test func aPrincipalKeepsEveryByteOfItsName() {
+        let twin = Principal.user("\u{200d}admin")
+        #expect(Principal(parsing: twin.text) == twin && twin != .user("admin"))
+        #expect(Principal(parsing: "Group:admin") == nil)
     }
 
     @Test func denialsCountMore() {
@@ -50,10 +66,10 @@ struct AclTests {
 
     @Test func aRightToSomeResourceIsFound() {
         var table = table(binding("t", "a", .write), binding("u", "b", .write), binding("g", "c", .write, type: .group))
-        let mayWrite = { table.allowsAnyResource(.write, on: .topic, by: "User:" + $0, at: "h") }
+        let mayWrite = { table.allowsAnyResource(.write, on: .topic, by: .user($0), at: "h") }
         #expect(mayWrite("a") && mayWrite("b") && !mayWrite("c"))
         table.add([binding("t", "a", .write, isDenial: true)], index: 2)
-        #expect(!table.allowsAnyResource(.write, on: .topic, by: "User:a", at: "h"))
+        #expect(!table.allowsAnyResource(.write, on: .topic, by: .user("a"), at: "h"))
     }
 
     /// Compares the table with a naive reading of the rules.
@@ -65,7 +81,7 @@ struct AclTests {
             for _ in 0..<random.below(8) {
                 all.append(
                     binding(
-                        names[random.below(5)], ["x", "y", "*"][random.below(3)],
+                        ByteString(names[random.below(5)]), ["x", "y", "*"][random.below(3)],
                         [.read, .write, .describe, .all][random.below(4)], isPrefix: random.below(2) == 0,
                         isDenial: random.below(4) == 0, host: ["h", "*"][random.below(2)]))
             }
@@ -74,9 +90,10 @@ struct AclTests {
             #expect(Set(table.bindings) == Set(all))
             for name in ["a", "abc", "b", "c"] {
                 for operation in [AclOperation.read, .describe] {
-                    let about = all.filter { $0.resource.covers(name) }
+                    let about = all.filter { $0.resource.covers(ByteString(name)) }
                     let own = about.filter {
-                        ["User:x", "User:*"].contains($0.rule.principal) && ["h", "*"].contains($0.rule.host)
+                        [Principal.user("x"), .everyone].contains($0.rule.principal)
+                            && ($0.rule.host == "h" || $0.rule.host == "*")
                     }
                     let isDenied = own.contains {
                         $0.rule.isDenial && [.all, operation].contains($0.rule.operation)
@@ -84,7 +101,7 @@ struct AclTests {
                     let isAllowed = own.contains { !$0.rule.isDenial && $0.rule.operation.implies(operation) }
                     let expected: AclTable.Decision =
                         about.isEmpty ? .withoutACL : isAllowed && !isDenied ? .allowed : .denied
-                    #expect(verdict(table, operation, name, by: "x") == expected)
+                    #expect(verdict(table, operation, ByteString(name), by: "x") == expected)
                 }
             }
             table.remove(all, index: 2)

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastTestSupport
 import Testing
 

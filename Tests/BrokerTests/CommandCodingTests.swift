@@ -13,7 +13,7 @@ struct CommandCodingTests {
                 name: "é", id: .zero, partitionCount: .max,
                 configs: [
                     ConfigEntry(name: "x", value: ""),
-                    ConfigEntry(name: "", value: String(repeating: "v", count: 70_000)),
+                    ConfigEntry(name: "", value: ByteString(String(repeating: "v", count: 70_000))),
                 ])),
         .topics(.delete(7)),
         .topics(.addPartitions(topic: 7, total: 12)),
@@ -92,7 +92,7 @@ struct CommandCodingTests {
             .add([
                 AclBinding(
                     resource: AclResource(type: .transactionalID, name: "é", isPrefix: true),
-                    rule: AclRule(principal: "User:*", host: "*", operation: .idempotentWrite, isDenial: true))
+                    rule: AclRule(principal: .everyone, host: "*", operation: .idempotentWrite, isDenial: true))
             ])),
         .access(.remove([])),
         .access(

@@ -105,7 +105,7 @@ struct DedupWindowTests {
         let (first, second) = (try declare("a"), try declare("b"))
         for (topic, length) in [(first, "500"), (second, "0")] {
             try add(0..<5, to: topic, at: 0)
-            let change = ConfigChange(name: DedupSettings.windowName, value: length)
+            let change = ConfigChange(name: DedupSettings.windowName, value: ByteString(length))
             try leader.run(.topics(.configure(topic: topic, changes: [change], replacesAll: false)))
         }
         try restore()

@@ -14,7 +14,7 @@ struct LogEntry {
 
 /// A batch of `count` records. Their values are `tag` and the number of the record.
 func batch(
-    _ tag: String, count: Int = 1, timestamp: Int64 = 1_000, padding: Int = 0, producer: ProducerIdentity? = nil,
+    _ tag: ByteString, count: Int = 1, timestamp: Int64 = 1_000, padding: Int = 0, producer: ProducerIdentity? = nil,
     sequence: Int32 = -1, isTransactional: Bool = false
 ) -> ByteSlice {
     var builder = RecordBatchBuilder(
@@ -61,7 +61,7 @@ struct Leader {
     mutating func propose(_ command: Command) -> UInt64 { append(command.encode()) }
 
     /// Proposes the end of an open transaction.
-    mutating func end(_ name: String, commits: Bool, next: TransactionEnd.Next = .keep) throws {
+    mutating func end(_ name: ByteString, commits: Bool, next: TransactionEnd.Next = .keep) throws {
         seal()
         guard let open = broker.transaction(named: name), open.isOngoing, !admission.isEnding(open.producer.id) else {
             throw TestError("\(name) is not open")
@@ -157,7 +157,7 @@ struct Leader {
     }
 
     @discardableResult mutating func createTopic(
-        _ name: String = "t", partitions: UInt32 = 1, configs: [ConfigEntry] = []
+        _ name: ByteString = "t", partitions: UInt32 = 1, configs: [ConfigEntry] = []
     ) throws -> UInt32 {
         let id = topicID(Int(nextIndex))
         let result = try run(.topics(.create(name: name, id: id, partitionCount: partitions, configs: configs)))
@@ -217,7 +217,8 @@ let ofBothProtocols: ConsumerMembership = {
     var membership = ConsumerMembership(epoch: 7, assignor: "range")
     for (id, isClassic) in [("m", true), ("n", false)] {
         var member = ConsumerMember(
-            id: id, instance: nil, rack: nil, clientID: "c", clientHost: "/h", rebalanceTimeoutMilliseconds: 1,
+            id: ByteString(id), instance: nil, rack: nil, clientID: "c", clientHost: "/h",
+            rebalanceTimeoutMilliseconds: 1,
             topics: ["t"], assignor: nil, epoch: 7)
         if isClassic {
             member.classic = ClassicMemberMetadata(

@@ -5,14 +5,14 @@ import Testing
 @testable import HoldfastBroker
 
 struct GroupTests {
-    private func member(_ id: String) -> GroupMember {
+    private func member(_ id: ByteString) -> GroupMember {
         GroupMember(
             id: id, instance: nil, clientID: "c", clientHost: "/h", rebalanceTimeoutMilliseconds: 300_000,
             sessionTimeoutMilliseconds: 45_000, subscription: ByteSlice(utf8: "s-\(id)"),
             assignment: ByteSlice(utf8: "a-\(id)"))
     }
 
-    private func generation(_ number: Int32, _ members: [String]) -> GroupGeneration {
+    private func generation(_ number: Int32, _ members: [ByteString]) -> GroupGeneration {
         GroupGeneration(
             group: "g", number: number, protocolType: "consumer", protocolName: members.isEmpty ? nil : "range",
             leader: members.first, members: members.map(member))
@@ -76,9 +76,9 @@ struct GroupTests {
             group: "g", epoch: epoch, assignor: "uniform",
             changed: changed.map {
                 ConsumerMember(
-                    id: $0, instance: nil, rack: nil, clientID: "c", clientHost: "/h",
+                    id: ByteString($0), instance: nil, rack: nil, clientID: "c", clientHost: "/h",
                     rebalanceTimeoutMilliseconds: 1, topics: ["t"], assignor: nil, epoch: epoch)
-            }, removed: removed)
+            }, removed: removed.map { ByteString($0) })
     }
 
     @Test func stepsOfAMembershipAddUp() throws {
@@ -138,7 +138,9 @@ struct GroupTests {
 
     @Test func deletingKeepsTheOthersFindable() throws {
         var leader = try leader()
-        for name in ["a", "b", "c"] { try leader.run(.offsets(.commit(group: name, offsets: [commit(0, 1)]))) }
+        for name in ["a", "b", "c"] {
+            try leader.run(.offsets(.commit(group: ByteString(name), offsets: [commit(0, 1)])))
+        }
         try leader.run(.groups(.delete("a")))
         #expect(["b", "c"].allSatisfy { leader.broker.group(named: $0)?.name == $0 })
     }

@@ -12,11 +12,13 @@ extension Leader {
         #expect(broker.digest() == digest)
     }
 
-    fileprivate mutating func lock(_ group: String, _ client: String, _ taken: [Int], released: [Int] = []) throws {
+    fileprivate mutating func lock(_ group: ByteString, _ client: ByteString, _ taken: [Int], released: [Int] = [])
+        throws
+    {
         try run(.groups(.lock(group: group, client: client, taken: taken.map(key), released: released.map(key))))
     }
 
-    fileprivate func holders(_ group: String) -> [String] {
+    fileprivate func holders(_ group: ByteString) -> [String] {
         broker.locks(ofGroup: group)?.locks.map { "\($0.key.topic)\($0.key.partition)\($0.client)" } ?? []
     }
 }
@@ -30,7 +32,7 @@ struct LockAndKeyTests {
     private var leader = Leader()
 
     init() throws {
-        for name in ["a", "b"] { try leader.createTopic(name, partitions: 2) }
+        for name in ["a", "b"] { try leader.createTopic(ByteString(name), partitions: 2) }
     }
 
     @Test mutating func locksEndWithTheirHolderTopicOrGroup() throws {
@@ -49,7 +51,7 @@ struct LockAndKeyTests {
     @Test mutating func locksCountAgainstTheMemoryLimit() throws {
         try leader.lock("g", "x", [0])
         let (broker, used) = (leader.broker, leader.broker.state.locks.groups.memoryBytes)
-        func isRefused(_ group: String, _ client: String, _ taken: [Int], limit: Int) -> Bool {
+        func isRefused(_ group: ByteString, _ client: ByteString, _ taken: [Int], limit: Int) -> Bool {
             let command = GroupCommand.lock(group: group, client: client, taken: taken.map(key), released: [key(0)])
             return broker.memoryLimitError(for: .groups(command), limit: limit) != nil
         }
@@ -65,7 +67,7 @@ struct LockAndKeyTests {
             try leader.run(.access(.setCredential(user: "u", mechanism, credential)))
         }
         for (user, secret) in [("v", "old"), ("u", "one"), ("v", "two")] {
-            try leader.run(.access(.setAccessKey(user: user, secret: ByteSlice(utf8: secret))))
+            try leader.run(.access(.setAccessKey(user: ByteString(user), secret: ByteSlice(utf8: secret))))
         }
         try leader.run(.access(.setCredential(user: "u", .sha256, nil)))
         try leader.reload()

@@ -62,25 +62,29 @@ struct RandomLog {
     /// A command for one of three transactional ids, mostly with the current producer.
     private mutating func transactionCommand() -> Command {
         let name = "transaction-\(random.below(3))"
-        guard var producer = leader.broker.transaction(named: name)?.producer else {
-            return .transactions(.initialize(name: name, timeoutMilliseconds: 1, expected: nil))
+        guard var producer = leader.broker.transaction(named: ByteString(name))?.producer else {
+            return .transactions(.initialize(name: ByteString(name), timeoutMilliseconds: 1, expected: nil))
         }
         if random.below(8) == 0 { producer.epoch += 1 }
         switch random.below(8) {
-        case 0: return .transactions(.initialize(name: name, timeoutMilliseconds: Int32(serial), expected: producer))
+        case 0:
+            return .transactions(
+                .initialize(name: ByteString(name), timeoutMilliseconds: Int32(serial), expected: producer))
         case 1 where random.below(2) == 0: return .transactions(.expire(before: leader.clock - 500))
         case 2:
             let group = "group-\(random.below(4))"
-            return .transactions(.add(name: name, producer: producer, partitions: [], group: group))
+            return .transactions(
+                .add(name: ByteString(name), producer: producer, partitions: [], group: ByteString(group)))
         case 4:
             let offsets = [CommittedOffset(key: key(), offset: Int64(serial)), CommittedOffset(key: key(), offset: 1)]
             return .transactions(
                 .addOffsets(
-                    name: name, producer: producer, group: "group-\(random.below(4))", offsets: offsets))
+                    name: ByteString(name), producer: producer, group: "group-\(random.below(4))", offsets: offsets))
         default:
             return .transactions(
                 .add(
-                    name: name, producer: producer, partitions: [existingKey(), existingKey(), key()], group: nil))
+                    name: ByteString(name), producer: producer, partitions: [existingKey(), existingKey(), key()],
+                    group: nil))
         }
     }
 
@@ -153,7 +157,7 @@ struct RandomLog {
             return .groups(
                 .store(
                     GroupGeneration(
-                        group: group, number: Int32(serial), protocolType: "consumer",
+                        group: ByteString(group), number: Int32(serial), protocolType: "consumer",
                         protocolName: members.isEmpty ? nil : "range", leader: members.first?.id, members: members)))
         case 5:
             let members = (0..<random.below(3)).map { number in
@@ -170,10 +174,10 @@ struct RandomLog {
             return .groups(
                 .change(
                     ConsumerMembershipChange(
-                        group: group, epoch: Int32(serial), assignor: "uniform", changed: members,
+                        group: ByteString(group), epoch: Int32(serial), assignor: "uniform", changed: members,
                         removed: ["m\(random.below(4))-0"], replacesAll: serial % 5 == 0)))
-        case 2, 7: return .groups(.delete(group))
-        case 3: return .offsets(.delete(group: group, keys: [key(), key()]))
+        case 2, 7: return .groups(.delete(ByteString(group)))
+        case 3: return .offsets(.delete(group: ByteString(group), keys: [key(), key()]))
         case 4: return .offsets(.expire(before: leader.clock - Int64(random.below(2_000))))
         case 8:
             return .quotas(
@@ -186,7 +190,7 @@ struct RandomLog {
             let offsets = (0..<random.below(4)).map { _ in
                 CommittedOffset(key: key(), offset: Int64(serial), leaderEpoch: 1, metadata: "note \(serial)")
             }
-            return .offsets(.commit(group: group, offsets: offsets))
+            return .offsets(.commit(group: ByteString(group), offsets: offsets))
         }
     }
 
@@ -203,7 +207,7 @@ struct RandomLog {
             AclBinding(
                 resource: AclResource(type: .topic, name: "t\(random.below(3))", isPrefix: random.below(2) == 0),
                 rule: AclRule(
-                    principal: "User:u\(random.below(3))", host: "*", operation: .read,
+                    principal: .user("u\(random.below(3))"), host: "*", operation: .read,
                     isDenial: random.below(2) == 0))
         }
         return random.below(3) == 0 ? .access(.remove(bindings)) : .access(.add(bindings))
@@ -228,7 +232,8 @@ struct RandomLog {
             let value = random.below(3) == 0 ? nil : "\(random.below(40_000))"
             return .topics(
                 .configure(
-                    topic: topic, changes: [ConfigChange(name: "max.message.bytes", value: value)],
+                    topic: topic,
+                    changes: [ConfigChange(name: "max.message.bytes", value: value.map { ByteString($0) })],
                     replacesAll: random.below(2) == 0))
         case 7:
             let owner = random.below(3) == 0 ? ConfigOwner.brokers : .group("g\(random.below(3))")
@@ -236,7 +241,11 @@ struct RandomLog {
             let value = random.below(3) == 0 ? nil : "\(20_000 + random.below(40_000))"
             return .configuration(
                 .set(
-                    owner, changes: [ConfigChange(name: names[owner == .brokers ? 0 : 1], value: value)],
+                    owner,
+                    changes: [
+                        ConfigChange(
+                            name: ByteString(names[owner == .brokers ? 0 : 1]), value: value.map { ByteString($0) })
+                    ],
                     replacesAll: random.below(2) == 0))
         case 8, 9: return .producers(.allocate(bumping: nil))
         case 10:

@@ -285,7 +285,7 @@ struct ReplacementTests {
         }
         try leader.apply()
         leader.clock += 3_000
-        func configure(_ settings: [(String, String)]) throws {
+        func configure(_ settings: [(ByteString, ByteString)]) throws {
             let changes = settings.map { ConfigChange(name: $0.0, value: $0.1) }
             _ = leader.propose(.topics(.configure(topic: key.topic, changes: changes, replacesAll: false)))
             try leader.apply()
@@ -314,7 +314,7 @@ struct ReplacementTests {
             leader.clock += 5_000
         }
         try leader.apply()
-        func end(_ settings: [(String, String)]) throws -> Int64? {
+        func end(_ settings: [(ByteString, ByteString)]) throws -> Int64? {
             let all = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")] + settings
             let changes = all.map { ConfigChange(name: $0.0, value: $0.1) }
             _ = leader.propose(.topics(.configure(topic: key.topic, changes: changes, replacesAll: true)))
@@ -327,7 +327,7 @@ struct ReplacementTests {
         #expect(try end([("segment.ms", "30000"), ("max.compaction.lag.ms", "20000")]) == 14)
         #expect(try end([("segment.ms", "604800000")]) == nil)
         let size = Int64(batch("m", count: 2).count)
-        let filled = [("segment.ms", "604800000"), ("segment.bytes", "\(size * 2)")]
+        let filled: [(ByteString, ByteString)] = [("segment.ms", "604800000"), ("segment.bytes", "\(size * 2)")]
         #expect(try end(filled) == 16)
         #expect(try end(filled + [("min.compaction.lag.ms", "1")]) == nil)
     }

@@ -51,7 +51,7 @@ struct RetentionTests {
         var (leader, key) = try leader(tenMinutes, entries: 3)
         for tag in ["x", "y"] {
             leader.clock += 100
-            _ = leader.admit(batch(tag, timestamp: leader.clock), key)
+            _ = leader.admit(batch(ByteString(tag), timestamp: leader.clock), key)
             leader.seal()
             try leader.apply()
         }
@@ -89,7 +89,7 @@ struct RetentionTests {
 
     @Test func retentionBySizeNeedsNoTime() throws {
         let size = Int64(batch("b10", count: 10).count)
-        let limits = { [ConfigEntry(name: "retention.bytes", value: String($0 as Int64))] }
+        let limits = { [ConfigEntry(name: "retention.bytes", value: ByteString(String($0 as Int64)))] }
         var (leader, key) = try leader(limits(5 * size), entries: 30)
         let first = try #require(start(leader, key, at: nil))
         #expect((240...250).contains(first))

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import Testing
 
 @testable import HoldfastBroker

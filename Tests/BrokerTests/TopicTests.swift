@@ -10,15 +10,16 @@ struct TopicTests {
         #expect(TopicName.invalidReason(of: ".") == .dots)
         #expect(TopicName.invalidReason(of: "..") == .dots)
         #expect(TopicName.invalidReason(of: "...") == nil)
-        #expect(TopicName.invalidReason(of: String(repeating: "a", count: 249)) == nil)
-        #expect(TopicName.invalidReason(of: String(repeating: "a", count: 250)) == .tooLong)
+        #expect(TopicName.invalidReason(of: ByteString(String(repeating: "a", count: 249))) == nil)
+        #expect(TopicName.invalidReason(of: ByteString(String(repeating: "a", count: 250))) == .tooLong)
         #expect(TopicName.invalidReason(of: "AZaz09._-") == nil)
         for bad in ["a b", "a/b", "é", "a\0", "a\n", "%DLQ", "a:b", "@", "[", "`", "{"] {
-            #expect(TopicName.invalidReason(of: bad) == .character)
+            #expect(TopicName.invalidReason(of: ByteString(bad)) == .character)
         }
     }
 
-    private func create(_ broker: inout Broker, _ name: String, id: Int, _ partitions: UInt32 = 1) throws -> ApplyResult
+    private func create(_ broker: inout Broker, _ name: ByteString, id: Int, _ partitions: UInt32 = 1) throws
+        -> ApplyResult
     {
         let command = Command.topics(.create(name: name, id: topicID(id), partitionCount: partitions, configs: []))
         return try broker.apply(
@@ -43,7 +44,7 @@ struct TopicTests {
         broker.state.directory.limits.groupTopics = 3
         #expect(try create(&broker, "_DLQ_a_b", id: 1) == .topicCreated(number: 0))
         for (number, name) in zip(1..., [".DLQ.a.b", ".DLQ.a_b", ".RETRY.z", "_RETRY_z"]) {
-            #expect(try create(&broker, name, id: number + 1) == .topicCreated(number: UInt32(number)))
+            #expect(try create(&broker, ByteString(name), id: number + 1) == .topicCreated(number: UInt32(number)))
         }
         #expect(try create(&broker, ".RETRY.a", id: 9) == .refused(.tooManyTopics(limit: 3)))
         var restored = TopicDirectory(numbersUsed: 5, deletedTopics: [])
@@ -79,21 +80,21 @@ struct TopicTests {
         var random = SplitMix64(seed: 4)
         for round in 0..<400 {
             let name = "n\(random.below(30))"
-            if let number = broker.topicNumber(named: name) {
+            if let number = broker.topicNumber(named: ByteString(name)) {
                 let command = Command.topics(.delete(number))
                 let result = try broker.apply(
                     index: broker.appliedIndex + 1, term: 1, timestamp: 1, payload: command.encode())
                 #expect(result == .done)
                 live[number] = nil
-            } else if case .topicCreated(let number) = try create(&broker, name, id: round) {
+            } else if case .topicCreated(let number) = try create(&broker, ByteString(name), id: round) {
                 #expect(live[number] == nil && Int(number) == Int(broker.directory.nextNumber) - 1)
                 live[number] = name
             }
-            #expect(broker.topics.map(\.name) == live.values.sorted())
+            #expect(broker.topics.map(\.name.description) == live.values.sorted())
             for (number, name) in live {
-                #expect(broker.topic(number: number)?.name == name)
-                #expect(broker.topic(named: name)?.number == number)
-                #expect(broker.topic(named: name).flatMap { broker.topic(id: $0.id) }?.number == number)
+                #expect(broker.topic(number: number)?.name.description == name)
+                #expect(broker.topic(named: ByteString(name))?.number == number)
+                #expect(broker.topic(named: ByteString(name)).flatMap { broker.topic(id: $0.id) }?.number == number)
             }
         }
         #expect(broker.topic(number: .max) == nil)
@@ -136,7 +137,7 @@ struct TopicTests {
             [own, other].map { broker.topic(number: $0)?.settings.retentionMilliseconds }
         }
         func set(_ value: String?) throws {
-            let change = ConfigChange(name: "log.retention.ms", value: value)
+            let change = ConfigChange(name: "log.retention.ms", value: value.map { ByteString($0) })
             #expect(try leader.run(.configuration(.set(.brokers, changes: [change], replacesAll: false))) == .done)
         }
         try set("7")
@@ -154,11 +155,11 @@ struct TopicTests {
     /// The group need not exist. Without settings it takes no room.
     @Test func groupsHaveSettings() throws {
         var leader = Leader()
-        func set(_ group: String, _ value: String?) throws {
-            let change = ConfigChange(name: "consumer.session.timeout.ms", value: value)
+        func set(_ group: ByteString, _ value: String?) throws {
+            let change = ConfigChange(name: "consumer.session.timeout.ms", value: value.map { ByteString($0) })
             #expect(try leader.run(.configuration(.set(.group(group), changes: [change], replacesAll: false))) == .done)
         }
-        for group in ["b", "a", "c"] { try set(group, "50000") }
+        for group in ["b", "a", "c"] { try set(ByteString(group), "50000") }
         try set("b", nil)
         #expect(leader.broker.configs.groups.map(\.name) == ["a", "c"])
         #expect(leader.broker.configs[.group("a")].map(\.value) == ["50000"])

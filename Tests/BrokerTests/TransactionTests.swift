@@ -15,7 +15,7 @@ struct TransactionTests {
     }
 
     private func initialize(
-        _ leader: inout Leader, _ name: String = "x", expected: ProducerIdentity? = nil
+        _ leader: inout Leader, _ name: ByteString = "x", expected: ProducerIdentity? = nil
     ) throws -> ProducerIdentity {
         let result = try leader.run(
             .transactions(.initialize(name: name, timeoutMilliseconds: 60_000, expected: expected)))
@@ -23,7 +23,7 @@ struct TransactionTests {
         return producer
     }
 
-    private func add(_ keys: [PartitionKey], _ producer: ProducerIdentity, _ name: String = "x") -> Command {
+    private func add(_ keys: [PartitionKey], _ producer: ProducerIdentity, _ name: ByteString = "x") -> Command {
         .transactions(.add(name: name, producer: producer, partitions: keys, group: nil))
     }
 
@@ -31,7 +31,7 @@ struct TransactionTests {
         PartitionKey(topic: topic, partition: partition)
     }
 
-    private func transactional(_ tag: String, _ producer: ProducerIdentity, _ sequence: Int32) -> ByteSlice {
+    private func transactional(_ tag: ByteString, _ producer: ProducerIdentity, _ sequence: Int32) -> ByteSlice {
         batch(tag, producer: producer, sequence: sequence, isTransactional: true)
     }
 
@@ -201,7 +201,7 @@ struct TransactionTests {
     @Test func aSnapshotWithManyShortNamesIsRead() throws {
         var (leader, _, _) = try begin()
         for letter in UInt8(ascii: "A")...UInt8(ascii: "Z") {
-            _ = try initialize(&leader, String(UnicodeScalar(letter)))
+            _ = try initialize(&leader, ByteString(String(UnicodeScalar(letter))))
         }
         let restored = try Broker(snapshot: .joined(leader.broker.encodeSnapshot()))
         #expect(restored.digest() == leader.broker.digest())

@@ -26,7 +26,7 @@ struct TransactionTwinTests {
     private struct Stage {
         var leader = Leader()
         var random: SplitMix64
-        var producers: [(name: String, identity: ProducerIdentity)] = []
+        var producers: [(name: ByteString, identity: ProducerIdentity)] = []
         var sequences: [Int64: Int32] = [:]
         var twins: [Twin]
         let topic: UInt32
@@ -36,7 +36,7 @@ struct TransactionTwinTests {
             twins = Array(repeating: Twin(), count: partitions)
             topic = try leader.createTopic(partitions: UInt32(partitions))
             for number in 0..<4 {
-                let name = "producer-\(number)"
+                let name: ByteString = "producer-\(number)"
                 let command = Command.transactions(.initialize(name: name, timeoutMilliseconds: 1, expected: nil))
                 guard case .producer(let identity) = try leader.run(command) else {
                     throw TestError("not initialized")
@@ -70,7 +70,7 @@ struct TransactionTwinTests {
             for _ in 0..<count { twins[Int(key.partition)].records.append((producer.id, nil)) }
         }
 
-        private mutating func end(_ name: String, _ producer: ProducerIdentity) throws {
+        private mutating func end(_ name: ByteString, _ producer: ProducerIdentity) throws {
             guard let open = leader.broker.transaction(named: name), open.isOngoing else { return }
             let commits = random.below(2) == 0
             try leader.end(name, commits: commits)

@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
+import HoldfastTestSupport
 
 @testable import HoldfastLogStore
 @testable import HoldfastNode
@@ -82,7 +83,7 @@ extension FuzzTarget {
         },
         run: { input in
             let disk = SimulatedDisk(seed: 1)
-            try disk.write([input], to: FileNames.segmentIndex(segment.first), in: "d")
+            try disk.write([input], to: ByteString(FileNames.segmentIndex(segment.first)), in: "d")
             for index in segmentIndexes {
                 let page = try index.readPages([0..<1], disk)?.first
                 guard let records = try index.readAll(disk) else { continue }
@@ -148,7 +149,7 @@ extension FuzzTarget {
 
 extension SimulatedDisk {
     /// Creates a file with these bytes, and its directory.
-    func write(_ pieces: [ByteSlice], to name: String, in directory: String) throws {
+    func write(_ pieces: [ByteSlice], to name: ByteString, in directory: String) throws {
         try createDirectory(directory)
         let file = try open("\(directory)/\(name)", .createNew)
         try write(file, offset: 0, pieces)

@@ -18,8 +18,8 @@ extension FuzzTarget {
             let headers = zip(["TAGS", "a", "b"], parts[1...]).map { RecordHeader(name: $0, value: ByteSlice($1)) }
             let record = Record(offset: 0, timestamp: 0, key: input, value: nil, headers: headers)
             var cost = 0
-            _ = accepted { try MessageFilter(.tags, text) }?.matches(record, cost: &cost)
-            guard let filter = accepted({ try MessageFilter(.sql92, text) }) else { return }
+            _ = accepted { try MessageFilter(.tags, ByteString(text)) }?.matches(record, cost: &cost)
+            guard let filter = accepted({ try MessageFilter(.sql92, ByteString(text)) }) else { return }
             let passes = filter.matches(record, cost: &cost)
             require(cost < 1 << 20, "one record costs less than 1 MiB")
             guard passes, let negation = accepted({ try MessageFilter(.sql92, "NOT (\(text)\n)") }) else { return }

@@ -10,9 +10,11 @@ extension FuzzTarget {
         seeds: { GRPCMethod.allCases.map(\.sample) + [ByteSlice(utf8: "Credential=a/b, Signature=c")] },
         run: { input in
             var headers = CallHeaders()
-            (headers[.timeout], headers[.authorization], headers[.date]) = (input.text, input.text, "20260101T000000Z")
+            (headers[.timeout], headers[.authorization], headers[.date]) = (
+                ByteString(input), ByteString(input), "20260101T000000Z"
+            )
             _ = (headers.timeout, headers.credential)
-            headers[.date] = input.text
+            headers[.date] = ByteString(input)
             _ = headers.signedMilliseconds
             guard let sent = accepted({ try GRPCMessage(ProtobufMessage(input).message(1)) }),
                 sent.properties.bytes.count < ProtobufMessage.maximumFields

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastTestSupport
 
 @testable import HoldfastGatewayCore
 @testable import HoldfastKafkaGateway
@@ -28,7 +29,7 @@ extension FuzzTarget {
     static let forwardedRequest = FuzzTarget(
         "forwarded-request", "a client's request as nodes forward it, with the identity of the client",
         seeds: {
-            let client = ClientIdentity(principal: "User:a", host: "h", listener: KafkaListener.saslSSL.listener)
+            let client = ClientIdentity(principal: .user("a"), host: "h", listener: KafkaListener.saslSSL.listener)
             return [ForwardedRequest(client: client, frame: ByteSlice(utf8: "frame")).bytes]
         },
         run: { input in

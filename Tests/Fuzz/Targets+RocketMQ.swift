@@ -40,7 +40,7 @@ extension FuzzTarget {
             for body in bodies { try roundTrip(body, command.body) }
             if let send = accepted({ try SendRequest(command) }) {
                 var writer = PropertyWriter()
-                let count = send.properties.count { writer.add($0.name.text, $0.value) }
+                let count = send.properties.count { writer.add(ByteString($0.name.text), $0.value) }
                 require(Array(writer.finish()).count == count, "no property forges another")
             }
             if let batch = accepted({ try BatchMessage.list(from: command.body, limit: .max) }) {

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastNode
@@ -48,7 +49,7 @@ extension FuzzTarget {
     /// The frame as another node forwards it.
     private static func forwarded(_ frame: ByteSlice) -> ByteSlice {
         let listener = KafkaListener.plain.listener
-        let client = ClientIdentity(principal: ClientIdentity.anonymous, host: "h", listener: listener)
+        let client = ClientIdentity(principal: Principal.anonymous, host: "h", listener: listener)
         return ForwardedRequest(client: client, frame: frame).bytes
     }
 

@@ -41,7 +41,7 @@ extension FuzzTarget {
         let batch = builder.finish()
         // The receipt is for offset 0 of queue 0, and needs an ack.
         var receipt = ByteReader(ByteSlice([UInt8](repeating: 0, count: 29) + [1]))
-        let client = ClientIdentity(principal: "User:a", host: "", listener: ClientListener(name: "amqp"))
+        let client = ClientIdentity(principal: .user("a"), host: "", listener: ClientListener(name: "amqp"))
         let first = Attachment(client: client, clientName: "", host: "/", outbox: nil)
         var second = first
         second.channels = [

@@ -81,8 +81,8 @@ extension FuzzTarget {
             var choices = ByteReader(input)
             let path = choices.counted().text
             let body = choices.part(choices.remaining)
-            _ = accepted { try MembershipRequest(Parameters(path: path, body: body)) }
-            _ = accepted { try OutcomeRequest(Parameters(path: path, body: body)) }
+            _ = accepted { try MembershipRequest(Parameters(path: ByteString(path), body: body)) }
+            _ = accepted { try OutcomeRequest(Parameters(path: ByteString(path), body: body)) }
         })
 
     static let json = FuzzTarget(

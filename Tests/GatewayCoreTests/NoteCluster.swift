@@ -18,7 +18,7 @@ final class NoteConnection: ClientConnection {
     func setReading(_ enabled: Bool) {}
     func close(reason: String) { closeReason = reason }
     var queuedBytes: Int { 0 }
-    var clientHost: String { "10.0.0.1" }
+    var clientHost: ByteString { "10.0.0.1" }
 }
 
 /// Three simulated nodes that serve Kafka's protocol and that of `NoteGateway`.

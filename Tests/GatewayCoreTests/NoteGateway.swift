@@ -41,8 +41,9 @@ private final class NoteSession: ClientSession {
     func receive(_ frame: ByteSlice) {
         let words = frame.text.split(separator: " ").map(String.init)
         switch (words.first, words.count) {
-        case ("list", 1): answer(hub.broker.topics.map(\.name).sorted().joined(separator: " "))
-        case ("poll", 4): poll(words[1], from: Int64(words[2]) ?? 0, wait: .milliseconds(Int(words[3]) ?? 0))
+        case ("list", 1): answer(hub.broker.topics.map(\.name.description).sorted().joined(separator: " "))
+        case ("poll", 4):
+            poll(ByteString(words[1]), from: Int64(words[2]) ?? 0, wait: .milliseconds(Int(words[3]) ?? 0))
         case ("create", 2), ("produce", 3), ("commit", 4), ("fetch", 2):
             hub.dispatch(NoteRequest(session: self, frame: frame) { [self] in runOnLeader(words) })
         default: link.close(reason: "unknown request '\(frame.text)'")
@@ -51,19 +52,20 @@ private final class NoteSession: ClientSession {
 
     private func runOnLeader(_ words: [String]) {
         switch words[0] {
-        case "create": hub.topics.create(words[1], partitions: 1) { self.answer($0.map { "\($0)" } ?? "created") }
+        case "create":
+            hub.topics.create(ByteString(words[1]), partitions: 1) { self.answer($0.map { "\($0)" } ?? "created") }
         case "produce":
-            hub.partitions.append(noteBatch(words[2], hub), to: partition(of: words[1]), level: .quorum) {
+            hub.partitions.append(noteBatch(words[2], hub), to: partition(of: ByteString(words[1])), level: .quorum) {
                 self.answer($0.map { "stored at \($0.baseOffset)" })
             }
         case "commit":
-            let offset = CommittedOffset(key: partition(of: words[1]), offset: Int64(words[3]) ?? 0)
-            hub.offsets.reset([offset], group: words[2]) { self.answer($0.map { "\($0)" } ?? "committed") }
-        default: hub.offsets.fetch(groups: [words[1]]) { self.answer($0.map { "\($0[0].map(\.offset))" }) }
+            let offset = CommittedOffset(key: partition(of: ByteString(words[1])), offset: Int64(words[3]) ?? 0)
+            hub.offsets.reset([offset], group: ByteString(words[2])) { self.answer($0.map { "\($0)" } ?? "committed") }
+        default: hub.offsets.fetch(groups: [ByteString(words[1])]) { self.answer($0.map { "\($0[0].map(\.offset))" }) }
         }
     }
 
-    private func poll(_ topic: String, from offset: Int64, wait: Duration) {
+    private func poll(_ topic: ByteString, from offset: Int64, wait: Duration) {
         let (key, deadline) = (partition(of: topic), hub.now + wait)
         hub.partitions.read(
             key, from: offset, maximumBytes: 1 << 20, isolation: .readCommitted, waitingUntil: deadline, in: watches
@@ -72,7 +74,7 @@ private final class NoteSession: ClientSession {
         }
     }
 
-    private func partition(of topic: String) -> PartitionKey {
+    private func partition(of topic: ByteString) -> PartitionKey {
         PartitionKey(topic: hub.broker.topicNumber(named: topic) ?? .max, partition: 0)
     }
 

@@ -20,7 +20,7 @@ struct OperationTests {
 
     private func crash(_ position: Int) { nodes.cluster.crash(nodes.cluster.members[position], losesPower: false) }
 
-    private func configure(_ name: String, _ value: String?) -> [OperationError?] {
+    private func configure(_ name: ByteString, _ value: ByteString?) -> [OperationError?] {
         var results: [OperationError?] = []
         nodes.hubs[leader].topics.configure("memo", [ConfigChange(name: name, value: value)]) { results.append($0) }
         #expect(nodes.cluster.run(until: { !results.isEmpty }))
@@ -101,11 +101,11 @@ struct OperationTests {
         #expect(nodes.ask("commit missing readers 7", leader) == "\(OperationError.refused(.unknownPartition))")
     }
 
-    @Test(arguments: [("", CommittedOffset.permanentMetadata), ("own", "own")])
+    @Test(arguments: [("", CommittedOffset.permanentMetadata.description), ("own", "own")])
     func aPermanentOffsetStaysSoUnlessACommitHasMetadata(given: String, stored: String) throws {
         let hub = nodes.hubs[leader]
         let key = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "memo")), partition: 0)
-        for (offset, metadata) in [(Int64(5), CommittedOffset.permanentMetadata), (2, given)] {
+        for (offset, metadata) in [(Int64(5), CommittedOffset.permanentMetadata), (2, ByteString(given))] {
             hub.offsets.commit([CommittedOffset(key: key, offset: offset, metadata: metadata)], group: "g") { _ in }
             nodes.cluster.run(milliseconds: 200)
         }

@@ -69,7 +69,7 @@ final class ProxyCluster {
     private(set) var results: [String: Result<Int64, OperationError>] = [:]
 
     init(
-        configs: [String: String] = [:], settings: GatewaySettings = GatewaySettings(),
+        configs: [ByteString: String] = [:], settings: GatewaySettings = GatewaySettings(),
         node change: (inout NodeSettings) -> Void = { _ in }
     ) throws {
         var node = NodeSettings()
@@ -78,7 +78,7 @@ final class ProxyCluster {
         self.settings = settings
         cluster = try SimulatedCluster(count: 3, seed: 5, settings: node)
         cluster.members.forEach(serve)
-        try createTopic(configs: configs.map { ConfigChange(name: $0, value: $1) })
+        try createTopic(configs: configs.map { ConfigChange(name: $0, value: ByteString($1)) })
     }
 
     deinit { for member in cluster.members { member.gateways?.abandon() } }

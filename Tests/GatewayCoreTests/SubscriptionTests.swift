@@ -31,7 +31,7 @@ struct SubscriptionTests {
 
     private func run(_ command: Command) throws { _ = try result { try hub.propose([command], completion: $0) } }
 
-    private func set(_ name: String, _ value: String) throws {
+    private func set(_ name: ByteString, _ value: ByteString) throws {
         try run(.configuration(.set(.group("g"), changes: [.init(name: name, value: value)], replacesAll: false)))
     }
 
@@ -162,10 +162,12 @@ struct SubscriptionTests {
             ].map { ("share.auto.offset.reset", $0, $1) }
             + [("1ms, 12h", true), ("13h", false), ("", false), ("5", false)].map { ("holdfast.retry.delays", $0, $1) }
         for (name, value, isValid) in cases {
-            #expect((ConfigCatalog.ofSubscriptions.refusal(of: name, value: value) == nil) == isValid, "\(value)")
+            #expect(
+                (ConfigCatalog.ofSubscriptions.refusal(of: ByteString(name), value: ByteString(value)) == nil)
+                    == isValid, "\(value)")
         }
         let groups = ["a_b", "a.b", "a%b", "%a%b", "a b", "a/b", String(repeating: "é", count: 127)]
-        let names = groups.map(Subscription.deadLetterTopic)
+        let names = groups.map { Subscription.deadLetterTopic(ofGroup: ByteString($0)) }
         #expect(names.prefix(3).map(Subscription.group(ofDeadLetterTopic:)) == ["a_b", "a.b", "a%b"])
         #expect(Set(names).count == 7 && names.allSatisfy { TopicName.invalidReason(of: $0) == nil })
     }

@@ -12,7 +12,9 @@ struct UserTests {
         try #require(nodes.cluster.run(until: { hub.broker.users.contains("guest") }))
         for host in ["127.0.0.1", "10.0.0.1"] {
             var isAccepted: Bool?
-            hub.users.check(password, of: "guest", from: host, isAbandoned: { false }) { isAccepted = $0 != nil }
+            hub.users.check(password, of: "guest", from: ByteString(host), isAbandoned: { false }) {
+                isAccepted = $0 != nil
+            }
             nodes.cluster.run(milliseconds: 500)
             #expect(isAccepted == (host == "127.0.0.1"))
         }

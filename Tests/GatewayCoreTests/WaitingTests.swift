@@ -40,13 +40,13 @@ extension ProxyCluster {
         let (hub, record) = (hub(try member ?? follower()), NewRecord(value: ByteSlice(utf8: text), timestamp: 0))
         return try ask {
             hub.halfMessages.append(
-                record, to: key, producerGroup: "g", transactionID: text, deadline: hub.now + .seconds(2),
+                record, to: key, producerGroup: "g", transactionID: ByteString(text), deadline: hub.now + .seconds(2),
                 completion: $0)
         }.offset
     }
 
     fileprivate func end(
-        _ offset: Int64, _ decision: HalfMessageDecision, group: String = "g", rights: Rights? = nil
+        _ offset: Int64, _ decision: HalfMessageDecision, group: ByteString = "g", rights: Rights? = nil
     ) throws -> HalfMessageOutcome {
         let halfMessages = hub(try follower()).halfMessages
         return try ask {
@@ -61,7 +61,7 @@ extension ProxyCluster {
         cluster.run(milliseconds: 100)
     }
 
-    fileprivate func configure(_ name: String, _ value: String) throws {
+    fileprivate func configure(_ name: ByteString, _ value: ByteString) throws {
         try run(.topics(.configure(topic: key.topic, changes: [.init(name: name, value: value)], replacesAll: false)))
     }
 
@@ -90,8 +90,8 @@ struct WaitingTests {
     private func addProducer(at member: Machine, _ nodes: ProxyCluster, _ checks: Checks = Checks()) -> Checks {
         nodes.hub(member).halfMessages.addProducer(group: "g")
         nodes.hub(member).halfMessages.observeChecks { [clock = member.clock] in
-            #expect($0.record.value?.text == $0.transactionID && $0.record.headers.isEmpty)
-            checks.all.append(($0.transactionID, $0.count, clock.now))
+            #expect($0.record.value?.text == $0.transactionID.description && $0.record.headers.isEmpty)
+            checks.all.append(($0.transactionID.description, $0.count, clock.now))
         }
         return checks
     }
@@ -305,7 +305,7 @@ struct WaitingTests {
         #expect(try nodes.end(offset, .commit, group: "h") == .mismatch)
         #expect(try nodes.end(offset, .rollback, rights: rights) == .denied)
         #expect(try nodes.end(.max, .commit) == .notFound && nodes.end(.min, .commit) == .notFound)
-        let rule = AclRule(principal: "User:*", host: "*", operation: .write, isDenial: false)
+        let rule = AclRule(principal: .everyone, host: "*", operation: .write, isDenial: false)
         try nodes.run(.access(.add([.init(resource: .init(type: .topic, name: "t", isPrefix: false), rule: rule)])))
         #expect(try nodes.end(offset, .commit, rights: rights) == .ended && nodes.half("b") == offset + 1)
     }

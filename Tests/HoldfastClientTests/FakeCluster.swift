@@ -152,11 +152,13 @@ final class FakeCluster {
         case .deleteTopics(let body): return delete(body, request)
         case .incrementalAlterConfigs(let body): return alter(body, request)
         case .createPartitions(let body):
-            topics[body.topics[0].name]?.append(Partition())
+            topics[body.topics[0].name.description]?.append(Partition())
             return encode(CreatePartitionsResponse(results: [.init(name: body.topics[0].name)]), request)
         case .describeConfigs(let body):
             var result = DescribeConfigsResponse.Resource()
-            if describedTopics[body.resources[0].resourceName] == nil { result.errorCode = .unknownTopicOrPartition }
+            if describedTopics[body.resources[0].resourceName.description] == nil {
+                result.errorCode = .unknownTopicOrPartition
+            }
             return encode(DescribeConfigsResponse(results: [result]), request)
         case .listGroups:
             // Each partition has one group.
@@ -178,20 +180,20 @@ final class FakeCluster {
 
     private func metadata(_ request: MetadataRequest) -> MetadataResponse {
         let topics = describedTopics
-        let names = request.topics.map { $0.compactMap(\.name) } ?? topics.keys.sorted()
+        let names = request.topics.map { $0.compactMap(\.name?.description) } ?? topics.keys.sorted()
         let (node, told) = staleLeader ?? (leader, epoch)
         return MetadataResponse(
             brokers: Self.nodes.filter { !unlisted.contains($0) }.map {
                 .init(nodeId: $0, host: "node\($0)", port: 9092)
             },
-            clusterId: id,
+            clusterId: ByteString(id),
             controllerId: rotatesController ? Self.nodes[requests.count { $0 == .metadata } % 3] : leader,
             topics: names.map { name in
                 guard let partitions = topics[name] else {
-                    return .init(errorCode: .unknownTopicOrPartition, name: name, partitions: [])
+                    return .init(errorCode: .unknownTopicOrPartition, name: ByteString(name), partitions: [])
                 }
                 return .init(
-                    name: name, topicId: id(of: name),
+                    name: ByteString(name), topicId: id(of: name),
                     partitions: partitions.indices.map {
                         .init(
                             partitionIndex: Int32($0), leaderId: partitions[$0].leader ?? node, leaderEpoch: told,
@@ -209,7 +211,7 @@ final class FakeCluster {
             response.append(
                 topic: topic.name,
                 partitions: request.partitions[topic.partitions].map {
-                    produce($0, topic.nameText, acks: request.acks, node, fault)
+                    produce($0, topic.nameText.description, acks: request.acks, node, fault)
                 })
         }
         switch fault {
@@ -338,7 +340,7 @@ final class FakeCluster {
                 .init(
                     name: topic.name,
                     partitions: topic.partitions.map { wanted in
-                        guard let partition = topics[topic.name]?[Int(wanted.partitionIndex)] else {
+                        guard let partition = topics[topic.name.description]?[Int(wanted.partitionIndex)] else {
                             return .init(partitionIndex: wanted.partitionIndex, errorCode: .unknownTopicOrPartition)
                         }
                         if node != partition.leader ?? leader {
@@ -369,10 +371,11 @@ final class FakeCluster {
             return encode(CreateTopicsResponse(topics: failed), frame)
         }
         let results = request.topics.map { topic -> CreateTopicsResponse.Topic in
-            guard topics[topic.name] == nil else {
+            guard topics[topic.name.description] == nil else {
                 return .init(name: topic.name, errorCode: .topicAlreadyExists, errorMessage: "it exists")
             }
-            topics[topic.name] = [Partition](repeating: Partition(), count: Int(max(topic.numPartitions, 1)))
+            topics[topic.name.description] = [Partition](
+                repeating: Partition(), count: Int(max(topic.numPartitions, 1)))
             return .init(name: topic.name, errorMessage: nil)
         }
         if case .hangUpAfter = fault { return .hangUp }
@@ -383,13 +386,14 @@ final class FakeCluster {
         let fault = adminFaults.isEmpty ? Fault.none : adminFaults.removeFirst()
         if case .hangUpBefore = fault { return .hangUp }
         let results = request.resources.map { resource -> IncrementalAlterConfigsResponse.Resource in
-            let name = resource.resourceName
+            let name = resource.resourceName.description
             var code: KafkaErrorCode = topics[name] == nil ? .unknownTopicOrPartition : .none
             if case .code(let refusal) = fault { code = refusal }
             for config in resource.configs where !code.isError {
-                settings[name, default: [:]][config.name] = config.operation == 0 ? config.value : nil
+                settings[name, default: [:]][config.name.description] =
+                    config.operation == 0 ? config.value?.description : nil
             }
-            return .init(errorCode: code, resourceType: resource.resourceType, resourceName: name)
+            return .init(errorCode: code, resourceType: resource.resourceType, resourceName: resource.resourceName)
         }
         if case .hangUpAfter = fault { return .hangUp }
         return encode(IncrementalAlterConfigsResponse(responses: results), frame)
@@ -398,7 +402,7 @@ final class FakeCluster {
     private func delete(_ request: DeleteTopicsRequest, _ frame: KafkaRequest) -> Reply {
         let fault = adminFaults.isEmpty ? Fault.none : adminFaults.removeFirst()
         let results = request.topics.map { topic -> DeleteTopicsResponse.Topic in
-            let isKnown = topics.removeValue(forKey: topic.name ?? "") != nil
+            let isKnown = topics.removeValue(forKey: topic.name?.description ?? "") != nil
             return .init(name: topic.name, errorCode: isKnown ? .none : .unknownTopicOrPartition)
         }
         if case .hangUpAfter = fault { return .hangUp }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Coordinator of one member that reads topic "t", and of its transactions. The test chooses the assignment.

@@ -15,8 +15,8 @@ struct FieldTests {
     @Test func stringsHaveAPlainOrCompactLength() throws {
         #expect(written { $0.kafkaString("ab", flexible: false) } == [0, 2, 0x61, 0x62])
         #expect(written { $0.kafkaString("ab", flexible: true) } == [3, 0x61, 0x62])
-        #expect(written { $0.kafkaNullableString(String?.none, flexible: false) } == [0xff, 0xff])
-        #expect(written { $0.kafkaNullableString(String?.none, flexible: true) } == [0])
+        #expect(written { $0.kafkaNullableString(nil, flexible: false) } == [0xff, 0xff])
+        #expect(written { $0.kafkaNullableString(nil, flexible: true) } == [0])
         #expect(written { $0.kafkaName(nil, flexible: true) } == [0])
         // Version 5 has no null names, so nil becomes the empty string. Its length follows the throttle time and count.
         let unnamed = DeleteTopicsResponse(responses: [.init(name: nil)])
@@ -76,10 +76,11 @@ struct FieldTests {
     /// An error message may quote a very long text of a client.
     @Test func tooLongStringsAreCutBetweenCharacters() throws {
         for (character, kept) in [("x", 32_767), ("é", 32_766), ("𝄞", 32_764)] {
+            let long = ByteString(String(repeating: character, count: 40_000))
             for flexible in [false, true] {
-                let bytes = written { $0.kafkaString(String(repeating: character, count: 40_000), flexible: flexible) }
+                let bytes = written { $0.kafkaString(long, flexible: flexible) }
                 var reader = reading(bytes)
-                #expect(try reader.kafkaString(flexible: flexible).utf8.count == kept)
+                #expect(try reader.kafkaString(flexible: flexible).count == kept)
                 #expect(reader.isAtEnd)
             }
         }

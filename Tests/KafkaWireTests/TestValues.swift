@@ -36,20 +36,23 @@ struct TestValues {
         return code == .unsupportedVersion && random != nil ? .none : code
     }
 
-    mutating func string() -> String {
+    mutating func string() -> ByteString {
         let number = next()
         if random == nil { return "s\(number)é" }
         // Some strings have 280 bytes, so that their compact length takes two bytes.
-        return String(repeating: "é𝄞x", count: number & 31 == 8 ? 40 : number & 7)
+        return ByteString(String(repeating: "é𝄞x", count: number & 31 == 8 ? 40 : number & 7))
     }
 
-    mutating func nullableString() -> String? {
+    /// A text for people, such as an error message.
+    mutating func nullableText() -> String? { nullableString()?.description }
+
+    mutating func nullableString() -> ByteString? {
         let number = next()
         if random == nil { return number % 3 == 0 ? nil : "n\(number)" }
         return number & 3 == 0 ? nil : string()
     }
 
-    mutating func slice() -> ByteSlice { ByteSlice(utf8: string()) }
+    mutating func slice() -> ByteSlice { ByteSlice(string()) }
 
     mutating func nullableBytes() -> ByteSlice? {
         let number = next()
@@ -84,14 +87,14 @@ struct TestValues {
     mutating func int8Array() -> [Int8] { array { $0.int8() } }
     mutating func int32Array() -> [Int32] { array { $0.int32() } }
     mutating func int64Array() -> [Int64] { array { $0.int64() } }
-    mutating func stringArray() -> [String] { array { $0.string() } }
+    mutating func stringArray() -> [ByteString] { array { $0.string() } }
     mutating func nullableInt32Array() -> [Int32]? { nullableArray { $0.int32() } }
 
     mutating func partitionCursor() -> KafkaPartitionCursor? {
         isNull() ? nil : KafkaPartitionCursor(topicName: string(), partitionIndex: int32())
     }
 
-    mutating func nullableStringArray() -> [String]? { nullableArray { $0.string() } }
+    mutating func nullableStringArray() -> [ByteString]? { nullableArray { $0.string() } }
 }
 
 /// Structure with samples for tests. `sample` draws every field in the order of Kafka's schema, even if `version` lacks

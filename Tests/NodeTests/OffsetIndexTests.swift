@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulatedIO

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 import Testing
@@ -36,7 +37,7 @@ import Testing
 
     /// Only the directory that the group knows may change the addresses for clients.
     @Test func aStrangersAddressesAreNotTheMembers() {
-        func advertisement(_ rack: String) -> Advertisement { Advertisement(rack: rack) }
+        func advertisement(_ rack: ByteString) -> Advertisement { Advertisement(rack: rack.description) }
         let membership = Membership(voters: [1, 2, 3])
         var identity = NodeIdentity(cluster: ClusterID(high: 1, low: 2), node: NodeID(1), membership: membership)
         identity.incarnation = 11

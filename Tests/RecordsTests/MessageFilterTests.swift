@@ -4,15 +4,15 @@ import Testing
 
 /// `cluster/tests/rocketmq/test_rocketmq_filters.py` compares SQL92 filters with SQLite.
 struct MessageFilterTests {
-    private func record(tag: String?) -> Record {
-        let headers = tag.map { [RecordHeader(name: "TAGS", value: ByteSlice(utf8: $0))] }
+    private func record(tag: ByteString?) -> Record {
+        let headers = tag.map { [RecordHeader(name: "TAGS", value: ByteSlice($0))] }
         return Record(offset: 0, timestamp: 0, key: nil, value: nil, headers: headers ?? [])
     }
 
     @Test(arguments: [
         ("*", "a b a|b -"), ("", "a b a|b -"), (" || ", "a b a|b -"), ("a", "a"), (" a ||b|| ", "a b"), ("a|b", "a|b"),
     ])
-    func tagExpressionsPassTheirTags(_ expression: String, _ expected: String) throws {
+    func tagExpressionsPassTheirTags(_ expression: ByteString, _ expected: ByteString) throws {
         let filter = try MessageFilter(.tags, expression)
         var cost = 0
         let passed = ["a", "b", "a|b", nil].filter { filter.matches(record(tag: $0), cost: &cost) }
@@ -22,9 +22,28 @@ struct MessageFilterTests {
     @Test(arguments: [(32_767, 786_000), (4_000_000, 0)])
     func theCostOfOneRecordIsCountedAndBounded(size: Int, least: Int) throws {
         let parts = Array(repeating: "TAGS CONTAINS 'ab'", count: 24) + Array(repeating: "TAGS<1", count: 350)
-        let filter = try MessageFilter(.sql92, parts.joined(separator: " OR "))
+        let filter = try MessageFilter(.sql92, ByteString(parts.joined(separator: " OR ")))
         var cost = 0
-        let passes = filter.matches(record(tag: String(repeating: "a", count: size)), cost: &cost)
+        let passes = filter.matches(record(tag: ByteString(String(repeating: "a", count: size))), cost: &cost)
         #expect(!passes && (least..<1_048_576).contains(cost))
+    }
+
+    @Test func tagsAreComparedByBytes() throws {
+        var cost = 0
+        let filter = try MessageFilter(.tags, "\u{e9} || \u{fffd}")
+        let tags: [ByteString] = ["\u{e9}", "e\u{301}", ByteString([0xff])]
+        let passes = tags.map { filter.matches(record(tag: $0), cost: &cost) }
+        #expect(passes == [true, false, false])
+    }
+
+    /// Case 200: the leader compared the name of a stored header as a `String`, which took minutes.
+    @Test func namesOfStoredHeadersAreComparedByBytes() throws {
+        // The Kelvin sign is a "K" in Unicode's normal form.
+        let header = RecordHeader(name: "\u{212a}", value: ByteSlice(utf8: "a"))
+        #expect(header != RecordHeader(name: "K", value: header.value))
+        var cost = 0
+        let stored = Record(offset: 0, timestamp: 0, key: nil, value: nil, headers: [header])
+        let passes = try MessageFilter(.sql92, "K = 'a'").matches(stored, cost: &cost)
+        #expect(!passes)
     }
 }

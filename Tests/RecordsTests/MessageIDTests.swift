@@ -6,7 +6,7 @@ struct MessageIDTests {
     private static let headers = [("message-id", "m"), ("UNIQ_KEY", "u"), ("order", "7"), ("blank", "")]
 
     private func record(_ headers: some Sequence<(String, String)>) -> Record {
-        let list = headers.map { RecordHeader(name: $0, value: ByteSlice(utf8: $1)) }
+        let list = headers.map { RecordHeader(name: ByteString($0), value: ByteSlice(utf8: $1)) }
         return Record(offset: 0, timestamp: 0, key: ByteSlice(utf8: "k"), value: nil, headers: list)
     }
 
@@ -16,7 +16,7 @@ struct MessageIDTests {
             ("KEYS", 0, "k"), ("x-record-key", 0, "k"),
         ] as [(String, Int, ByteString?)])
     func aMessageKeepsItsIDInEachProtocol(setting: String, omitted: Int, id: ByteString?) {
-        let source = MessageIDSource(setting: setting)
+        let source = MessageIDSource(setting: ByteString(setting))
         var record = record(Self.headers.dropFirst(omitted))
         let (message, properties) = QueueMessage.read(record, of: "q")
         #expect(source.id(of: record) == id && source.id(in: properties) == id)

@@ -16,7 +16,7 @@ struct RecordIteratorTests {
                     key: randomField(&random), value: randomField(&random),
                     headers: (0..<random.below(3)).map { _ in
                         RecordHeader(
-                            name: String(repeating: "é", count: random.below(80)),
+                            name: ByteString(String(repeating: "é", count: random.below(80))),
                             value: randomField(&random))
                     })
                 // The format stores timestamps as 64-bit differences. If two are too far apart, their difference does

@@ -17,7 +17,7 @@ struct AdminTests {
         return response.responseCode == .success ? response.body.text : "error \(response.code)"
     }
 
-    private func update(_ topic: String, _ count: Int, _ more: HeaderFields = [:]) -> HeaderFields {
+    private func update(_ topic: ByteString, _ count: Int, _ more: HeaderFields = [:]) -> HeaderFields {
         more.appending(["topic": topic, "readQueueNums": count, "writeQueueNums": count, "perm": 6])
     }
 
@@ -39,7 +39,7 @@ struct AdminTests {
         pulls: Bool = true
     ) throws {
         let consumer = Heartbeat.Consumer(group: "g", kind: kind, subscriptions: [.init(topic: "t", expression: "a")])
-        let heartbeat = Heartbeat(clientID: id, producerGroups: ["p"], consumers: [consumer])
+        let heartbeat = Heartbeat(clientID: ByteString(id), producerGroups: ["p"], consumers: [consumer])
         var beat = RemotingCommand(.heartbeat, body: heartbeat.body)
         beat.language = language
         try client.call(beat)

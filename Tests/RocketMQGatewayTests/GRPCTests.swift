@@ -28,7 +28,7 @@ import Testing
         let secret = ByteSlice(utf8: "secret")
         try cluster.apply(.access(.setAccessKey(user: "ann", secret: secret)))
         var headers = CallHeaders()
-        headers[.date] = date
+        headers[.date] = ByteString(date)
         let signature = Digest.sha1.authenticate(ByteSlice(utf8: date), key: secret).upperHex.text
         headers[.authorization] = "MQv2-HMAC-SHA1 Credential=ann, Signature=\(signature)"
         return headers
@@ -57,7 +57,7 @@ import Testing
     @Test(arguments: ["20231114T221320Z", "2023-11-15T06:13:20.123456789+08:00", "2023-11-14T18:43:20-03:30"])
     func datesOfAllClientsAreRead(date: String) {
         var headers = CallHeaders()
-        headers[.date] = date
+        headers[.date] = ByteString(date)
         #expect(headers.signedMilliseconds == 1_700_000_000_000)
     }
 

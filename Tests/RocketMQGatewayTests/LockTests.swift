@@ -11,7 +11,7 @@ import Testing
 extension RemotingCommand {
     static func lock(_ id: String, _ partitions: [Int32] = [0], code: RequestCode = .lockBatch) -> RemotingCommand {
         let queues = partitions.map { MessageQueue(topic: "t", brokerName: "holdfast-0", partition: $0) }
-        return RemotingCommand(code, body: LockRequest(group: "g", clientID: id, queues: queues).body)
+        return RemotingCommand(code, body: LockRequest(group: "g", clientID: ByteString(id), queues: queues).body)
     }
 }
 

@@ -19,7 +19,7 @@ extension RemotingCommand {
 }
 
 extension RocketMQClient {
-    fileprivate func message(at offset: Int64, of topic: String = "t") throws -> StoredMessage {
+    fileprivate func message(at offset: Int64, of topic: ByteString = "t") throws -> StoredMessage {
         try #require(try call(.pull(from: offset, of: topic, waits: true)).pulled.first)
     }
 }

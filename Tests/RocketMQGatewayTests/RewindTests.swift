@@ -48,7 +48,7 @@ struct RewindTests {
             try cluster.createTopic(".DLQ.g", ["max.message.bytes": "70"])
             return { try cluster.apply(.topics(.delete(try cluster.key(".DLQ.g").topic))) }
         case .noRight:
-            let rule = AclRule(principal: "User:ann", host: "*", operation: .read, isDenial: false)
+            let rule = AclRule(principal: .user("ann"), host: "*", operation: .read, isDenial: false)
             let binding = AclBinding(resource: AclResource(type: .group, name: "g"), rule: rule)
             try cluster.apply(.access(.remove([binding])))
             return { try cluster.allow("ann", .read, .group, "g") }

@@ -11,7 +11,8 @@ import Testing
 extension RemotingCommand {
     /// This request with a signature. `unsigned` has fields that the client adds afterwards.
     fileprivate func signed(
-        _ user: String = "ann", secret: String = "secret", in language: Language = .java, unsigned: HeaderFields = [:]
+        _ user: ByteString = "ann", secret: String = "secret", in language: Language = .java,
+        unsigned: HeaderFields = [:]
     ) -> RemotingCommand {
         var command = self
         (command.language, command.fields) = (language, fields.appending(["AccessKey": user]))
@@ -28,12 +29,12 @@ struct SignatureTests {
     init() throws {
         cluster = try RocketMQCluster(count: 1, clients: { $0.access.isEnforced = true })
         for user in ["ann", "bob"] {
-            try cluster.apply(.access(.setAccessKey(user: user, secret: ByteSlice(utf8: "secret"))))
+            try cluster.apply(.access(.setAccessKey(user: ByteString(user), secret: ByteSlice(utf8: "secret"))))
         }
         try cluster.allow("ann", .write, .topic, "t")
     }
 
-    private func connect(from host: String = "10.0.0.1") throws -> RocketMQClient {
+    private func connect(from host: ByteString = "10.0.0.1") throws -> RocketMQClient {
         try cluster.connect(from: host, needsLogin: true)
     }
 
@@ -81,7 +82,8 @@ struct SignatureTests {
         let (late, bob, remote) = (try connect(), try connect(), try connect(from: "10.0.0.2"))
         let opaque = late.post(.route("t").signed())
         for (client, user) in [(bob, "bob"), (remote, "ann")] {
-            let response = try client.response(to: client.post(.route("TBW102").signed(user)), withinMilliseconds: 0)
+            let response = try client.response(
+                to: client.post(.route("TBW102").signed(ByteString(user))), withinMilliseconds: 0)
             #expect(response.responseCode == .success)
         }
         cluster.run(milliseconds: 950)
@@ -91,7 +93,9 @@ struct SignatureTests {
 
     @Test(arguments: ["new", nil]) func aChangedKeyEndsItsConnections(secret: String?) throws {
         let (both, bob) = (try connect(), try connect())
-        for (client, user) in [(both, "ann"), (both, "bob"), (bob, "bob")] { try client.call(.route("t").signed(user)) }
+        for (client, user) in [(both, "ann"), (both, "bob"), (bob, "bob")] {
+            try client.call(.route("t").signed(ByteString(user)))
+        }
         try cluster.apply(.access(.setAccessKey(user: "ann", secret: secret.map { ByteSlice(utf8: $0) })))
         #expect(both.closeReason != nil && bob.closeReason == nil)
         #expect(try connect().code(.route("t").signed()) == .noPermission)

@@ -11,7 +11,7 @@ import Testing
 @testable import HoldfastRocketMQGateway
 
 struct TopicTests {
-    private func route(_ client: RocketMQClient, _ topic: String = "t") throws -> [String] {
+    private func route(_ client: RocketMQClient, _ topic: ByteString = "t") throws -> [String] {
         try TopicRoute(body: try client.call(.route(topic)).body).brokers.map {
             "\($0.name) \($0.address) \($0.partitionCount) \($0.permission.rawValue)"
         }
@@ -32,7 +32,7 @@ struct TopicTests {
         #expect(try route(atLeader) == names(leader, first))
         #expect(try route(client, "TBW102") == names(first, second, partitions: 8))
         #expect(try route(client, "%RETRY%g") == names(first, second, partitions: 1))
-        for topic in ["new", "%DLQ%g"] { #expect(try client.code(.route(topic)) == .topicNotExist) }
+        for topic in ["new", "%DLQ%g"] { #expect(try client.code(.route(ByteString(topic))) == .topicNotExist) }
         cluster.isolate(first)
         cluster.run(milliseconds: 3000)
         #expect(try route(atLeader) == names(leader, second))
@@ -85,7 +85,7 @@ struct TopicTests {
         }
         client.deliver(request.finish())
         cluster.settle()
-        #expect(names.filter { hub.broker.topicNumber(named: $0) != nil } == ["plain"])
+        #expect(names.filter { hub.broker.topicNumber(named: ByteString($0)) != nil } == ["plain"])
     }
 
     @Test func withoutAutoCreationOnlyAMessageCreatesARetryTopicAndNoSimilarNameBlocksIt() throws {
@@ -123,8 +123,8 @@ struct TopicTests {
 
     @Test func anyRecordBecomesAMessage() throws {
         let encoder = MessageEncoder(try RocketMQTopic("t"), PartitionKey(topic: 0, partition: 0), MessageHost())
-        let header = { (name: String, value: String?) in
-            RecordHeader(name: name, value: value.map { ByteSlice(utf8: $0) })
+        let header = { (name: ByteString, value: ByteString?) in
+            RecordHeader(name: name, value: value.map { ByteSlice($0) })
         }
         let forged = MessageEnvelope(flag: 1, bornTimestamp: 2, bornAddress: 0, retryCount: 16).header
         var record = Record(
@@ -137,7 +137,9 @@ struct TopicTests {
             ])
         #expect(message.body.isEmpty && message.bornTimestamp == 4 && message.storeTimestamp == 4)
         let long = String(repeating: "x", count: 32_750)
-        record.headers = [header("long", long), header("b\u{1}", ""), header("", ""), header("TAGS", "t"), forged]
+        record.headers = [
+            header("long", ByteString(long)), header("b\u{1}", ""), header("", ""), header("TAGS", "t"), forged,
+        ]
         record.value = ByteSlice([UInt8](repeating: 0, count: MessageEncoder.maximumBodyBytes + 1))
         message = encoder.message(record)
         #expect(message.properties.map(\.value.text) == ["body,properties", "t", "/w=="])

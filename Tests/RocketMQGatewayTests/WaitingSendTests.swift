@@ -32,9 +32,10 @@ struct WaitingSendTests {
         return try SendResponse(try client.call(send).fields).offset
     }
 
-    private func end(_ id: String, _ offset: Int64, _ outcome: TransactionType, by: String = "p") -> RemotingCommand {
+    private func end(_ id: String, _ offset: Int64, _ outcome: TransactionType, by: ByteString = "p") -> RemotingCommand
+    {
         let header = EndTransactionRequest.with {
-            ($0.messageID, $0.offset, $0.outcome, $0.producerGroup) = (id, offset, outcome, by)
+            ($0.messageID, $0.offset, $0.outcome, $0.producerGroup) = (ByteString(id), offset, outcome, by)
         }
         return RemotingCommand(.endTransaction, fields: header.fields)
     }
@@ -43,7 +44,8 @@ struct WaitingSendTests {
     private func checks(_ client: RocketMQClient) throws -> [String] {
         try client.take { $0.requestCode == .checkTransactionState }.map { check in
             let message = try #require(try StoredMessage.list(from: check.body).first)
-            #expect(try CheckTransactionRequest(check.fields).messageID == message.body.text && message.topic == "t")
+            #expect(
+                try CheckTransactionRequest(check.fields).messageID == ByteString(message.body) && message.topic == "t")
             return [message.body, message.properties["PGROUP"], message.properties["TRANSACTION_CHECK_TIMES"]]
                 .compactMap { $0?.text }.joined(separator: " ")
         }
@@ -171,7 +173,9 @@ struct WaitingSendTests {
         let clients = try (0...20).map { _ in try cluster.connect() }
         for (number, client) in clients.enumerated() {
             let groups = number < 20 ? (0..<1000).map { "\(number)-\($0)" } : ["p"]
-            client.post(RemotingCommand(.heartbeat, body: Heartbeat(clientID: "c", producerGroups: groups).body))
+            client.post(
+                RemotingCommand(
+                    .heartbeat, body: Heartbeat(clientID: "c", producerGroups: groups.map { ByteString($0) }).body))
         }
         #expect(clients[20].gateway.transactions.producers.sessions(of: "p").count == 1)
     }
@@ -262,7 +266,7 @@ struct WaitingSendTests {
         try cluster.allow("user", .all, .topic, "*")
         try cluster.allow("user", .create, .cluster, AclResource.clusterName)
         try cluster.allow("operator", .alter, .cluster, AclResource.clusterName)
-        for name in ["user", "operator"] { try cluster.allow(name, .read, .group, "g") }
+        for name in ["user", "operator"] { try cluster.allow(ByteString(name), .read, .group, "g") }
         let (user, admin) = (try cluster.connect(user: "user"), try cluster.connect(user: "operator"))
         #expect(user.link?.rights.allowCreating(topic: copies) == false)
         try cluster.createTopic("TRANS.CHECK_MAX_TIME_TOPIC")

@@ -20,7 +20,7 @@ struct MessageTests {
         #expect(digits.finish().text == expected.filter { $0 != " " })
 
         var long = message
-        long.topic = String(repeating: "t", count: 128)
+        long.topic = ByteString(String(repeating: "t", count: 128))
         long.bornHost = MessageHost(ipv6: .max - 1, port: 1)
         for each in [long, message] { each.encode(into: &writer) }
         let body = writer.finish()
@@ -49,7 +49,7 @@ struct MessageTests {
         var writer = PropertyWriter()
         let fitting = String(repeating: "x", count: PropertyList.maximumBytes - 3)
         let entries = [("a", "1\u{2}DELAY\u{1}3"), ("a\u{1}", "1"), ("", "1"), ("ab", fitting), ("a", fitting)]
-        #expect(entries.map { writer.add($0, $1) } == [false, false, false, false, true])
+        #expect(entries.map { writer.add(ByteString($0), $1) } == [false, false, false, false, true])
         #expect(writer.finish().map(\.value.text) == [fitting])
     }
 

@@ -12,6 +12,14 @@ import Testing
         "Authorization: Bearer " + AdminToken(scope, key: key).text
     }
 
+    @Test func headersAreComparedByBytes() throws {
+        // The Kelvin sign is a "k" in Unicode's lower case.
+        let request = try HTTPRequest(head: Array("GET /?e%CC%81=1 HTTP/1.1\r\nHost: \u{212a}.example".utf8)[...])
+        let error = AdminGuard(keys: nil, names: ["k.example"], anonymousReads: .everything).check(request)
+        #expect(error?.code == "foreign-host")
+        #expect(request.query("\u{e9}") == nil && request.query("e\u{301}") == "1")
+    }
+
     private func verdict(
         _ line: String, _ headers: String..., key: ClusterKey? = Self.key, reads: AnonymousReads = .everything
     ) throws -> String {

@@ -11,13 +11,17 @@ import Testing
         let (key, salt) = (ClusterKey.random(), ByteSlice(utf8: "salt"))
         let (old, new) = (credential("old", salt), credential("new", salt))
         let token = SessionToken.make(for: "a.b", old, end: 10, key: key)
-        func user(_ token: String, _ stored: ScramCredential, now: Int64 = 9, _ keys: ClusterKey...) -> String? {
+        func user(_ token: ByteString, _ stored: ScramCredential, now: Int64 = 9, _ keys: ClusterKey...) -> ByteString?
+        {
             SessionToken.verify(token, now: now, keys: keys) { _ in [stored] }
         }
         #expect([user(token, old, .random(), key), user(token, .pending(salt: salt), key)] == ["a.b", "a.b"])
         let parts = token.split(separator: ".")
-        let forged = [(1, "cm9vdA=="), (2, "99"), (4, parts[3])].map { place, text in
-            (parts[..<place] + [text] + parts[(place + 1)...]).joined(separator: ".")
+        let changes: [(Int, ByteString)] = [(1, "cm9vdA=="), (2, "99"), (4, parts[3])]
+        let forged = changes.map { place, text -> ByteString in
+            var changed = parts
+            changed[place] = text
+            return changed.joined(separator: ".")
         }
         let ended = [
             user(token, old, now: 10, key), user(token, new, key), user(token, old, .random()),
@@ -35,7 +39,7 @@ import Testing
         func logged(_ user: String, _ action: String, isTrusted: Bool = false) -> Int {
             let before = log.suppressedChanges
             let event = AuditEvent(
-                .change, user: user, host: "", listener: "", action: action, resource: "", details: "")
+                .change, user: ByteString(user), host: "", listener: "", action: action, resource: "", details: "")
             for _ in 0..<1500 { log.record(event, isTrusted: isTrusted) }
             return 1500 - Int(log.suppressedChanges - before)
         }

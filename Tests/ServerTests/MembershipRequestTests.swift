@@ -9,7 +9,7 @@ import Testing
 @Suite struct MembershipRequestTests {
     private func refusal(_ path: String, _ body: String) -> (status: Int, message: String)? {
         do throws(AdminError) {
-            _ = try MembershipRequest(Parameters(path: path, body: ByteSlice(utf8: body)))
+            _ = try MembershipRequest(Parameters(path: ByteString(path), body: ByteSlice(utf8: body)))
             return nil
         } catch {
             return (error.status, error.message)

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastSimulator
 import Testing
 
@@ -8,12 +9,15 @@ struct GroupHistoryTests {
 
     init() { group = history.addGroup(partitions: 2) }
 
-    private func classic(_ member: String, _ generation: Int32, instance: String? = nil) -> GroupHistory.MemberIdentity
+    private func classic(_ member: ByteString, _ generation: Int32, instance: ByteString? = nil)
+        -> GroupHistory.MemberIdentity
     {
         .init(group: group, isClassic: true, member: member, instance: instance, generation: generation)
     }
 
-    private func consumer(_ member: String, _ epoch: Int32, instance: String? = nil) -> GroupHistory.MemberIdentity {
+    private func consumer(_ member: ByteString, _ epoch: Int32, instance: ByteString? = nil)
+        -> GroupHistory.MemberIdentity
+    {
         .init(group: group, isClassic: false, member: member, instance: instance, generation: epoch)
     }
 

@@ -34,7 +34,7 @@ import Testing
     @Test func bothWaysOfSendingKeepBodyHeadersAndProperties() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await client.declareQueue("jöbs/\t1.a_B-")
-            #expect(jobs.topic == QueueName(host: "/", name: ByteString(jobs.name)).topicName)
+            #expect(jobs.topic == QueueName(host: "/", name: ByteString(jobs.name)).topicName.description)
             try await client.declareExchange("events", type: .topic)
             try await jobs.bind(to: "events", routingKey: "a.*")
             var full = HoldfastClient.Message(String(repeating: "x", count: 140_000), headers: [Header("h", "v")])

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastSimulator
 import Testing
 

@@ -43,6 +43,13 @@ import Testing
         #expect(line.hasSuffix(expected))
     }
 
+    @Test func invisibleCharactersAreShown() throws {
+        let name = "\u{200d}a\u{3164}b" + String(repeating: "\u{301}", count: 7)
+        let line = try #require(try lines { $0.warning("login refused", ["user": name]) }.first)
+        let expected = #"user="\u{200d}a\u{3164}b"# + String(repeating: "\u{301}", count: 6) + #"\u{301}""#
+        #expect(Array(line.utf8.suffix(expected.utf8.count)) == Array(expected.utf8))
+    }
+
     @Test func linesBelowTheLevelAreNotEvenBuilt() throws {
         var built = 0
         func field() -> Int {

@@ -18,6 +18,10 @@ import Testing
         expectNone(modules.values.flatMap { UnorderedRule.check(module: $0) })
     }
 
+    @Test func noNameFromAClientIsAStringKey() {
+        expectNone(repository.files.flatMap(KeyRule.check))
+    }
+
     @Test func linesFunctionsAndFilesKeepTheirLimits() {
         let written = ["Sources", "Tests", "cluster", "docker"].flatMap { repository.files(below: $0) }
         expectNone(written.flatMap(LimitRule.check))

@@ -10,7 +10,7 @@ import HoldfastRecords
 /// order. A spool routes nothing, because only the cluster knows all bindings.
 package enum Outbox {
     /// Kind of a record. Its name is the record's key.
-    package enum Kind: String {
+    package enum Kind: String, CaseIterable {
         case publish
         /// A publish with the flag `mandatory`.
         case mandatory

@@ -76,7 +76,7 @@ extension AMQPSession {
             parameters.supportsLoginFailure = capabilities?["authentication_failure_close"] == .bool(true)
             parameters.changesRunningPrefetch = properties["product"]?.text == "py-amqp"
             parameters.clientProperties = PackedTable(properties)
-            link.summary.setName((properties["connection_name"] ?? properties["product"])?.text?.bytes)
+            link.summary.setName((properties["connection_name"] ?? properties["product"])?.text)
             try logIn(mechanism, response)
         case (.awaitsTuneOk, .connectionTuneOk(let channelMax, let frameMax, let heartbeat)):
             try tune(channels: Int(channelMax), frame: Int(frameMax))
@@ -102,9 +102,9 @@ extension AMQPSession {
 
     private func logIn(_ mechanism: ByteString, _ response: ByteString) throws(AMQPError) {
         let loginError = AMQPError(.accessRefused, "Login was refused using authentication mechanism \(mechanism)")
-        let credentials: (name: String, password: ByteSlice)?
+        let credentials: (name: ByteString, password: ByteSlice)?
         switch mechanism {
-        case "PLAIN": credentials = ClientLink.plainCredentials(ByteSlice(response.bytes))
+        case "PLAIN": credentials = ClientLink.plainCredentials(ByteSlice(response))
         case "AMQPLAIN": credentials = try Self.tableCredentials(response)
         case "EXTERNAL", "ANONYMOUS": credentials = nil
         default: throw AMQPError(.commandInvalid, "unknown authentication mechanism '\(mechanism)'")
@@ -125,14 +125,14 @@ extension AMQPSession {
     /// Decodes an AMQPLAIN response, a field table without a size prefix. Returns nil if name or password is missing.
     private static func tableCredentials(
         _ response: ByteString
-    ) throws(AMQPError) -> (name: String, password: ByteSlice)? {
+    ) throws(AMQPError) -> (name: ByteString, password: ByteSlice)? {
         var writer = ByteWriter()
         writer.longString(response)
         var reader = ByteReader(writer.finish())
         do {
             let table = try FieldTable(from: &reader)
             guard let name = table["LOGIN"]?.text, let password = table["PASSWORD"]?.text else { return nil }
-            return (name.description, ByteSlice(password.bytes))
+            return (name, ByteSlice(password))
         } catch {
             throw AMQPError(.syntaxError, "AMQPLAIN response: \(error)")
         }
@@ -140,7 +140,7 @@ extension AMQPSession {
 
     /// Admits a client on a listener that requires no login. A client with a certificate gets the certificate's user
     /// name.
-    private func admitGuest(named name: String?) throws(AMQPError) {
+    private func admitGuest(named name: ByteString?) throws(AMQPError) {
         guard link.client.isAnonymous else { return offerTune(to: link.client.user) }
         let host = link.client.host
         guard link.client.isOnLoopback || gateway.settings.allowsRemoteGuests else {
@@ -153,7 +153,7 @@ extension AMQPSession {
 
     // MARK: Tuning and opening
 
-    private func offerTune(to user: String) {
+    private func offerTune(to user: ByteString) {
         let settings = gateway.settings
         parameters.user = ByteString(user)
         input.maximumFrame = Self.bytesBeforeLogin
@@ -175,7 +175,7 @@ extension AMQPSession {
 
     /// Throws if the negotiated `value` is outside `allowed`. A `value` of 0 means "no limit", and so counts as too
     /// high.
-    private static func check(_ name: String, _ value: Int, _ allowed: ClosedRange<Int>) throws(AMQPError) {
+    private static func check(_ name: ByteString, _ value: Int, _ allowed: ClosedRange<Int>) throws(AMQPError) {
         if allowed.contains(value) { return }
         let violation =
             value == 0 || value > allowed.upperBound

@@ -6,9 +6,9 @@ package enum AccessCommand: Equatable, Sendable {
     case remove([AclBinding])
     /// Sets the credential with which the user logs in by this mechanism. Nil removes it. A user without any
     /// credential is deleted, and loses the access key, too.
-    case setCredential(user: String, ScramMechanism, ScramCredential?)
+    case setCredential(user: ByteString, ScramMechanism, ScramCredential?)
     /// Sets the secret with which the user signs requests. Nil removes it.
-    case setAccessKey(user: String, secret: ByteSlice?)
+    case setAccessKey(user: ByteString, secret: ByteSlice?)
 }
 
 extension AccessCommand {

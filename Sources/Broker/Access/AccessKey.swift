@@ -3,10 +3,10 @@ import HoldfastBytes
 /// Secret with which a user signs requests. Unlike a password, it is stored as it is: checking a signature needs it.
 struct AccessKey: Sendable, Named {
     /// Name of the user.
-    let name: String
+    let name: ByteString
     let secret: ByteSlice
 
-    var memoryBytes: Int { name.utf8.count + secret.count }
+    var memoryBytes: Int { name.count + secret.count }
 }
 
 extension AccessKey: BinaryCodable {
@@ -20,7 +20,7 @@ extension AccessKey: BinaryCodable {
 
 extension Broker {
     /// Secret of the user's access key; nil if the user has none.
-    package func accessKey(of user: String) -> ByteSlice? { state.access.keys[user]?.secret }
+    package func accessKey(of user: ByteString) -> ByteSlice? { state.access.keys[user]?.secret }
     /// Names of the users that have an access key, sorted.
-    package var usersWithAccessKeys: [String] { state.access.keys.elements.map(\.name).sorted() }
+    package var usersWithAccessKeys: [ByteString] { state.access.keys.elements.map(\.name).sorted() }
 }

@@ -16,7 +16,7 @@ struct AccessTable: Sendable {
         return .done
     }
 
-    mutating func setKey(of user: String, _ secret: ByteSlice?) {
+    mutating func setKey(of user: ByteString, _ secret: ByteSlice?) {
         if let slot = keys.slot(user) { keys.remove(slot) }
         if let secret { keys.insert(AccessKey(name: user, secret: secret)) }
     }

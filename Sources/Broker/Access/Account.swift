@@ -13,22 +13,22 @@ package struct PasswordHash: Equatable, Sendable {
 
 /// The data that RabbitMQ has about a user. Each account belongs to a user in `ScramUsers`.
 package struct Account: Equatable, Sendable {
-    package let name: String
+    package let name: ByteString
     /// Roles in the management API, such as "administrator".
-    package internal(set) var tags: [String] = []
+    package internal(set) var tags: [ByteString] = []
     /// Hash of the current password, if known. It checks the first login, and stays so that an export can contain it.
     package internal(set) var hash: PasswordHash?
 }
 
 /// Regular expressions for the queues and exchanges that a user may use in a virtual host. An empty one matches none.
 package struct Permission: Equatable, Sendable {
-    package let user: String
+    package let user: ByteString
     package let host: ByteString
-    package let configure: String
-    package let write: String
-    package let read: String
+    package let configure: ByteString
+    package let write: ByteString
+    package let read: ByteString
 
-    package init(user: String, host: ByteString, configure: String, write: String, read: String) {
+    package init(user: ByteString, host: ByteString, configure: ByteString, write: ByteString, read: ByteString) {
         (self.user, self.host, self.configure, self.write, self.read) = (user, host, configure, write, read)
     }
 }
@@ -43,12 +43,12 @@ extension ScramCredential {
 }
 
 extension ScramUsers {
-    package func contains(_ name: String) -> Bool {
+    package func contains(_ name: ByteString) -> Bool {
         ScramMechanism.allCases.contains { credential(of: name, $0) != nil }
     }
 
     /// Names of all users, sorted.
-    package var names: [String] { entries.reduce(into: []) { if $0.last != $1.name { $0.append($1.name) } } }
+    package var names: [ByteString] { entries.reduce(into: []) { if $0.last != $1.name { $0.append($1.name) } } }
 }
 
 extension PasswordHash: BinaryCodable {
@@ -68,11 +68,12 @@ extension Account: BinaryCodable {
 }
 
 extension Permission: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(user, host, configure, write, read) }
+    package func encode(into writer: inout ByteWriter) { writer.write(user, ShortName(host), configure, write, read) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            user: try reader.read(), host: try reader.read(), configure: try reader.read(), write: try reader.read(),
+            user: try reader.read(), host: try reader.shortString(), configure: try reader.read(),
+            write: try reader.read(),
             read: try reader.read())
     }
 }

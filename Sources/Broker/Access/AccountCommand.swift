@@ -4,13 +4,13 @@ import HoldfastBytes
 package enum AccountCommand: Equatable, Sendable {
     /// Creates or changes a user. Nil keeps the tags. With a `salt`, the password becomes `hash`, or none, and the
     /// SCRAM credentials become pending. Without a salt, the password stays, and no user is created.
-    case set(user: String, tags: [String]?, salt: ByteSlice?, hash: PasswordHash?)
-    case delete(user: String)
+    case set(user: ByteString, tags: [ByteString]?, salt: ByteSlice?, hash: PasswordHash?)
+    case delete(user: ByteString)
     /// Replaces the pending credentials that have the same salt. The list has the order of `ScramMechanism.allCases`.
-    case completeCredentials(user: String, [ScramCredential])
+    case completeCredentials(user: ByteString, [ScramCredential])
     /// Does nothing if the user does not exist.
     case setPermission(Permission)
-    case deletePermission(user: String, host: ByteString)
+    case deletePermission(user: ByteString, host: ByteString)
 }
 
 extension AccountCommand {
@@ -25,7 +25,7 @@ extension AccountCommand {
         case .delete(let user): writer.command(Kind.delete, user)
         case .completeCredentials(let user, let list): writer.command(Kind.completeCredentials, user, list)
         case .setPermission(let permission): writer.command(Kind.setPermission, permission)
-        case .deletePermission(let user, let host): writer.command(Kind.deletePermission, user, host)
+        case .deletePermission(let user, let host): writer.command(Kind.deletePermission, user, ShortName(host))
         }
     }
 
@@ -37,7 +37,7 @@ extension AccountCommand {
             case .delete: .delete(user: try reader.read())
             case .completeCredentials: .completeCredentials(user: try reader.read(), try reader.read())
             case .setPermission: .setPermission(try reader.read())
-            case .deletePermission: .deletePermission(user: try reader.read(), host: try reader.read())
+            case .deletePermission: .deletePermission(user: try reader.read(), host: try reader.shortString())
             }
     }
 }

@@ -9,26 +9,26 @@ package struct AccountTable: Sendable {
     /// Permissions, sorted by user and then by virtual host.
     package private(set) var permissions: [Permission] = []
 
-    package fileprivate(set) subscript(name: String) -> Account? {
+    package fileprivate(set) subscript(name: ByteString) -> Account? {
         get { accounts[range(ofAccount: name)].first }
         set { accounts.replaceSubrange(range(ofAccount: name), with: newValue.map { [$0] } ?? []) }
     }
 
-    package func permissions(of user: String) -> ArraySlice<Permission> { permissions[range(of: user)] }
+    package func permissions(of user: ByteString) -> ArraySlice<Permission> { permissions[range(of: user)] }
 
-    package func permission(of user: String, in host: ByteString) -> Permission? {
+    package func permission(of user: ByteString, in host: ByteString) -> Permission? {
         permissions[range(of: user, in: host)].first
     }
 
-    private func range(ofAccount name: String) -> Range<Int> {
+    private func range(ofAccount name: ByteString) -> Range<Int> {
         accounts.lowerBound { $0.name < name }..<accounts.lowerBound { $0.name <= name }
     }
 
-    private func range(of user: String) -> Range<Int> {
+    private func range(of user: ByteString) -> Range<Int> {
         permissions.lowerBound { $0.user < user }..<permissions.lowerBound { $0.user <= user }
     }
 
-    private func range(of user: String, in host: ByteString) -> Range<Int> {
+    private func range(of user: ByteString, in host: ByteString) -> Range<Int> {
         let start = permissions.lowerBound { ($0.user, $0.host) < (user, host) }
         let isKnown = start < permissions.count && permissions[start].user == user && permissions[start].host == host
         return start..<start + (isKnown ? 1 : 0)
@@ -42,13 +42,13 @@ package struct AccountTable: Sendable {
         return .done
     }
 
-    fileprivate mutating func removePermission(of user: String, in host: ByteString) {
+    fileprivate mutating func removePermission(of user: ByteString, in host: ByteString) {
         permissions.removeSubrange(range(of: user, in: host))
     }
 
     mutating func removePermissions(in host: ByteString) { permissions.removeAll { $0.host == host } }
 
-    fileprivate mutating func remove(user: String) {
+    fileprivate mutating func remove(user: ByteString) {
         self[user] = nil
         permissions.removeSubrange(range(of: user))
     }
@@ -92,7 +92,7 @@ extension AccessTable {
         return .done
     }
 
-    mutating func setCredential(of user: String, _ mechanism: ScramMechanism, _ credential: ScramCredential?) {
+    mutating func setCredential(of user: ByteString, _ mechanism: ScramMechanism, _ credential: ScramCredential?) {
         if credential != nil, let account = accounts[user] {
             // A new password ends the imported one, also for the other mechanism.
             for other in ScramMechanism.allCases

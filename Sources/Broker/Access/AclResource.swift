@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Resource types of access rules, as in Kafka's protocol (KIP-11). The log stores the raw values: never change them.
 package enum AclResourceType: UInt8, CaseIterable, Sendable {
     case topic = 2
@@ -11,24 +13,21 @@ package enum AclResourceType: UInt8, CaseIterable, Sendable {
 /// The resources that an access rule applies to: the one called `name`, or all whose names begin with `name` (KIP-290).
 package struct AclResource: Hashable, Sendable {
     /// Name that stands for all resources of a type.
-    package static let any = "*"
+    package static let any: ByteString = "*"
 
     package let type: AclResourceType
-    package let name: String
+    package let name: ByteString
     package let isPrefix: Bool
 
-    package init(type: AclResourceType, name: String, isPrefix: Bool = false) {
+    package init(type: AclResourceType, name: ByteString, isPrefix: Bool = false) {
         self.type = type
         self.name = name
         self.isPrefix = isPrefix
     }
 
     /// True if a rule for this resource also applies to the resource called `name` of the same type.
-    package func covers(_ name: String) -> Bool {
-        guard isPrefix else { return self.name == name || self.name == Self.any }
-        // `hasPrefix` also accepts equivalent Unicode texts, but misses a prefix that ends in the middle of a
-        // character. So the bytes are compared, too.
-        return name.utf8.starts(with: self.name.utf8) || name.hasPrefix(self.name)
+    package func covers(_ name: ByteString) -> Bool {
+        isPrefix ? name.hasPrefix(self.name) : self.name == name || self.name == Self.any
     }
 
     /// Sort order: by type, then by name. Prefixes come after all full names, so that a search finds them together.

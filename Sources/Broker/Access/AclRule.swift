@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Operations of access rules, as in Kafka's protocol (KIP-11). The log stores the raw values: never change them.
 package enum AclOperation: UInt8, CaseIterable, Sendable {
     case all = 2
@@ -28,19 +30,17 @@ package enum AclOperation: UInt8, CaseIterable, Sendable {
 
 /// Allows or denies an operation to one user or to all users.
 package struct AclRule: Hashable, Sendable {
-    /// Value of `principal` that stands for all users.
-    package static let wildcardPrincipal = "User:*"
     /// Value of `host` that stands for all addresses.
-    package static let wildcardHost = "*"
+    package static let wildcardHost: ByteString = "*"
 
-    /// The user, as "User:NAME", or `wildcardPrincipal`.
-    package let principal: String
+    /// The user, or `Principal.everyone`.
+    package let principal: Principal
     /// IP address of the client, or `wildcardHost`.
-    package let host: String
+    package let host: ByteString
     package let operation: AclOperation
     package let isDenial: Bool
 
-    package init(principal: String, host: String, operation: AclOperation, isDenial: Bool) {
+    package init(principal: Principal, host: ByteString, operation: AclOperation, isDenial: Bool) {
         self.principal = principal
         self.host = host
         self.operation = operation
@@ -49,8 +49,8 @@ package struct AclRule: Hashable, Sendable {
 
     func denies(_ other: AclOperation) -> Bool { isDenial && (operation == .all || operation == other) }
 
-    func matches(_ principal: String, at host: String) -> Bool {
-        (self.principal == principal || self.principal == Self.wildcardPrincipal)
+    func matches(_ principal: Principal, at host: ByteString) -> Bool {
+        (self.principal == principal || self.principal == .everyone)
             && (self.host == host || self.host == Self.wildcardHost)
     }
 

@@ -64,7 +64,7 @@ extension AclTable {
 
         /// Authorizes an operation. A deny rule takes precedence over all allow rules (KIP-11). If `host` is nil, allow
         /// rules count for any host, and deny rules count only if they are for all hosts.
-        package func authorize(_ operation: AclOperation, by principal: String, at host: String?) -> Decision {
+        package func authorize(_ operation: AclOperation, by principal: Principal, at host: ByteString?) -> Decision {
             if denies(operation, by: principal, at: host ?? "") { return .denied }
             let isAllowed = entries.contains { entry in
                 entry.rules.contains {
@@ -75,7 +75,7 @@ extension AclTable {
         }
 
         /// True if a deny rule matches the operation. Unlike in `authorize`, the lack of an allow rule is not a denial.
-        package func denies(_ operation: AclOperation, by principal: String, at host: String) -> Bool {
+        package func denies(_ operation: AclOperation, by principal: Principal, at host: ByteString) -> Bool {
             entries.contains { $0.rules.contains { $0.denies(operation) && $0.matches(principal, at: host) } }
         }
     }
@@ -83,14 +83,15 @@ extension AclTable {
     /// Authorizes an operation by the rules that cover `name`. Client requests use `Broker.rules(for:_:)` instead,
     /// which also gives a dead-letter queue the rules of its source queue.
     func authorize(
-        _ operation: AclOperation, on type: AclResourceType, _ name: String, by principal: String, at host: String
+        _ operation: AclOperation, on type: AclResourceType, _ name: ByteString, by principal: Principal,
+        at host: ByteString
     ) -> Decision {
         Rules(entries: entries(about: type, name)).authorize(operation, by: principal, at: host)
     }
 
     /// True if the rules allow `principal` the operation for at least one resource of this type.
     package func allowsAnyResource(
-        _ operation: AclOperation, on type: AclResourceType, by principal: String, at host: String
+        _ operation: AclOperation, on type: AclResourceType, by principal: Principal, at host: ByteString
     ) -> Bool {
         entries.contains { entry in
             entry.resource.type == type
@@ -102,27 +103,27 @@ extension AclTable {
     }
 
     /// True if an allow rule for `principal` can cover a queue or an exchange of the virtual host.
-    package func allowsAnything(in virtualHost: ByteString, by principal: String, at host: String) -> Bool {
+    package func allowsAnything(in virtualHost: ByteString, by principal: Principal, at host: ByteString) -> Bool {
         let prefix = QueueName(host: virtualHost, name: "").topicName
         return entries.contains { entry in
             guard entry.resource.type == .topic,
                 entry.rules.contains(where: { !$0.isDenial && $0.matches(principal, at: host) })
             else { return false }
-            let name = entry.resource.name.utf8
-            if prefix.isEmpty { return !name.contains(UInt8(ascii: "/")) }
-            return name.starts(with: prefix.utf8) || entry.resource.covers(prefix)
+            let name = entry.resource.name
+            if prefix.isEmpty { return !name.contains(ascii: "/") }
+            return name.hasPrefix(prefix) || entry.resource.covers(prefix)
         }
     }
 
     /// True if a deny rule for `principal` covers some topic, queue or exchange.
-    package func deniesAnyTopic(to principal: String, at host: String) -> Bool {
+    package func deniesAnyTopic(to principal: Principal, at host: ByteString) -> Bool {
         entries.contains {
             $0.resource.type == .topic && $0.rules.contains { $0.isDenial && $0.matches(principal, at: host) }
         }
     }
 
     /// Finds the rules for the resource `name`. Prefix rules are few, so they are searched linearly.
-    func entries(about type: AclResourceType, _ name: String) -> [Entry] {
+    func entries(about type: AclResourceType, _ name: ByteString) -> [Entry] {
         var found: [Entry] = []
         for exact in name == AclResource.any ? [name] : [name, AclResource.any] {
             let resource = AclResource(type: type, name: exact)

@@ -5,7 +5,7 @@ package enum ScramMechanism: UInt8, CaseIterable, Sendable {
     case sha256 = 1
     case sha512 = 2
 
-    package var name: String {
+    package var name: ByteString {
         switch self {
         case .sha256: "SCRAM-SHA-256"
         case .sha512: "SCRAM-SHA-512"
@@ -31,18 +31,18 @@ package struct ScramCredential: Equatable, Sendable {
 /// Credentials of all users, sorted by user name, then by mechanism.
 package struct ScramUsers: Sendable {
     package struct Entry: Equatable, Sendable {
-        package let name: String
+        package let name: ByteString
         package let mechanism: ScramMechanism
         package let credential: ScramCredential
 
-        fileprivate func precedes(_ name: String, _ mechanism: ScramMechanism) -> Bool {
+        fileprivate func precedes(_ name: ByteString, _ mechanism: ScramMechanism) -> Bool {
             self.name == name ? self.mechanism.rawValue < mechanism.rawValue : self.name < name
         }
     }
 
     package private(set) var entries: [Entry] = []
 
-    package func credential(of name: String, _ mechanism: ScramMechanism) -> ScramCredential? {
+    package func credential(of name: ByteString, _ mechanism: ScramMechanism) -> ScramCredential? {
         let position = entries.lowerBound { $0.precedes(name, mechanism) }
         guard position < entries.count, entries[position].name == name, entries[position].mechanism == mechanism else {
             return nil
@@ -50,7 +50,7 @@ package struct ScramUsers: Sendable {
         return entries[position].credential
     }
 
-    mutating func set(_ name: String, _ mechanism: ScramMechanism, _ credential: ScramCredential?) {
+    mutating func set(_ name: ByteString, _ mechanism: ScramMechanism, _ credential: ScramCredential?) {
         let isKnown = self.credential(of: name, mechanism) != nil
         let position = entries.lowerBound { $0.precedes(name, mechanism) }
         if isKnown { entries.remove(at: position) }

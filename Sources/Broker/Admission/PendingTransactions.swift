@@ -14,7 +14,7 @@ struct PendingTransactions: Sendable {
     private var ending: [(producer: Int64, commits: Bool, index: UInt64)] = []
     /// Transactional ids whose producer may be fenced by an unapplied log entry, each with the index of that entry. A
     /// nil name stands for any id.
-    private var renewing: [(name: String?, index: UInt64)] = []
+    private var renewing: [(name: ByteString?, index: UInt64)] = []
     /// Partitions that are being added to transactions, in log order.
     private var joins: [Join] = []
     /// The partitions of `joins` by producer, sorted.
@@ -23,7 +23,7 @@ struct PendingTransactions: Sendable {
     func isEnding(_ producer: Int64) -> Bool { ending.contains { $0.producer == producer } }
     /// Whether the unapplied end of the producer's transaction is a commit; nil if there is no such end.
     func endCommits(_ producer: Int64) -> Bool? { ending.first { $0.producer == producer }?.commits }
-    func isRenewing(_ name: String) -> Bool { renewing.contains { $0.name ?? name == name } }
+    func isRenewing(_ name: ByteString) -> Bool { renewing.contains { $0.name ?? name == name } }
     func partitions(joinedBy producer: Int64) -> [PartitionKey] { joined[producer] ?? [] }
 
     func hasJoined(_ key: PartitionKey, of producer: Int64) -> Bool {
@@ -33,7 +33,7 @@ struct PendingTransactions: Sendable {
     }
 
     mutating func end(_ producer: Int64, commits: Bool, index: UInt64) { ending.append((producer, commits, index)) }
-    mutating func renew(_ name: String?, index: UInt64) { renewing.append((name, index)) }
+    mutating func renew(_ name: ByteString?, index: UInt64) { renewing.append((name, index)) }
 
     mutating func join(_ key: PartitionKey, of producer: Int64) {
         if hasJoined(key, of: producer) { return }

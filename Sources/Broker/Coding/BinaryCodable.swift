@@ -70,6 +70,12 @@ extension String: BinaryCodable {
     package init(from reader: inout ByteReader) throws(DecodeError) { self = try reader.text(Int(try reader.uint32())) }
 }
 
+extension ByteString: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.longString(self) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) { self = try reader.longString() }
+}
+
 extension ByteSlice: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.uint32(UInt32(count))

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastRecords
 
 /// Definitions of all topic settings. Some of them get their default from a setting of the brokers (`brokerNames`).
@@ -76,7 +77,7 @@ package enum ConfigCatalog {
     ]
 
     /// Pairs of setting names. The value of the broker setting is the default for the topic setting.
-    package static let brokerNames: [(broker: String, topic: String)] = [
+    package static let brokerNames: [(broker: ByteString, topic: ByteString)] = [
         ("compression.gzip.level", "compression.gzip.level"), ("compression.lz4.level", "compression.lz4.level"),
         ("compression.type", "compression.type"), ("compression.zstd.level", "compression.zstd.level"),
         ("log.cleaner.delete.retention.ms", "delete.retention.ms"),

@@ -2,10 +2,10 @@ import HoldfastBytes
 
 /// A new value for a setting. If `value` is nil, the setting returns to its default.
 package struct ConfigChange: Hashable, Sendable {
-    package var name: String
-    package var value: String?
+    package var name: ByteString
+    package var value: ByteString?
 
-    package init(name: String, value: String?) {
+    package init(name: ByteString, value: ByteString?) {
         self.name = name
         self.value = value
     }

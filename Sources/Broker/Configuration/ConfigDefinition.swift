@@ -1,15 +1,15 @@
 import HoldfastBytes
 
 package struct ConfigDefinition: Hashable, Sendable {
-    package let name: String
+    package let name: ByteString
     package let type: ConfigType
-    package let defaultValue: String
+    package let defaultValue: ByteString
     package let rule: ConfigRule
     /// Help text for users, in one or two sentences.
     package let documentation: String
 
     package init(
-        name: String, type: ConfigType, defaultValue: String, rule: ConfigRule, documentation: String
+        name: ByteString, type: ConfigType, defaultValue: ByteString, rule: ConfigRule, documentation: String
     ) {
         self.name = name
         self.type = type
@@ -21,13 +21,13 @@ package struct ConfigDefinition: Hashable, Sendable {
 
 /// Lookups in definitions that are sorted by name.
 extension [ConfigDefinition] {
-    package func definition(of name: String) -> ConfigDefinition? {
+    package func definition(of name: ByteString) -> ConfigDefinition? {
         let position = lowerBound { $0.name < name }
         return position < count && self[position].name == name ? self[position] : nil
     }
 
     /// Returns the reason if the setting `name` does not exist or cannot have this value; otherwise nil.
-    package func refusal(of name: String, value: String) -> BrokerError? {
+    package func refusal(of name: ByteString, value: ByteString) -> BrokerError? {
         guard let definition = definition(of: name) else { return .unknownConfig(name: name) }
         if definition.rule.accepts(value) { return nil }
         return .invalidConfig(name: name, value: value, expected: definition.rule.expected)

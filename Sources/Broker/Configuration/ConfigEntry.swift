@@ -2,10 +2,10 @@ import HoldfastBytes
 
 /// A setting with a value that was set by a user. Settings without an entry have their defaults.
 package struct ConfigEntry: Hashable, Sendable {
-    package var name: String
-    package var value: String
+    package var name: ByteString
+    package var value: ByteString
 
-    package init(name: String, value: String) {
+    package init(name: ByteString, value: ByteString) {
         self.name = name
         self.value = value
     }

@@ -1,9 +1,11 @@
+import HoldfastBytes
+
 package enum ConfigRule: Hashable, Sendable {
     case boolean
     case integer(ClosedRange<Int64>)
-    case oneOf([String])
+    case oneOf([ByteString])
     /// A comma-separated list of some of these values. It may be empty.
-    case listOf([String])
+    case listOf([ByteString])
     /// A decimal fraction from 0 to 1. It is stored as text, to avoid floating-point numbers in the log.
     case ratio
     /// A Kafka version, such as "2.8" or "3.0-IV1".
@@ -22,8 +24,8 @@ package enum ConfigRule: Hashable, Sendable {
         switch self {
         case .boolean: "true or false"
         case .integer(let range): "an integer from \(range.lowerBound) to \(range.upperBound)"
-        case .oneOf(let values): "one of " + values.joined(separator: ", ")
-        case .listOf(let values): "a comma-separated list of " + values.joined(separator: ", ")
+        case .oneOf(let values): "one of " + values.joined(separator: ", ").description
+        case .listOf(let values): "a comma-separated list of " + values.joined(separator: ", ").description
         case .ratio: "a number from 0 to 1"
         case .version: "a version such as 3.0 or 3.0-IV1"
         case .shortText: "a text of at most 255 bytes without control characters"
@@ -33,9 +35,9 @@ package enum ConfigRule: Hashable, Sendable {
         }
     }
 
-    func accepts(_ value: String) -> Bool {
+    func accepts(_ value: ByteString) -> Bool {
         // Longer values do not fit into old versions of Kafka's protocol.
-        guard value.utf8.count <= Int(Int16.max) else { return false }
+        guard value.count <= Int(Int16.max) else { return false }
         return switch self {
         case .boolean: value == "true" || value == "false"
         case .integer(let range): Int64(value).map(range.contains) ?? false
@@ -43,28 +45,28 @@ package enum ConfigRule: Hashable, Sendable {
         case .listOf(let values):
             value.isEmpty
                 || value.split(separator: ",", omittingEmptySubsequences: false).allSatisfy {
-                    values.contains(String($0.drop { $0 == " " }))
+                    values.contains(ByteString($0.drop { $0 == UInt8(ascii: " ") }))
                 }
-        case .ratio: Self.isRatio(Array(value.utf8))
+        case .ratio: Self.isRatio(value.bytes)
         case .version: Self.isVersion(value)
-        case .shortText: value.utf8.count <= 255 && value.utf8.allSatisfy { $0 >= UInt8(ascii: " ") }
+        case .shortText: value.count <= 255 && value.allSatisfy { $0 >= UInt8(ascii: " ") }
         case .delays: SubscriptionSettings.delays(value) != nil
         case .offsetReset: SubscriptionStart(value) != nil
         case .replicas: value.isEmpty || value == "*" || Self.isListOfReplicas(value)
         }
     }
 
-    private static func isVersion(_ value: String) -> Bool {
+    private static func isVersion(_ value: ByteString) -> Bool {
         let parts = value.split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
         let isNumbered = parts[0].split(separator: ".", omittingEmptySubsequences: false).allSatisfy { isNumber($0) }
         return isNumbered && (parts.count == 1 || parts[1].hasPrefix("IV") && isNumber(parts[1].dropFirst(2)))
     }
 
-    private static func isNumber(_ text: Substring) -> Bool {
-        !text.isEmpty && text.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+    private static func isNumber(_ text: ByteString) -> Bool {
+        !text.isEmpty && text.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
     }
 
-    private static func isListOfReplicas(_ value: String) -> Bool {
+    private static func isListOfReplicas(_ value: ByteString) -> Bool {
         value.split(separator: ",", omittingEmptySubsequences: false).allSatisfy { replica in
             let numbers = replica.split(separator: ":", omittingEmptySubsequences: false)
             return numbers.count == 2 && numbers.allSatisfy { isNumber($0) }

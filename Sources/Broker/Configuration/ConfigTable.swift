@@ -5,13 +5,13 @@ package enum ConfigOwner: Hashable, Sendable {
     /// All brokers together. Single brokers have no settings in the log.
     case brokers
     /// A consumer group, which need not exist.
-    case group(String)
+    case group(ByteString)
 }
 
 /// Settings of the brokers and of consumer groups that differ from their defaults. All lists are sorted by name.
 package struct ConfigTable: Sendable {
     package struct Group: Hashable, Sendable {
-        package let name: String
+        package let name: ByteString
         /// Settings of the group; never empty, because a group without settings is not in the table.
         fileprivate(set) var entries: [ConfigEntry]
     }
@@ -80,7 +80,7 @@ extension ConfigTable {
     }
 }
 
-extension [String] {
+extension [ByteString] {
     /// An error if a setting name occurs twice; otherwise nil. The state machine checks nothing else about settings:
     /// nodes of different versions may know different settings, but must apply each command in the same way.
     var duplicateNameError: BrokerError? {

@@ -17,7 +17,7 @@ extension Broker {
     }
 
     /// Reason why the topic `name` cannot get these settings of deduplication; nil if it can.
-    package func dedupRefusal(of changes: [ConfigChange], forTopic name: String) -> BrokerError? {
+    package func dedupRefusal(of changes: [ConfigChange], forTopic name: ByteString) -> BrokerError? {
         guard let value = changes.first(where: { $0.name == DedupSettings.windowName })?.value, Int64(value) != 0 else {
             return nil
         }

@@ -3,8 +3,8 @@ import HoldfastRecords
 
 /// The settings of deduplication, which topics and queues have.
 package struct DedupSettings: Sendable {
-    package static let windowName = "holdfast.dedup.window.ms"
-    static let idName = "holdfast.dedup.id"
+    package static let windowName: ByteString = "holdfast.dedup.window.ms"
+    static let idName: ByteString = "holdfast.dedup.id"
     package static let names = [idName, windowName]
 
     /// Length of the window, in milliseconds; at least 1.

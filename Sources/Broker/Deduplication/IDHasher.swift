@@ -26,7 +26,7 @@ package final class IDHasher: Equatable, Sendable {
 
     /// Derives the topic's key from the cluster's. Ids from different headers must not match: order 7 is not invoice 7.
     package init(_ source: MessageIDSource, topic: UInt32, key: SipHash) {
-        let named = source.name.bytes.withUnsafeBytes { key.hash($0) }
+        let named = source.name.withUnsafeBytes { key.hash($0) }
         (self.topic, self.source) = (topic, source)
         self.key = withUnsafeBytes(of: topic.bigEndian) { named.hash($0) }
     }
@@ -35,7 +35,7 @@ package final class IDHasher: Equatable, Sendable {
         left.key == right.key && left.source === right.source
     }
 
-    package func digest(_ id: ByteString) -> IDDigest { id.bytes.withUnsafeBytes { digest($0) } }
+    package func digest(_ id: ByteString) -> IDDigest { id.withUnsafeBytes { digest($0) } }
 
     /// Digest of `MessageIDSource.messageID(in:)`.
     package func digest(ofMessageIDIn properties: ByteSlice) throws(DecodeError) -> IDDigest? {

@@ -49,16 +49,16 @@ package struct Binding: Comparable, Sendable {
 extension Binding: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch destination {
-        case .queue(let id): writer.write(key, false, id)
-        case .exchange(let name): writer.write(key, true, name)
+        case .queue(let id): writer.write(ShortName(key), false, id)
+        case .exchange(let name): writer.write(ShortName(key), true, ShortName(name))
         }
         packed.encode(into: &writer)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            key: try reader.read(),
-            destination: try reader.read() as Bool ? .exchange(try reader.read()) : .queue(try reader.read()),
+            key: try reader.shortString(),
+            destination: try reader.read() as Bool ? .exchange(try reader.shortString()) : .queue(try reader.read()),
             arguments: try reader.read())
     }
 }

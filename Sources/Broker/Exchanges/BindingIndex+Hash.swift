@@ -3,7 +3,7 @@ import HoldfastRecords
 
 extension Binding {
     /// Share of the binding in an exchange of the type `consistentHash`; nil if its key is no valid weight.
-    var weight: UInt32? { key.count > 15 ? nil : UInt32(key.description).flatMap { $0 > 0 ? $0 : nil } }
+    var weight: UInt32? { key.count > 15 ? nil : UInt32(key).flatMap { $0 > 0 ? $0 : nil } }
 }
 
 /// Weighted rendezvous hashing (Schindelhauer and Schomaker, "Weighted Distributed Hash Tables", 2005). It needs no
@@ -36,7 +36,7 @@ extension BindingIndex {
     /// FNV-1a.
     private static func hash(_ text: ByteString, _ search: inout BindingSearch) -> UInt64 {
         search.steps += text.count >> 6
-        return text.bytes.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+        return text.withUnsafeBytes { $0.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 } }
     }
 
     /// The finalizer of SplitMix64.

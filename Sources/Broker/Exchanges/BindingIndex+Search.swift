@@ -46,22 +46,23 @@ extension BindingIndex {
     /// The sorted patterns serve as a trie. Each pattern prefix is visited once, together with every count of the key's
     /// words that the prefix can match. So patterns with many "#" do not take exponential time.
     func find(topic key: ByteString, from source: Endpoint, _ search: inout BindingSearch) {
-        let dot = UInt8(ascii: ".")
-        let words = key.isEmpty ? [] : key.bytes.split(separator: dot, omittingEmptySubsequences: false)
+        let words = key.isEmpty ? [] : key.split(separator: ".", omittingEmptySubsequences: false)
         if words.isEmpty { find(key: key, from: source, &search) }
         var waiting: [(prefix: [UInt8], counts: [Int])] = [([], [0])]
         while !search.isOverBudget, let (prefix, counts) = waiting.popLast() {
             search.steps += counts.count * (1 + counts.count / 16)
             for (word, reached) in Self.continuations(of: counts, in: words) {
-                var pattern = ByteString(prefix + word)
+                var bytes = prefix
+                word.withUnsafeBytes { bytes.append(contentsOf: $0) }
                 // The empty pattern has zero words, so it must not match a key word that is empty.
-                if reached.last == words.count, !pattern.isEmpty { find(key: pattern, from: source, &search) }
-                pattern.bytes.append(dot)
+                if reached.last == words.count, !bytes.isEmpty { find(key: ByteString(bytes), from: source, &search) }
+                bytes.append(UInt8(ascii: "."))
+                let pattern = ByteString(bytes)
                 search.steps += BindingSearch.lookUpSteps
                 guard let next = bySource.element(at: position(ofKey: pattern, from: source)), next.source == source,
                     next.binding.key.hasPrefix(pattern)
                 else { continue }
-                waiting.append((pattern.bytes, reached))
+                waiting.append((bytes, reached))
             }
         }
     }
@@ -69,12 +70,12 @@ extension BindingIndex {
     /// Returns the words that can extend a pattern prefix. `counts` lists how many of the key's `words` the prefix can
     /// match. Each result has the same list for the extended prefix. All these lists are ascending.
     private static func continuations(
-        of counts: [Int], in words: [ArraySlice<UInt8>]
-    ) -> [(word: ArraySlice<UInt8>, counts: [Int])] {
+        of counts: [Int], in words: [ByteString]
+    ) -> [(word: ByteString, counts: [Int])] {
         let open = counts.filter { $0 < words.count }
-        var result: [(word: ArraySlice<UInt8>, counts: [Int])] = [([UInt8(ascii: "#")], Array(counts[0]...words.count))]
+        var result: [(word: ByteString, counts: [Int])] = [("#", Array(counts[0]...words.count))]
         if open.isEmpty { return result }
-        result.append(([UInt8(ascii: "*")], open.map { $0 + 1 }))
+        result.append(("*", open.map { $0 + 1 }))
         for count in open {
             guard let position = result.firstIndex(where: { $0.word == words[count] }) else {
                 result.append((words[count], [count + 1]))

@@ -8,7 +8,7 @@ package enum ExchangeType: UInt8, CaseIterable, Sendable, BinaryCodable {
     /// Keeps a message for its `RoutingProperties.delay`, and then routes it like the type in `x-delayed-type`.
     case delayed
 
-    package var name: String {
+    package var name: ByteString {
         switch self {
         case .direct: "direct"
         case .fanout: "fanout"
@@ -88,7 +88,7 @@ package struct ExchangeDeclaration: Equatable, Sendable {
 
 extension ExchangeDeclaration: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(name, type, isDurable, isAutoDelete, isInternal, owner)
+        writer.write(name, type, isDurable, isAutoDelete, isInternal, ShortName(owner))
         packedArguments.encode(into: &writer)
     }
 
@@ -98,7 +98,7 @@ extension ExchangeDeclaration: BinaryCodable {
         isDurable = try reader.read()
         isAutoDelete = try reader.read()
         isInternal = try reader.read()
-        owner = try reader.read()
+        owner = try reader.shortString()
         let arguments = try FieldTable(from: &reader)
         packedArguments = PackedTable(arguments)
         typeArguments = ExchangeTypeArguments(type, arguments)

@@ -33,8 +33,8 @@ struct ExchangeTypeArguments: Equatable, Sendable {
         if routingType == .delayed {
             let types = ExchangeType.allCases.filter { $0 != .delayed }
             let field = FieldTable.Field(name: "x-delayed-type", value: arguments["x-delayed-type"] ?? .void)
-            let name = try field.choice(of: types.map(\.name))
-            routingType = types.first { $0.name == name } ?? routingType
+            let name = try field.choice(of: types.map(\.name.description))
+            routingType = types.first { $0.name == ByteString(name) } ?? routingType
         }
         guard routingType == .consistentHash else { return }
         for field in arguments.fields where field.name == "hash-header" || field.name == "hash-property" {

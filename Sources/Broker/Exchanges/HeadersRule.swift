@@ -33,11 +33,11 @@ struct HeadersRule {
     static func hash(_ name: ByteString, _ value: FieldValue) -> UInt64 {
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         func add(_ word: UInt64) { hash = (hash ^ word) &* 0x100_0000_01b3 }
-        for byte in name.bytes { add(UInt64(byte)) }
+        for byte in name { add(UInt64(byte)) }
         switch value {
         case .void: add(256)
         case .bool(let flag): add(flag ? 257 : 258)
-        case .text(let text), .bytes(let text): for byte in text.bytes.prefix(256) { add(UInt64(byte) + 512) }
+        case .text(let text), .bytes(let text): for byte in text[..<min(text.count, 256)] { add(UInt64(byte) + 512) }
         default: add(UInt64(bitPattern: value.integer ?? -1))
         }
         return hash

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension BrokerState {
     mutating func apply(_ command: GroupCommand) -> ApplyResult {
         switch command {
@@ -11,11 +13,11 @@ extension BrokerState {
     }
 
     /// Position of the group in `groups`. The group is created if it does not exist.
-    private mutating func slot(ofGroup name: String) -> Int {
+    private mutating func slot(ofGroup name: ByteString) -> Int {
         groups.slot(name) ?? groups.insert(ConsumerGroup(name: name, emptySince: clock))
     }
 
-    private mutating func deleteGroup(_ name: String) -> ApplyResult {
+    private mutating func deleteGroup(_ name: ByteString) -> ApplyResult {
         guard hasGroup(name) || locks.groups.slot(name) != nil || subscriptions.has(group: name) else {
             return .refused(.unknownGroup)
         }
@@ -32,7 +34,7 @@ extension BrokerState {
 
 extension Broker {
     /// Finds a consumer group, even if it has only committed offsets and no members; nil if there is no such group.
-    package func group(named name: String) -> ConsumerGroup? {
+    package func group(named name: ByteString) -> ConsumerGroup? {
         state.groups[name] ?? state.offsets[name].map { ConsumerGroup(name: name, emptySince: $0.createdAt) }
     }
 
@@ -49,6 +51,8 @@ extension Broker {
     }
 
     /// Names of all consumer groups, not sorted. This is much faster than `allGroups`, but a name may appear twice.
-    package var groupNames: [String] { state.groups.elements.map { $0.name } + state.offsets.elements.map { $0.name } }
-    package func groupsWithOffsets(limit: Int) -> [String] { state.offsets.elements.prefix(limit).map { $0.name } }
+    package var groupNames: [ByteString] {
+        state.groups.elements.map { $0.name } + state.offsets.elements.map { $0.name }
+    }
+    package func groupsWithOffsets(limit: Int) -> [ByteString] { state.offsets.elements.prefix(limit).map { $0.name } }
 }

@@ -9,12 +9,12 @@ package struct ConsumerGroup: Equatable, Sendable, Named {
     /// Time when the last member left or the group was created (milliseconds since 1970). Only used for empty groups.
     package internal(set) var emptySince: Int64
 
-    package var name: String { generation.group }
+    package var name: ByteString { generation.group }
     package var memberCount: Int { membership?.members.count ?? generation.members.count }
     /// Approximate size in memory, in bytes. Members are not counted, because they are removed when their sessions end.
-    var memoryBytes: Int { name.utf8.count + 512 }
+    var memoryBytes: Int { name.count + 512 }
 
-    init(name: String, emptySince: Int64) {
+    init(name: ByteString, emptySince: Int64) {
         generation = GroupGeneration(group: name)
         self.emptySince = emptySince
     }
@@ -37,21 +37,21 @@ package struct ConsumerGroup: Equatable, Sendable, Named {
 
 /// The members of a group that uses the classic protocol, and the partitions that each of them reads.
 package struct GroupGeneration: Equatable, Sendable {
-    package let group: String
+    package let group: ByteString
     /// Kafka's generation id. It grows with each rebalance; 0 if the group never had members.
     package var number: Int32
     /// Kind of the members, such as "consumer" or "connect"; empty if the group never had members.
-    package var protocolType: String
+    package var protocolType: ByteString
     /// Name of the assignor that the members have chosen; nil if there are no members.
-    package var protocolName: String?
+    package var protocolName: ByteString?
     /// Id of the member that assigned the partitions; nil if there are no members.
-    package var leader: String?
+    package var leader: ByteString?
     /// Members in the order in which they joined.
     package var members: [GroupMember]
 
     package init(
-        group: String, number: Int32 = 0, protocolType: String = "", protocolName: String? = nil,
-        leader: String? = nil, members: [GroupMember] = []
+        group: ByteString, number: Int32 = 0, protocolType: ByteString = "", protocolName: ByteString? = nil,
+        leader: ByteString? = nil, members: [GroupMember] = []
     ) {
         self.group = group
         self.number = number
@@ -63,11 +63,11 @@ package struct GroupGeneration: Equatable, Sendable {
 }
 
 package struct GroupMember: Equatable, Sendable {
-    package var id: String
+    package var id: ByteString
     /// `group.instance.id` of a static member (KIP-345); nil for other members.
-    package var instance: String?
-    package var clientID: String
-    package var clientHost: String
+    package var instance: ByteString?
+    package var clientID: ByteString
+    package var clientHost: ByteString
     package var rebalanceTimeoutMilliseconds: Int32
     package var sessionTimeoutMilliseconds: Int32
     /// The member's subscription, in the format of the assignor `protocolName`.
@@ -76,7 +76,8 @@ package struct GroupMember: Equatable, Sendable {
     package var assignment: ByteSlice
 
     package init(
-        id: String, instance: String?, clientID: String, clientHost: String, rebalanceTimeoutMilliseconds: Int32,
+        id: ByteString, instance: ByteString?, clientID: ByteString, clientHost: ByteString,
+        rebalanceTimeoutMilliseconds: Int32,
         sessionTimeoutMilliseconds: Int32, subscription: ByteSlice, assignment: ByteSlice
     ) {
         self.id = id

@@ -5,11 +5,11 @@ package struct ConsumerMembership: Equatable, Sendable {
     /// Epoch of the group. It grows when the members, their subscriptions or the topics change.
     package var epoch: Int32
     /// Name of the assignor that made the current assignment; empty before the first one.
-    package var assignor: String
+    package var assignor: ByteString
     /// Members, sorted by id.
     package private(set) var members: [ConsumerMember] = []
 
-    package init(epoch: Int32, assignor: String = "") {
+    package init(epoch: Int32, assignor: ByteString = "") {
         self.epoch = epoch
         self.assignor = assignor
     }
@@ -27,15 +27,15 @@ package struct ConsumerMembership: Equatable, Sendable {
     /// True if all members use the classic protocol. The group then returns to that protocol with its next generation.
     package var isClassic: Bool { !members.isEmpty && members.allSatisfy { $0.classic != nil } }
 
-    package func position(of id: String) -> Int? {
+    package func position(of id: ByteString) -> Int? {
         let slot = insertionPoint(of: id)
         return slot < members.count && members[slot].id == id ? slot : nil
     }
 
     /// Position of the static member with this `group.instance.id`.
-    package func position(instance: String) -> Int? { members.firstIndex { $0.instance == instance } }
+    package func position(instance: ByteString) -> Int? { members.firstIndex { $0.instance == instance } }
 
-    private func insertionPoint(of id: String) -> Int { members.lowerBound { $0.id < id } }
+    private func insertionPoint(of id: ByteString) -> Int { members.lowerBound { $0.id < id } }
 
     /// Adds the member, or replaces the member with the same id. Returns its position.
     @discardableResult package mutating func put(_ member: ConsumerMember) -> Int {
@@ -48,7 +48,7 @@ package struct ConsumerMembership: Equatable, Sendable {
         return slot
     }
 
-    package mutating func remove(_ id: String) {
+    package mutating func remove(_ id: ByteString) {
         if let position = position(of: id) { members.remove(at: position) }
     }
 
@@ -62,19 +62,19 @@ package struct ConsumerMembership: Equatable, Sendable {
 }
 
 package struct ConsumerMember: Equatable, Sendable {
-    package let id: String
+    package let id: ByteString
     /// `group.instance.id` of a static member (KIP-345); nil for other members.
-    package var instance: String?
-    package var rack: String?
-    package var clientID: String
-    package var clientHost: String
+    package var instance: ByteString?
+    package var rack: ByteString?
+    package var clientID: ByteString
+    package var clientHost: ByteString
     package var rebalanceTimeoutMilliseconds: Int32
     /// Names of the topics that the member reads, sorted, without duplicates.
-    package var topics: [String]
+    package var topics: [ByteString]
     /// Regular expression. The member also reads all topics whose names match it. Nil if the member has none.
-    package var pattern: String?
+    package var pattern: ByteString?
     /// Name of the assignor that the member asks for; nil if it does not ask for one.
-    package var assignor: String?
+    package var assignor: ByteString?
     /// Last epoch of the group that the member has reached; 0 if none. The value is `staticLeaveEpoch` while a static
     /// member is temporarily away.
     package var epoch: Int32
@@ -95,8 +95,8 @@ package struct ConsumerMember: Equatable, Sendable {
     package static let staticLeaveEpoch: Int32 = -2
 
     package init(
-        id: String, instance: String?, rack: String?, clientID: String, clientHost: String,
-        rebalanceTimeoutMilliseconds: Int32, topics: [String], pattern: String? = nil, assignor: String?,
+        id: ByteString, instance: ByteString?, rack: ByteString?, clientID: ByteString, clientHost: ByteString,
+        rebalanceTimeoutMilliseconds: Int32, topics: [ByteString], pattern: ByteString? = nil, assignor: ByteString?,
         epoch: Int32 = 0, previousEpoch: Int32 = 0
     ) {
         self.id = id
@@ -147,11 +147,11 @@ package struct ClassicMemberMetadata: Equatable, Sendable {
 }
 
 package struct ClassicProtocol: Equatable, Sendable {
-    package let name: String
+    package let name: ByteString
     /// The member's subscription, in the format of this assignor.
     package let subscription: ByteSlice
 
-    package init(name: String, subscription: ByteSlice) {
+    package init(name: ByteString, subscription: ByteSlice) {
         self.name = name
         self.subscription = subscription
     }
@@ -159,18 +159,18 @@ package struct ClassicProtocol: Equatable, Sendable {
 
 /// Change of a `ConsumerMembership`. The coordinator writes it to the log.
 package struct ConsumerMembershipChange: Equatable, Sendable {
-    package let group: String
+    package let group: ByteString
     package let epoch: Int32
-    package let assignor: String
+    package let assignor: ByteString
     /// New members, and members that have changed.
     package let changed: [ConsumerMember]
     /// Ids of members that have left.
-    package let removed: [String]
+    package let removed: [ByteString]
     /// True if `changed` has all members of the group, because the group used the classic protocol before.
     package let replacesAll: Bool
 
     package init(
-        group: String, epoch: Int32, assignor: String, changed: [ConsumerMember], removed: [String],
+        group: ByteString, epoch: Int32, assignor: ByteString, changed: [ConsumerMember], removed: [ByteString],
         replacesAll: Bool = false
     ) {
         self.replacesAll = replacesAll
@@ -181,7 +181,7 @@ package struct ConsumerMembershipChange: Equatable, Sendable {
         self.removed = removed
     }
 
-    package init(group: String, from old: ConsumerMembership, to new: ConsumerMembership) {
+    package init(group: ByteString, from old: ConsumerMembership, to new: ConsumerMembership) {
         self.init(
             group: group, epoch: new.epoch, assignor: new.assignor,
             changed: new.members.filter { member in
@@ -191,7 +191,7 @@ package struct ConsumerMembershipChange: Equatable, Sendable {
     }
 
     /// Creates the change that replaces all members by those of `new`.
-    package init(group: String, to new: ConsumerMembership) {
+    package init(group: ByteString, to new: ConsumerMembership) {
         self.init(
             group: group, epoch: new.epoch, assignor: new.assignor, changed: new.members, removed: [],
             replacesAll: true)

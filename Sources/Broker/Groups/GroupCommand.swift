@@ -6,10 +6,10 @@ package enum GroupCommand: Equatable, Sendable {
     /// Stores a change of a group that uses the consumer protocol (KIP-848).
     case change(ConsumerMembershipChange)
     /// Deletes a group with its committed offsets and its locks. Refused if the group has members.
-    case delete(String)
+    case delete(ByteString)
     /// Frees those of the partitions `released` that `client` holds. Then gives it the partitions `taken`, whoever
     /// holds them: the leader has decided that. Partitions that do not exist are ignored.
-    case lock(group: String, client: String, taken: [PartitionKey], released: [PartitionKey])
+    case lock(group: ByteString, client: ByteString, taken: [PartitionKey], released: [PartitionKey])
 }
 
 extension GroupCommand {

@@ -4,25 +4,25 @@ import HoldfastBytes
 package struct PartitionLock: Equatable, Sendable {
     package let key: PartitionKey
     /// Id of the client that holds the lock.
-    package let client: String
+    package let client: ByteString
 
-    fileprivate var memoryBytes: Int { 64 + client.utf8.count }
+    fileprivate var memoryBytes: Int { 64 + client.count }
 }
 
 /// The locks of one consumer group.
 package struct GroupLocks: Equatable, Sendable, Named {
-    package let name: String
+    package let name: ByteString
     /// Locks, sorted by partition.
     package private(set) var locks = ChunkedArray<PartitionLock>()
     /// Approximate memory of `locks`, in bytes.
     private var lockBytes = 0
 
-    fileprivate init(name: String) { self.name = name }
+    fileprivate init(name: ByteString) { self.name = name }
 
-    var memoryBytes: Int { name.utf8.count + 256 + lockBytes }
+    var memoryBytes: Int { name.count + 256 + lockBytes }
 
     /// Id of the client that holds the partition; nil if it is free.
-    package func holder(of key: PartitionKey) -> String? {
+    package func holder(of key: PartitionKey) -> ByteString? {
         locks.element(at: locks.lowerBound { $0.key < key }).flatMap { $0.key == key ? $0.client : nil }
     }
 
@@ -76,7 +76,7 @@ struct LockTable: Sendable {
     }
 
     /// Applies `GroupCommand.lock`.
-    mutating func lock(group: String, client: String, taken: [PartitionKey], released: [PartitionKey]) {
+    mutating func lock(group: ByteString, client: ByteString, taken: [PartitionKey], released: [PartitionKey]) {
         for key in taken { topics.insert(key.topic) }
         update(groups.slot(group) ?? groups.insert(GroupLocks(name: group))) { locks in
             for key in released { locks.remove(from: key) { $0.key == key && $0.client == client } }
@@ -84,7 +84,7 @@ struct LockTable: Sendable {
         }
     }
 
-    mutating func remove(group: String) {
+    mutating func remove(group: ByteString) {
         if let slot = groups.slot(group) { update(slot) { $0 = GroupLocks(name: group) } }
     }
 
@@ -105,7 +105,7 @@ struct LockTable: Sendable {
 
 extension Broker {
     /// The group's locks; nil if it has none.
-    package func locks(ofGroup name: String) -> GroupLocks? { state.locks.groups[name] }
+    package func locks(ofGroup name: ByteString) -> GroupLocks? { state.locks.groups[name] }
     /// Locks of all groups that have any. The order is the same on all nodes.
     package var allLocks: [GroupLocks] { state.locks.groups.elements }
     package var lockCount: Int { state.locks.count }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension BrokerState {
     mutating func apply(_ command: OffsetCommand) -> ApplyResult {
         switch command {
@@ -12,7 +14,7 @@ extension BrokerState {
     }
 
     /// Commits offsets of a group. Returns the partitions that do not exist; their offsets are ignored.
-    mutating func commit(_ committed: [CommittedOffset], of group: String) -> [PartitionKey] {
+    mutating func commit(_ committed: [CommittedOffset], of group: ByteString) -> [PartitionKey] {
         let known = committed.filter { directory.hasPartition($0.key) }
         if !known.isEmpty {
             let slot = offsets.slot(group) ?? offsets.insert(GroupOffsets(name: group, createdAt: clock))
@@ -29,7 +31,7 @@ extension BrokerState {
         }
     }
 
-    func hasGroup(_ name: String) -> Bool { groups.slot(name) != nil || offsets.slot(name) != nil }
+    func hasGroup(_ name: ByteString) -> Bool { groups.slot(name) != nil || offsets.slot(name) != nil }
 
     /// Removes expired offsets and groups; see `OffsetCommand.expire` (KIP-211).
     private mutating func expireOffsets(before time: Int64) {
@@ -48,7 +50,7 @@ extension BrokerState {
 
 extension Broker {
     /// The group's committed offsets, sorted by partition; empty if there are none.
-    package func offsets(ofGroup name: String) -> [CommittedOffset] { state.offsets[name]?.offsets ?? [] }
+    package func offsets(ofGroup name: ByteString) -> [CommittedOffset] { state.offsets[name]?.offsets ?? [] }
 
     /// Committed offsets of all groups, not sorted.
     package var committedOffsets: [GroupOffsets] { state.offsets.elements }

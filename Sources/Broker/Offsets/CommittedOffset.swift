@@ -3,20 +3,20 @@ import HoldfastBytes
 /// The next offset that a consumer group will read in a partition.
 package struct CommittedOffset: Equatable, Sendable {
     /// Value of `metadata` with which an offset never expires.
-    package static let permanentMetadata = "hf.keep"
+    package static let permanentMetadata: ByteString = "hf.keep"
 
     package let key: PartitionKey
     package let offset: Int64
     /// Leader epoch of the record before `offset`; -1 if the client sent none.
     package let leaderEpoch: Int32
     /// Text that the client has stored with the offset.
-    package let metadata: String
+    package let metadata: ByteString
     /// Time of the commit by the log's clock, in milliseconds since 1970.
     package internal(set) var committedAt: Int64
 
     /// Creates a committed offset. In a command, `committedAt` is ignored: `apply` sets the time.
     package init(
-        key: PartitionKey, offset: Int64, leaderEpoch: Int32 = -1, metadata: String = "", committedAt: Int64 = 0
+        key: PartitionKey, offset: Int64, leaderEpoch: Int32 = -1, metadata: ByteString = "", committedAt: Int64 = 0
     ) {
         self.key = key
         self.offset = offset

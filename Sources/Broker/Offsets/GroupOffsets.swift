@@ -2,12 +2,12 @@ import HoldfastBytes
 
 /// Offsets that a consumer group has committed. Clients can commit offsets for a group without being members.
 package struct GroupOffsets: Equatable, Sendable, Named {
-    package let name: String
+    package let name: ByteString
     /// Time of the first commit, by the log's clock, in milliseconds since 1970.
     var createdAt: Int64
     package internal(set) var offsets: [CommittedOffset] = []
 
-    var memoryBytes: Int { offsets.reduce(name.utf8.count + 512) { $0 + 64 + $1.metadata.utf8.count } }
+    var memoryBytes: Int { offsets.reduce(name.count + 512) { $0 + 64 + $1.metadata.count } }
 
     /// Commits offsets at `time`, in milliseconds since 1970.
     mutating func put(_ committed: [CommittedOffset], at time: Int64) {
@@ -19,7 +19,7 @@ package struct GroupOffsets: Equatable, Sendable, Named {
 
     /// Whether the offsets would take more memory after this commit.
     func wouldGrow(by committed: [CommittedOffset]) -> Bool {
-        committed.contains { $0.metadata.utf8.count > offsets.offset(of: $0.key)?.metadata.utf8.count ?? -1 }
+        committed.contains { $0.metadata.count > offsets.offset(of: $0.key)?.metadata.count ?? -1 }
     }
 
     /// Corrects times that a slow clock has set (`ClockCommand`): all times between `start` and `time` become `time`.

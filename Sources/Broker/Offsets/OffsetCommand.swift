@@ -1,8 +1,8 @@
 import HoldfastBytes
 
 package enum OffsetCommand: Equatable, Sendable {
-    case commit(group: String, offsets: [CommittedOffset])
-    case delete(group: String, keys: [PartitionKey])
+    case commit(group: ByteString, offsets: [CommittedOffset])
+    case delete(group: ByteString, keys: [PartitionKey])
     /// Deletes offsets that were committed before this time (milliseconds since 1970), if their group has had no
     /// members since then. Also deletes groups that have neither members nor offsets left. Offsets with
     /// `CommittedOffset.permanentMetadata` are kept.

@@ -7,11 +7,11 @@ package enum DeadLetterQueue {
     package static let attempts = 1...99
     /// Queue argument that stores the source queue's name.
     fileprivate static let sourceArgument: ByteString = "x-dlq-source"
-    fileprivate static let marker = Array("dlq".utf8)
+    fileprivate static let marker: ByteString = "dlq"
 
     /// Declaration of the dead-letter queue for `source`. Both queues have the same owner.
     package static func declaration(for source: QueueDeclaration, attempt: Int) -> QueueDeclaration {
-        var name = marker + (attempt == 1 ? "." : "\(attempt).").utf8 + source.name.name.bytes
+        var name = marker.bytes + (attempt == 1 ? "." : "\(attempt).").utf8 + source.name.name.bytes
         let arguments: FieldTable = [sourceArgument: .text(source.name.name)]
         if name.count > 255 {
             var digest = StateDigest()
@@ -26,17 +26,16 @@ package enum DeadLetterQueue {
 
     /// Parses the topic name of a dead-letter queue; nil for other names. `source` is the topic name of the source
     /// queue. `markerEnd` is the length of the name up to the end of "dlq.", in bytes.
-    fileprivate static func parse(_ topic: String) -> (source: String, markerEnd: Int)? {
-        let bytes = topic.utf8
-        let start = bytes.firstIndex(of: UInt8(ascii: "/")).map(bytes.index(after:)) ?? bytes.startIndex
-        guard bytes[start...].starts(with: marker) else { return nil }
-        let rest = bytes[start...].dropFirst(marker.count).drop { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+    fileprivate static func parse(_ topic: ByteString) -> (source: ByteString, markerEnd: Int)? {
+        let start = topic.firstIndex(of: UInt8(ascii: "/")).map { $0 + 1 } ?? 0
+        guard topic[start...].starts(with: marker) else { return nil }
+        let rest = topic[start...].dropFirst(marker.count).drop { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
         guard rest.first == UInt8(ascii: "."), rest.count > 1 else { return nil }
-        let source = Array(bytes[..<start]) + rest.dropFirst()
-        return (String(decoding: source, as: UTF8.self), bytes.count - rest.count + 1)
+        let source = Array(topic[..<start]) + rest.dropFirst()
+        return (ByteString(source), topic.count - rest.count + 1)
     }
 
-    fileprivate static func namedSource(of queue: QueueDeclaration) -> String? {
+    fileprivate static func namedSource(of queue: QueueDeclaration) -> ByteString? {
         guard queue.name.name.count == 255, let name = queue.arguments[sourceArgument]?.text,
             name.count <= 255
         else { return nil }
@@ -47,18 +46,18 @@ package enum DeadLetterQueue {
 extension Broker {
     /// Whether the leader has made this queue as a `DeadLetterQueue`.
     package func isFallbackQueue(_ name: QueueName, _ arguments: FieldTable) -> Bool {
-        guard name.name.bytes.starts(with: DeadLetterQueue.marker), mayBeDeadLetterQueue(name.topicName)
+        guard name.name.hasPrefix(DeadLetterQueue.marker), mayBeDeadLetterQueue(name.topicName)
         else { return false }
         return arguments[DeadLetterQueue.sourceArgument] != nil
     }
 
-    package func mayBeDeadLetterQueue(_ topic: String) -> Bool {
-        topic.utf8.count <= QueueName.maximumTopicLength && DeadLetterQueue.parse(topic) != nil
+    package func mayBeDeadLetterQueue(_ topic: ByteString) -> Bool {
+        topic.count <= QueueName.maximumTopicLength && DeadLetterQueue.parse(topic) != nil
     }
 
     /// The name that permissions must match: that of the source for a `DeadLetterQueue` that the leader has made.
     package func nameForPermissions(ofQueue name: QueueName) -> ByteString {
-        guard name.name.bytes.starts(with: DeadLetterQueue.marker),
+        guard name.name.hasPrefix(DeadLetterQueue.marker),
             let queue = number(ofQueue: name).flatMap(queue(ofTopic:)),
             let source = queue.declaration.arguments[DeadLetterQueue.sourceArgument]?.text, source.count <= 255
         else { return name.name }
@@ -66,8 +65,8 @@ extension Broker {
     }
 
     /// Finds the source queue of `topic`; nil unless `topic` is a `DeadLetterQueue` or may become one.
-    private func deadLetterSource(of topic: String) -> (source: String, markerEnd: Int)? {
-        guard topic.utf8.count <= QueueName.maximumTopicLength, let parsed = DeadLetterQueue.parse(topic) else {
+    private func deadLetterSource(of topic: ByteString) -> (source: ByteString, markerEnd: Int)? {
+        guard topic.count <= QueueName.maximumTopicLength, let parsed = DeadLetterQueue.parse(topic) else {
             return nil
         }
         // Kafka applications also use names like "dlq.orders". Such ordinary topics inherit no access rules.
@@ -80,13 +79,13 @@ extension Broker {
 
     /// The access rules for a resource. A `DeadLetterQueue` also inherits the rules of its source queue. An allow rule
     /// for a prefix shorter than "dlq." applies to a dead-letter queue only if it also covers the source queue.
-    package func rules(for type: AclResourceType, _ name: String) -> AclTable.Rules {
+    package func rules(for type: AclResourceType, _ name: ByteString) -> AclTable.Rules {
         var (name, entries) = (name, [AclTable.Entry]())
         // The loop is bounded, because clients can create a cycle of names with `x-dlq-source`.
         for _ in 0..<64 where type == .topic {
             guard let (source, markerEnd) = deadLetterSource(of: name) else { break }
             for var entry in acls.entries(about: type, name) {
-                if entry.resource.name.utf8.count < markerEnd { entry.rules.removeAll { !$0.isDenial } }
+                if entry.resource.name.count < markerEnd { entry.rules.removeAll { !$0.isDenial } }
                 if !entry.rules.isEmpty { entries.append(entry) }
             }
             name = source

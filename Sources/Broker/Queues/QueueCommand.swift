@@ -23,7 +23,7 @@ extension QueueCommand {
         switch self {
         case .declare(let declaration, let id): writer.command(Kind.declare, declaration, id)
         case .declareExclusive(let declaration, let client): writer.command(Kind.declareExclusive, declaration, client)
-        case .declareInternal(let name): writer.command(Kind.declareInternal, name)
+        case .declareInternal(let name): writer.command(Kind.declareInternal, ShortName(name))
         case .update(let update): writer.bytes(update.encode())
         }
     }
@@ -32,7 +32,7 @@ extension QueueCommand {
         switch kind {
         case .declare: self = .declare(try reader.read(), id: try reader.read())
         case .declareExclusive: self = .declareExclusive(try reader.read(), try reader.read())
-        case .declareInternal: self = .declareInternal(try reader.read())
+        case .declareInternal: self = .declareInternal(try reader.shortString())
         }
     }
 }

@@ -4,7 +4,7 @@ import HoldfastRecords
 /// Name of a queue or an exchange in its virtual host. Both parts have at most 255 bytes.
 package struct QueueName: Hashable, Comparable, Sendable {
     /// Length of the longest `topicName`.
-    package static let maximumTopicLength = 2 * 3 * 255 + 1
+    package static let maximumTopicLength = 2 * 3 * NameKind.amqp.maximumBytes + 1
     private static let defaultHost: ByteString = "/"
 
     package let host: ByteString
@@ -17,25 +17,24 @@ package struct QueueName: Hashable, Comparable, Sendable {
 
     /// Name of the queue's topic, for Kafka clients and access rules. Bytes that are illegal in topic names become
     /// `%XX`. A virtual host other than "/" comes first, followed by '/'.
-    package var topicName: String {
-        let own = Self.escaped(name)
-        let whole = host == Self.defaultHost ? own : Self.escaped(host) + [UInt8(ascii: "/")] + own
-        return String(decoding: whole, as: UTF8.self)
+    package var topicName: ByteString {
+        host == Self.defaultHost ? Self.escaped(name) : "\(Self.escaped(host))/\(Self.escaped(name))"
     }
 
     /// Whether a spool keeps its messages or its progress in this queue.
-    package var belongsToSpool: Bool { name.bytes.starts(with: "holdfast.spool.".utf8) }
+    package var belongsToSpool: Bool { name.hasPrefix("holdfast.spool.") }
 
     /// Returns `name` in the same virtual host as this name.
     package func sibling(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }
 
     private static let digits = Array("0123456789ABCDEF".utf8)
 
-    private static func escaped(_ text: ByteString) -> [UInt8] {
-        if text.bytes.allSatisfy(TopicName.isLegal) { return text.bytes }
-        return text.bytes.flatMap {
+    private static func escaped(_ text: ByteString) -> ByteString {
+        if text.withUnsafeBytes({ $0.allSatisfy(TopicName.isLegal) }) { return text }
+        let bytes: [UInt8] = text.bytes.flatMap {
             TopicName.isLegal($0) ? [$0] : [UInt8(ascii: "%"), digits[Int($0 >> 4)], digits[Int($0 & 15)]]
         }
+        return ByteString(bytes)
     }
 
     package static func < (left: Self, right: Self) -> Bool {
@@ -45,24 +44,30 @@ package struct QueueName: Hashable, Comparable, Sendable {
 }
 
 extension QueueName: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(host, name) }
+    package func encode(into writer: inout ByteWriter) { writer.write(ShortName(host), ShortName(name)) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        host = try reader.read()
-        name = try reader.read()
+        host = try reader.shortString()
+        name = try reader.shortString()
     }
 }
 
-/// Names and routing keys are stored with a length of one byte.
-extension ByteString: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.uint8(UInt8(count))
-        writer.bytes(bytes)
-    }
+/// An AMQP name or routing key in commands and snapshots. Its length has one byte; `ByteReader.shortString` reads it.
+package struct ShortName: BinaryCodable {
+    package let name: ByteString
 
-    package init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(try reader.bytes(Int(try reader.uint8())))
+    package init(_ name: ByteString) { self.name = name }
+    package init(from reader: inout ByteReader) throws(DecodeError) { name = try reader.shortString() }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.uint8(UInt8(name.count))
+        writer.text(name)
     }
+}
+
+extension ByteReader {
+    /// Reads a list of `ShortName`.
+    package mutating func shortStrings() throws(DecodeError) -> [ByteString] { try (read() as [ShortName]).map(\.name) }
 }
 
 extension FieldTable: BinaryCodable {}

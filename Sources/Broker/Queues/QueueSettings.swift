@@ -153,7 +153,7 @@ extension FieldTable.Field {
     }
 
     func choice(of words: [String]) throws(InvalidArgumentError) -> String {
-        guard let word = value.text?.description, words.contains(word) else {
+        guard let word = words.first(where: { ByteString($0) == value.text }) else {
             throw invalid(expected: "one of " + words.joined(separator: ", "))
         }
         return word
@@ -163,9 +163,9 @@ extension FieldTable.Field {
 extension FieldValue {
     /// Milliseconds of a text such as "7D"; nil for other values. A month has 30 days, and a year 365.
     package var interval: Int64? {
-        guard let text = text?.description, let count = UInt32(text.dropLast()), count > 0 else { return nil }
+        guard let text, let count = UInt32(text.dropLast()), count > 0 else { return nil }
         let unit: Duration? =
-            switch text.last {
+            switch text.last.map({ Character(Unicode.Scalar($0)) }) {
             case "Y": .days(365)
             case "M": .days(30)
             case "D": .days(1)

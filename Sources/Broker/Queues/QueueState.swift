@@ -103,7 +103,7 @@ extension QueueState.Marks: BinaryCodable {
 
 extension QueueDeclaration: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(name, isDurable, isAutoDelete, owner)
+        writer.write(name, isDurable, isAutoDelete, ShortName(owner))
         packedArguments.encode(into: &writer)
     }
 
@@ -111,7 +111,7 @@ extension QueueDeclaration: BinaryCodable {
         name = try reader.read()
         isDurable = try reader.read()
         isAutoDelete = try reader.read()
-        owner = try reader.read()
+        owner = try reader.shortString()
         packedArguments = PackedTable(try FieldTable(from: &reader))
     }
 }

@@ -29,7 +29,7 @@ extension Topic {
 }
 
 extension TopicDirectory {
-    private func validate(_ declaration: QueueDeclaration, topicName name: String) -> BrokerError? {
+    private func validate(_ declaration: QueueDeclaration, topicName name: ByteString) -> BrokerError? {
         if declaration.name.name.isEmpty { return .invalidTopicName(name, .empty) }
         if number(named: name) ?? exclusiveQueues.number(named: name) != nil { return .topicExists(name: name) }
         let isFull = queueCount - internalQueues.count >= limits.queues || nextNumber >= Self.maximumNumbers

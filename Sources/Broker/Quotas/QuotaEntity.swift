@@ -6,7 +6,7 @@ package struct QuotaEntity: Hashable, Sendable {
     package enum Name: Hashable, Sendable {
         /// All users, or all client ids, that have no quota of their own.
         case standard
-        case named(String)
+        case named(ByteString)
     }
 
     package let user: Name?

@@ -8,7 +8,7 @@ package struct ExclusiveQueues: Sendable {
     package static let firstNumber = TopicDirectory.maximumNumbers
 
     /// All exclusive queues, sorted by `QueueName.topicName`.
-    package private(set) var byName = ChunkedArray<(topic: String, number: UInt32)>()
+    package private(set) var byName = ChunkedArray<(topic: ByteString, number: UInt32)>()
     private var byClient: [QueueClient: [UInt32]] = [:]
     /// Counter from which the next number is made. It wraps around.
     var declarations: UInt32 = 0
@@ -19,7 +19,7 @@ package struct ExclusiveQueues: Sendable {
     /// Topic numbers of a session's queues, ascending.
     package func numbers(of client: QueueClient) -> [UInt32] { byClient[client] ?? [] }
 
-    func number(named topic: String) -> UInt32? {
+    func number(named topic: ByteString) -> UInt32? {
         byName.element(at: byName.lowerBound { $0.topic < topic }).flatMap { $0.topic == topic ? $0.number : nil }
     }
 

@@ -8,7 +8,7 @@ package struct Subscription: Equatable, Sendable {
         case kafka, rocketMQ
 
         /// Prefix of the names of the settings that are meant for this protocol.
-        package var settingPrefix: String { self == .kafka ? "share." : "holdfast." }
+        package var settingPrefix: ByteString { self == .kafka ? "share." : "holdfast." }
     }
 
     /// Progress in one partition. An offset below `next` is settled unless it has an attempt.
@@ -26,7 +26,7 @@ package struct Subscription: Equatable, Sendable {
 
     /// Log index of the entry that has made or reset the subscription.
     package let id: UInt64
-    package let group: String
+    package let group: ByteString
     package let topic: UInt32
     package let kind: Kind
     /// Positions, sorted by partition. A partition that was added later has none before its first delivery.
@@ -47,27 +47,28 @@ package struct Subscription: Equatable, Sendable {
         return slot
     }
 
-    private static let deadLetterPrefix = ".DLQ."
+    private static let deadLetterPrefix: ByteString = ".DLQ."
 
     /// Name of the topic with the group's dead letters: `.DLQ.<group>`, with '.' for each '%' as in RocketMQ's topics.
     /// A name that has dots itself follows `.DLQ..`, so that `a.b` and `a%b` do not share a topic. In a name that no
     /// topic can have, illegal characters become '_', and a hash follows.
-    package static func deadLetterTopic(ofGroup group: String) -> String {
-        let hasDots = group.utf8.contains(UInt8(ascii: "."))
-        let name = deadLetterPrefix + (hasDots ? "." + group : String(group.map { $0 == "%" ? "." : $0 }))
+    package static func deadLetterTopic(ofGroup group: ByteString) -> ByteString {
+        let hasDots = group.contains(ascii: ".")
+        let name: ByteString =
+            hasDots ? "\(deadLetterPrefix).\(group)" : "\(deadLetterPrefix)\(group.replacing("%", with: "."))"
         if TopicName.invalidReason(of: name) == nil, Self.group(ofDeadLetterTopic: name) == group { return name }
         var digest = StateDigest()
-        digest.add(ByteSlice(utf8: group))
-        let legal = group.utf8.prefix(200).map { TopicName.isLegal($0) ? $0 : UInt8(ascii: "_") }
-        return "\(deadLetterPrefix).\(String(decoding: legal, as: UTF8.self)).\(String(digest.value, radix: 16))"
+        digest.add(ByteSlice(group))
+        let legal = group.prefix(200).map { TopicName.isLegal($0) ? $0 : UInt8(ascii: "_") }
+        return "\(deadLetterPrefix).\(ByteString(legal)).\(String(digest.value, radix: 16))"
     }
 
     /// The group whose access rules apply to a dead-letter topic; nil for other topics.
-    package static func group(ofDeadLetterTopic name: String) -> String? {
-        guard name.utf8.starts(with: deadLetterPrefix.utf8) else { return nil }
+    package static func group(ofDeadLetterTopic name: ByteString) -> ByteString? {
+        guard name.hasPrefix(deadLetterPrefix) else { return nil }
         let rest = name.dropFirst(deadLetterPrefix.count)
-        if rest.first == ".", rest.dropFirst().contains(".") { return String(rest.dropFirst()) }
-        return String(rest.map { $0 == "." ? "%" : $0 })
+        if rest.hasPrefix("."), rest.dropFirst().contains(ascii: ".") { return rest.dropFirst() }
+        return rest.replacing(".", with: "%")
     }
 }
 

@@ -3,8 +3,8 @@ import HoldfastBytes
 package enum SubscriptionCommand: Equatable, Sendable {
     /// Makes a subscription that begins at `offsets`, one for each partition. If the subscription exists and `resets`
     /// is true, it gets a new id and these offsets. A partition whose offset is nil keeps its position.
-    case start(group: String, topic: UInt32, Subscription.Kind, offsets: [Int64?], resets: Bool)
-    case delete(group: String, topics: [UInt32])
+    case start(group: ByteString, topic: UInt32, Subscription.Kind, offsets: [Int64?], resets: Bool)
+    case delete(group: ByteString, topics: [UInt32])
 }
 
 extension SubscriptionCommand {
@@ -22,7 +22,7 @@ extension SubscriptionCommand {
     }
 
     init(_ kind: Kind, from reader: inout ByteReader) throws(DecodeError) {
-        let group: String = try reader.read()
+        let group: ByteString = try reader.read()
         switch kind {
         case .start:
             self = .start(

@@ -16,17 +16,21 @@ package enum SubscriptionStart: Equatable, Sendable {
     package static let youngPartitionBytes: Int64 = 1 << 30
 
     /// Parses a value of `share.auto.offset.reset`.
-    init?(_ text: String) {
-        let prefix = "by_duration:P"
+    init?(_ text: ByteString) {
+        let prefix: ByteString = "by_duration:P"
         guard text.hasPrefix(prefix) else {
             guard text == "earliest" || text == "latest" else { return nil }
             self = text == "latest" ? .latest : .earliest
             return
         }
         var (rest, total) = (text.dropFirst(prefix.count), Int64?.none)
-        for (letter, unit) in [("D", TimeUnit.days), ("H", .hours), ("M", .minutes), ("S", .seconds)] {
-            if unit == .hours, let separator = rest.popFirst(), separator != "T" { return nil }
-            let digits = rest.prefix(while: \.isNumber)
+        let units: [(ByteString, TimeUnit)] = [("D", .days), ("H", .hours), ("M", .minutes), ("S", .seconds)]
+        for (letter, unit) in units {
+            if unit == .hours, !rest.isEmpty {
+                guard rest.hasPrefix("T") else { return nil }
+                rest = rest.dropFirst()
+            }
+            let digits = rest.leadingDigits
             guard rest.dropFirst(digits.count).hasPrefix(letter), let number = UInt32(digits) else { continue }
             total = (total ?? 0) + Int64(number).converted(from: unit, to: .milliseconds)
             rest = rest.dropFirst(digits.count + 1)
@@ -38,10 +42,10 @@ package enum SubscriptionStart: Equatable, Sendable {
 
 /// Settings of a group for one of its subscriptions.
 package struct SubscriptionSettings: Equatable, Sendable {
-    package static let messageTypeName = "holdfast.message.type"
+    package static let messageTypeName: ByteString = "holdfast.message.type"
     /// Longest time for which one request can hide a message, in milliseconds: 12 hours.
     package static let maximumInvisibleTime: Int64 = 43_200_000
-    fileprivate static let defaultDelays = "10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
+    fileprivate static let defaultDelays: ByteString = "10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
 
     /// Number of deliveries after which a message becomes a dead letter.
     package let deliveryLimit: UInt32
@@ -51,12 +55,12 @@ package struct SubscriptionSettings: Equatable, Sendable {
     /// Time for which a Kafka consumer holds a record, in milliseconds.
     package let lockMilliseconds: Int64
     package let start: SubscriptionStart
-    private let delayText: String?
+    private let delayText: ByteString?
 
     /// Reads the settings. `topics` decide only the default of `isOrdered`.
-    package init(group: String, _ kind: Subscription.Kind, topics: [UInt32], _ broker: Broker) {
+    package init(group: ByteString, _ kind: Subscription.Kind, topics: [UInt32], _ broker: Broker) {
         let entries = broker.configs[.group(group)]
-        func value(_ name: String) -> String? { entries.first { $0.name == name }?.value }
+        func value(_ name: ByteString) -> ByteString? { entries.first { $0.name == name }?.value }
         let limits = [value("share.delivery.count.limit"), value("holdfast.delivery.limit")].compactMap { $0 }
         let isKafka = kind == .kafka
         deliveryLimit = (isKafka ? limits.first : limits.last).flatMap { UInt32($0) } ?? (isKafka ? 5 : 17)
@@ -74,11 +78,11 @@ package struct SubscriptionSettings: Equatable, Sendable {
     package var retryDelays: [Int64] { delayText.flatMap(Self.delays) ?? Self.delays(Self.defaultDelays) ?? [] }
 
     /// Parses a value of `holdfast.retry.delays`.
-    static func delays(_ text: String) -> [Int64]? {
-        let units: [Substring: TimeUnit] = ["ms": .milliseconds, "s": .seconds, "m": .minutes, "h": .hours]
-        let words = text.split { $0 == " " || $0 == "," }
+    static func delays(_ text: ByteString) -> [Int64]? {
+        let units: [ByteString: TimeUnit] = ["ms": .milliseconds, "s": .seconds, "m": .minutes, "h": .hours]
+        let words = text.replacing(",", with: " ").split(separator: " ")
         let delays = words.prefix(64).compactMap { word -> Int64? in
-            let digits = word.prefix(while: \.isNumber)
+            let digits = word.leadingDigits
             guard let number = UInt32(digits), let unit = units[word.dropFirst(digits.count)] else { return nil }
             return Int64(number).converted(from: unit, to: .milliseconds)
         }

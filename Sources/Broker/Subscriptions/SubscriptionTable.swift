@@ -8,7 +8,7 @@ package struct SubscriptionTable: Sendable {
     package private(set) var unsettledCount = 0
     package private(set) var positionCount = 0
     /// Ids by group and topic.
-    private var idsOfGroup: [String: [UInt32: UInt64]] = [:]
+    private var idsOfGroup: [ByteString: [UInt32: UInt64]] = [:]
     private var idsOfTopic: [UInt32: Set<UInt64>] = [:]
     /// Ids of the subscriptions that have had a redrive, by topic.
     private var redrivenIDs: [UInt32: Set<UInt64>] = [:]
@@ -17,14 +17,14 @@ package struct SubscriptionTable: Sendable {
 
     package subscript(id: UInt64) -> Subscription? { slot(of: id).map { all[$0] } }
     package func has(_ id: UInt64) -> Bool { slot(of: id) != nil }
-    package func has(group: String) -> Bool { idsOfGroup[group] != nil }
-    package func id(group: String, topic: UInt32) -> UInt64? { idsOfGroup[group]?[topic] }
-    package func find(group: String, topic: UInt32) -> Subscription? {
+    package func has(group: ByteString) -> Bool { idsOfGroup[group] != nil }
+    package func id(group: ByteString, topic: UInt32) -> UInt64? { idsOfGroup[group]?[topic] }
+    package func find(group: ByteString, topic: UInt32) -> Subscription? {
         id(group: group, topic: topic).flatMap { self[$0] }
     }
 
     /// Subscriptions of a group, sorted by id.
-    package func all(ofGroup group: String) -> [Subscription] {
+    package func all(ofGroup group: ByteString) -> [Subscription] {
         (idsOfGroup[group]?.values.sorted() ?? []).compactMap { self[$0] }
     }
 

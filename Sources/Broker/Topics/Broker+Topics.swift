@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Lookups of topics. A `Topic` shares memory with the broker: release it before `apply`, to avoid a copy-on-write.
 ///
 /// No lookup by name or id, no list and no count has the internal or exclusive queues, unless its name begins with
@@ -5,7 +7,7 @@
 extension Broker {
     /// Number that the next new topic or queue gets.
     package var nextTopicNumber: UInt32 { directory.nextNumber }
-    package func topic(named name: String) -> Topic? { topicNumber(named: name).flatMap(topic(number:)) }
+    package func topic(named name: ByteString) -> Topic? { topicNumber(named: name).flatMap(topic(number:)) }
     package func topic(id: TopicID) -> Topic? { topicNumber(id: id).flatMap(topic(number:)) }
     package func topic(number: UInt32) -> Topic? { directory.visibleSlot(number).map { directory.topics[$0] } }
     package func storedTopic(number: UInt32) -> Topic? { directory.slot(number).map { directory.topics[$0] } }
@@ -13,7 +15,7 @@ extension Broker {
     // Cheaper lookups, which do not copy the topic.
 
     package func hasTopic(_ number: UInt32) -> Bool { directory.slot(number) != nil }
-    package func topicNumber(named name: String) -> UInt32? { directory.number(named: name) }
+    package func topicNumber(named name: ByteString) -> UInt32? { directory.number(named: name) }
     package func topicNumber(id: TopicID) -> UInt32? { directory.number(id: id) }
     package func topicID(ofTopic number: UInt32) -> TopicID? {
         directory.visibleSlot(number).map { directory.topics[$0].id }
@@ -22,7 +24,7 @@ extension Broker {
     package func isAutomatic(topic number: UInt32) -> Bool {
         directory.visibleSlot(number).map { directory.topics[$0].isAutomatic } ?? false
     }
-    package func name(ofTopic number: UInt32) -> String? {
+    package func name(ofTopic number: UInt32) -> ByteString? {
         directory.visibleSlot(number).map { directory.topics[$0].name }
     }
 
@@ -69,7 +71,7 @@ extension Broker {
     package var topicNumbers: [UInt32] { directory.numbersByName }
     package var storedTopicNumbers: [UInt32] { topicNumbers + internalQueues + exclusiveQueues.numbers }
     /// Numbers of the topics whose names are `name` or sort after it, sorted by name.
-    package func topicNumbers(from name: String) -> ArraySlice<UInt32> {
+    package func topicNumbers(from name: ByteString) -> ArraySlice<UInt32> {
         directory.numbersByName[directory.namePosition(of: name)...]
     }
 
@@ -77,7 +79,9 @@ extension Broker {
     package var partitionCount: Int { directory.partitionTotal - directory.hiddenQueueCount }
 
     /// Names of at most `limit` topics, sorted. Names that sort before `name` are left out.
-    package func topicNames(from name: String, limit: Int) -> [String] { directory.names(from: name, limit: limit) }
+    package func topicNames(from name: ByteString, limit: Int) -> [ByteString] {
+        directory.names(from: name, limit: limit)
+    }
 
     package var directoryVersion: DirectoryVersion {
         DirectoryVersion(numbers: directory.nextNumber, topics: topicCount, partitions: partitionCount)

@@ -3,7 +3,7 @@ import HoldfastBytes
 package struct Topic: Sendable {
     package let number: UInt32
     package let id: TopicID
-    package let name: String
+    package let name: ByteString
     /// Log index of the entry that created the topic, if a topic with the same name was deleted shortly before;
     /// otherwise 0. Producers that got their ids before this entry may continue their sequences in the new topic.
     let recreatedAt: UInt64

@@ -3,7 +3,8 @@ import HoldfastBytes
 /// Commands that change topics and their settings. Topics are identified by number.
 package enum TopicCommand: Equatable, Sendable {
     /// Creates a topic. `partitionCount` is at least 1. `configs` must not contain a name twice.
-    case create(name: String, id: TopicID, partitionCount: UInt32, configs: [ConfigEntry], isAutomatic: Bool = false)
+    case create(
+        name: ByteString, id: TopicID, partitionCount: UInt32, configs: [ConfigEntry], isAutomatic: Bool = false)
     case delete(UInt32)
     /// Adds partitions to a topic. `total` is the new number of partitions.
     case addPartitions(topic: UInt32, total: UInt32)

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension TopicDirectory {
     /// Applies a command. `defaults` has values for the settings that a topic does not set itself.
     mutating func apply(_ command: TopicCommand, index: UInt64, defaults: [ConfigEntry]) -> ApplyResult {
@@ -32,7 +34,7 @@ extension TopicDirectory {
     }
 
     private mutating func create(
-        _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], isAutomatic: Bool,
+        _ name: ByteString, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], isAutomatic: Bool,
         index: UInt64, defaults: [ConfigEntry]
     ) -> ApplyResult {
         let overrides = configs.sorted { $0.name < $1.name }
@@ -45,7 +47,7 @@ extension TopicDirectory {
     }
 
     private func validateCreate(
-        _ name: String, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry]
+        _ name: ByteString, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry]
     ) -> BrokerError? {
         if let fault = TopicName.invalidReason(of: name) { return .invalidTopicName(name, fault) }
         if number(named: name) != nil { return .topicExists(name: name) }

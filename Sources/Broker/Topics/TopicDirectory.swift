@@ -5,7 +5,7 @@ struct TopicDirectory: Sendable {
     /// A deleted topic. If a topic with this name is created again, the old topic's producers may continue their
     /// sequences.
     struct DeletedTopic: Hashable, Sendable {
-        var name: String
+        var name: ByteString
         /// Log index of the entry that deleted the topic.
         var deletedAt: UInt64
     }
@@ -49,9 +49,9 @@ struct TopicDirectory: Sendable {
     /// Deleted topics, in the order of their deletion.
     private(set) var deletedTopics: [DeletedTopic] = []
     /// For each name of a deleted topic, the log index of its last deletion.
-    private var deletionIndexes: [String: UInt64] = [:]
-    private var numberOfName: [String: UInt32] = [:]
-    private var numberOfMetricName: [String: UInt32] = [:]
+    private var deletionIndexes: [ByteString: UInt64] = [:]
+    private var numberOfName: [ByteString: UInt32] = [:]
+    private var numberOfMetricName: [ByteString: UInt32] = [:]
     private var numberOfID: [TopicID: UInt32] = [:]
     private var numberOfInternalQueue: [ByteString: UInt32] = [:]
 
@@ -67,15 +67,15 @@ struct TopicDirectory: Sendable {
     func number(ofInternalQueue name: ByteString) -> UInt32? { numberOfInternalQueue[name] }
 
     /// Number of the topic with this name. A name that is too long for a topic is not hashed, to save time.
-    func number(named name: String) -> UInt32? {
-        name.utf8.count > QueueName.maximumTopicLength ? nil : numberOfName[name]
+    func number(named name: ByteString) -> UInt32? {
+        name.count > QueueName.maximumTopicLength ? nil : numberOfName[name]
     }
 
     func number(id: TopicID) -> UInt32? { numberOfID[id] }
 
     /// Number of the topic whose name equals `name` or differs from it only in '.' and '_'; nil if there is none.
     /// The result means nothing once such names are exempt from collisions.
-    func number(collidingWith name: String) -> UInt32? { numberOfMetricName[TopicName.metricName(of: name)] }
+    func number(collidingWith name: ByteString) -> UInt32? { numberOfMetricName[TopicName.metricName(of: name)] }
 
     /// Adds a new topic. It must have the next number, and an unused name and id.
     mutating func insert(_ topic: Topic) {
@@ -143,7 +143,7 @@ struct TopicDirectory: Sendable {
     }
 
     /// True if a topic with this name was deleted, and producers that wrote to it may still be remembered.
-    func hasDeletedTopic(_ name: String) -> Bool { deletionIndexes[name] != nil }
+    func hasDeletedTopic(_ name: ByteString) -> Bool { deletionIndexes[name] != nil }
 
     func hasDeletedTopic(through index: UInt64) -> Bool { deletedTopics.first.map { $0.deletedAt <= index } ?? false }
 
@@ -156,16 +156,16 @@ struct TopicDirectory: Sendable {
         deletedTopics.removeFirst(expired)
     }
 
-    func names(from name: String, limit: Int) -> [String] {
+    func names(from name: ByteString, limit: Int) -> [ByteString] {
         numbersByName[namePosition(of: name)...].prefix(limit).compactMap { slots[$0].map { topics[$0].name } }
     }
 
     /// Number of names that begin with one of `TopicName.groupPrefixes`. '~' sorts after all legal characters.
     var groupTopicCount: Int {
-        TopicName.groupPrefixes.reduce(0) { $0 + namePosition(of: $1 + "~") - namePosition(of: $1) }
+        TopicName.groupPrefixes.reduce(0) { $0 + namePosition(of: "\($1)~") - namePosition(of: $1) }
     }
 
-    func namePosition(of name: String) -> Int {
+    func namePosition(of name: ByteString) -> Int {
         numbersByName.lowerBound { slots[$0].map { topics[$0].name < name } ?? false }
     }
 

@@ -1,26 +1,28 @@
+import HoldfastBytes
+
 /// A topic name has 1 to 249 letters, digits, '.', '_' and '-', and is not "." or "..".
 package enum TopicName {
-    package static let maximumLength = 249
+    package static let maximumLength = NameKind.topic.maximumBytes
 
     /// Returns the reason if the name is not allowed; otherwise nil.
-    package static func invalidReason(of name: String) -> InvalidTopicNameReason? {
+    package static func invalidReason(of name: ByteString) -> InvalidTopicNameReason? {
         if name.isEmpty { return .empty }
         if name == "." || name == ".." { return .dots }
-        if name.utf8.count > maximumLength { return .tooLong }
-        return name.utf8.allSatisfy(isLegal) ? nil : .character
+        if name.count > maximumLength { return .tooLong }
+        return name.allSatisfy(isLegal) ? nil : .character
     }
 
     /// Name of the topic in metrics, with '_' in place of each '.'. Two topics must not have the same name in metrics.
-    static func metricName(of name: String) -> String {
-        String(decoding: name.utf8.map { $0 == UInt8(ascii: ".") ? UInt8(ascii: "_") : $0 }, as: UTF8.self)
+    static func metricName(of name: ByteString) -> ByteString {
+        name.replacing(".", with: "_")
     }
 
     /// Beginnings of the names of a RocketMQ group's topics. Consumers create these topics without a right to create.
-    static let groupPrefixes = [".RETRY.", ".DLQ."]
+    static let groupPrefixes: [ByteString] = [".RETRY.", ".DLQ."]
 
     /// Whether `name` collides with no other name. Nobody can choose another name for a topic that the cluster makes
     /// for RocketMQ, so no similar name may keep it from being created.
-    static func isExemptFromCollisions(_ name: String) -> Bool {
+    static func isExemptFromCollisions(_ name: ByteString) -> Bool {
         let name = metricName(of: name)
         return name == "TRANS_CHECK_MAX_TIME_TOPIC" || groupPrefixes.contains { name.hasPrefix(metricName(of: $0)) }
     }

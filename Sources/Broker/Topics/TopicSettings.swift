@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Effective settings of a topic: its overrides, and the defaults for all other settings.
 package struct TopicSettings: Hashable, Sendable {
     /// Whether the topic stores the messages of a queue.
@@ -43,8 +45,8 @@ package struct TopicSettings: Hashable, Sendable {
     }
 
     /// Converts a decimal fraction from 0 to 1 into millionths. Digits after the sixth are ignored.
-    private static func millionths(_ ratio: String) -> Int {
-        let digits = ratio.utf8.compactMap { $0 == UInt8(ascii: ".") ? nil : Int($0) - Int(UInt8(ascii: "0")) }
+    private static func millionths(_ ratio: ByteString) -> Int {
+        let digits = ratio.compactMap { $0 == UInt8(ascii: ".") ? nil : Int($0) - Int(UInt8(ascii: "0")) }
         return (0..<7).reduce(0) { value, position in value * 10 + (position < digits.count ? digits[position] : 0) }
     }
 
@@ -58,7 +60,7 @@ package struct TopicSettings: Hashable, Sendable {
         case "retention.ms": retentionMilliseconds = Int64(value) ?? retentionMilliseconds
         case "retention.bytes": retentionBytes = Int64(value) ?? retentionBytes
         case "cleanup.policy":
-            let policies = value.split(separator: ",").map { word in word.drop { $0 == " " } }
+            let policies = value.split(separator: ",").map(\.trimmed)
             deletesOldRecords = policies.contains("delete")
             compacts = policies.contains("compact")
         case "min.compaction.lag.ms": minimumCompactionLag = Int64(value) ?? minimumCompactionLag

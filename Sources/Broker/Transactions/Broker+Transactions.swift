@@ -1,5 +1,7 @@
+import HoldfastBytes
+
 extension Broker {
-    package func transaction(named name: String) -> Transaction? {
+    package func transaction(named name: ByteString) -> Transaction? {
         state.transactions.slot(named: name).map { state.transactions[$0] }
     }
 
@@ -11,7 +13,7 @@ extension Broker {
     package var allTransactions: [Transaction] { state.transactions.transactions }
 
     /// Transactional ids that have an open transaction, sorted.
-    package var ongoingTransactions: [String] { state.transactions.ongoing }
+    package var ongoingTransactions: [ByteString] { state.transactions.ongoing }
 
     /// True if `TransactionCommand.expire` with this time would change the state.
     package func hasExpiredTransactions(before time: Int64) -> Bool {
@@ -19,8 +21,8 @@ extension Broker {
     }
 
     /// For each consumer group, the partitions for which open transactions may commit offsets (KIP-447).
-    package var unstableOffsets: [String: Set<PartitionKey>] {
-        var found: [String: Set<PartitionKey>] = [:]
+    package var unstableOffsets: [ByteString: Set<PartitionKey>] {
+        var found: [ByteString: Set<PartitionKey>] = [:]
         for open in ongoingTransactions {
             for part in transaction(named: open)?.groups ?? [] {
                 found[part.group, default: []].formUnion(part.offsets.map(\.key))

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension BrokerState {
     mutating func apply(_ command: TransactionCommand, _ changes: inout BrokerChanges) -> ApplyResult {
         switch command {
@@ -20,7 +22,7 @@ extension BrokerState {
     }
 
     private mutating func initialize(
-        _ name: String, timeoutMilliseconds: Int32, expected: ProducerIdentity?
+        _ name: ByteString, timeoutMilliseconds: Int32, expected: ProducerIdentity?
     ) -> ApplyResult {
         guard let slot = transactions.slot(named: name) else {
             if transactions.transactions.count >= Transaction.Limits.transactions {

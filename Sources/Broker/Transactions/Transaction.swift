@@ -20,13 +20,13 @@ package struct Transaction: Equatable, Sendable {
 
     /// Offsets of a consumer group that will be committed together with the transaction.
     package struct GroupOffsets: Equatable, Sendable {
-        package let group: String
+        package let group: ByteString
         /// Pending offsets, sorted by partition.
         package internal(set) var offsets: [CommittedOffset] = []
     }
 
     /// The transactional id.
-    package let name: String
+    package let name: ByteString
     package internal(set) var producer: ProducerIdentity
     /// The producer's identity before its last epoch bump; nil if there was none, or if that producer was fenced. A
     /// producer that has missed its new identity retries with the previous identity (KIP-360, KIP-890).
@@ -51,7 +51,7 @@ package struct Transaction: Equatable, Sendable {
         return position < partitions.count && partitions[position] == key
     }
 
-    func position(ofGroup name: String) -> Int? {
+    func position(ofGroup name: ByteString) -> Int? {
         let position = groups.lowerBound { $0.group < name }
         return position < groups.count && groups[position].group == name ? position : nil
     }
@@ -73,7 +73,7 @@ package struct Transaction: Equatable, Sendable {
     package func hasAborted(_ identity: ProducerIdentity) -> Bool { phase == .aborted && previous == identity }
 
     /// Adds partitions and a group to the transaction, and begins it if needed. Adds nothing if a limit is exceeded.
-    mutating func add(_ keys: [PartitionKey], group: String?, index: UInt64, now: Int64) -> BrokerError? {
+    mutating func add(_ keys: [PartitionKey], group: ByteString?, index: UInt64, now: Int64) -> BrokerError? {
         var begun = self
         begun.join(keys, index: index, now: now)
         if let group, begun.position(ofGroup: group) == nil {
@@ -98,7 +98,7 @@ package struct Transaction: Equatable, Sendable {
     }
 
     /// Keeps offsets of a group until the transaction ends. Returns an error if they are refused.
-    mutating func add(_ offsets: [CommittedOffset], group: String) -> BrokerError? {
+    mutating func add(_ offsets: [CommittedOffset], group: ByteString) -> BrokerError? {
         guard isOngoing, let slot = position(ofGroup: group) else { return .invalidTransactionState }
         if groups.reduce(offsets.count, { $0 + $1.offsets.count }) > Limits.offsets { return .transactionTooLarge }
         for offset in offsets { groups[slot].offsets.put(offset) }

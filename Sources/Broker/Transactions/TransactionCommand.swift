@@ -3,11 +3,11 @@ import HoldfastBytes
 package enum TransactionCommand: Equatable, Sendable {
     /// Gives a transactional id to a producer. Refused while a transaction is open. If `expected` is set, the producer
     /// has this identity already, and asks for the next epoch (KIP-360).
-    case initialize(name: String, timeoutMilliseconds: Int32, expected: ProducerIdentity?)
+    case initialize(name: ByteString, timeoutMilliseconds: Int32, expected: ProducerIdentity?)
     /// Adds partitions and a group to the producer's transaction. The first addition begins the transaction.
-    case add(name: String, producer: ProducerIdentity, partitions: [PartitionKey], group: String?)
+    case add(name: ByteString, producer: ProducerIdentity, partitions: [PartitionKey], group: ByteString?)
     /// Keeps offsets until the transaction ends. They are committed only if the transaction is committed.
-    case addOffsets(name: String, producer: ProducerIdentity, group: String, offsets: [CommittedOffset])
+    case addOffsets(name: ByteString, producer: ProducerIdentity, group: ByteString, offsets: [CommittedOffset])
     /// Ends a transaction. Its markers follow the command in the log entry; see `Admission.endTransaction`.
     case end(TransactionEnd)
     /// Forgets transactional ids last used before this time (milliseconds since 1970), unless a transaction is open.

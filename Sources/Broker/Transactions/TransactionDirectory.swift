@@ -5,13 +5,13 @@ struct TransactionDirectory: Sendable {
     /// Transactions in no fixed order: a removal moves the last element into the free slot.
     private(set) var transactions: [Transaction] = []
     /// Transactional ids with open transactions, sorted.
-    private(set) var ongoing: [String] = []
-    private var slotOfName: [String: Int] = [:]
+    private(set) var ongoing: [ByteString] = []
+    private var slotOfName: [ByteString: Int] = [:]
     private var slotOfProducer: [Int64: Int] = [:]
     /// Total size of the transactional ids, in bytes.
     private(set) var nameBytes = 0
 
-    func slot(named name: String) -> Int? { slotOfName[name] }
+    func slot(named name: ByteString) -> Int? { slotOfName[name] }
     func slot(producer id: Int64) -> Int? { slotOfProducer[id] }
 
     subscript(slot: Int) -> Transaction { transactions[slot] }
@@ -31,7 +31,7 @@ struct TransactionDirectory: Sendable {
 
     /// Calls `change` on the transaction if `producer` owns the transactional id. `change` may refuse with an error.
     mutating func change(
-        _ name: String, _ producer: ProducerIdentity, _ change: (inout Transaction) -> BrokerError?
+        _ name: ByteString, _ producer: ProducerIdentity, _ change: (inout Transaction) -> BrokerError?
     ) -> ApplyResult {
         guard let slot = slotOfName[name] else { return .refused(.unknownTransaction) }
         let refusal = transactions[slot].refusal(of: producer) ?? update(slot, change)
@@ -66,7 +66,7 @@ struct TransactionDirectory: Sendable {
         slotOfName[transaction.name] = transactions.count
         slotOfProducer[transaction.producer.id] = transactions.count
         transactions.append(transaction)
-        nameBytes += transaction.name.utf8.count
+        nameBytes += transaction.name.count
         if transaction.isOngoing { list(transaction) }
     }
 
@@ -87,7 +87,7 @@ struct TransactionDirectory: Sendable {
     private mutating func remove(_ slot: Int) {
         slotOfName[transactions[slot].name] = nil
         slotOfProducer[transactions[slot].producer.id] = nil
-        nameBytes -= transactions[slot].name.utf8.count
+        nameBytes -= transactions[slot].name.count
         let last = transactions.removeLast()
         guard slot < transactions.count else { return }
         transactions[slot] = last

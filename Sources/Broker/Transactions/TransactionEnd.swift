@@ -13,14 +13,14 @@ package struct TransactionEnd: Equatable, Sendable {
         case initialize(timeoutMilliseconds: Int32, expected: ProducerIdentity?)
     }
 
-    package let name: String
+    package let name: ByteString
     package let producer: ProducerIdentity
     package let commits: Bool
     package let next: Next
     /// One row for each marker. `Admission.endTransaction` adds these rows.
     package internal(set) var table = ProduceTable(items: [])
 
-    package init(name: String, producer: ProducerIdentity, commits: Bool, next: Next) {
+    package init(name: ByteString, producer: ProducerIdentity, commits: Bool, next: Next) {
         self.name = name
         self.producer = producer
         self.commits = commits

@@ -34,7 +34,7 @@ extension ImportCommand {
         switch self {
         case .begin(let number, let steps, let plan): writer.command(Kind.begin, number, steps, plan)
         case .advance(let steps, let bytes, let failures): writer.command(Kind.advance, steps, bytes, failures)
-        case .setPolicies(let host, let policies): writer.command(Kind.setPolicies, host, policies)
+        case .setPolicies(let host, let policies): writer.command(Kind.setPolicies, ShortName(host), policies)
         }
     }
 
@@ -43,7 +43,7 @@ extension ImportCommand {
             switch kind {
             case .begin: .begin(number: try reader.read(), steps: try reader.read(), plan: try reader.read())
             case .advance: .advance(steps: try reader.read(), bytes: try reader.read(), failures: try reader.read())
-            case .setPolicies: .setPolicies(try reader.read(), try reader.read())
+            case .setPolicies: .setPolicies(try reader.shortString(), try reader.read())
             }
     }
 }

@@ -8,11 +8,11 @@ package struct Policy: Equatable, Sendable {
     package enum Target: UInt8, CaseIterable, Sendable, BinaryCodable {
         case all, queues, exchanges, classicQueues, quorumQueues, streams
 
-        package var name: String {
+        package var name: ByteString {
             ["all", "queues", "exchanges", "classic_queues", "quorum_queues", "streams"][Int(rawValue)]
         }
 
-        package init?(name: String) {
+        package init?(name: ByteString) {
             guard let found = Self.allCases.first(where: { $0.name == name }) else { return nil }
             self = found
         }
@@ -20,7 +20,7 @@ package struct Policy: Equatable, Sendable {
 
     package let name: ByteString
     /// Regular expression that must match some part of the name.
-    package let pattern: String
+    package let pattern: ByteString
     package let priority: Int64
     package let target: Target
     private let packed: PackedTable
@@ -30,7 +30,7 @@ package struct Policy: Equatable, Sendable {
     /// Value of `min-insync-replicas`; nil if the cluster's `min.insync.replicas` applies.
     package let minimumCopies: Int?
 
-    package init(name: ByteString, pattern: String, priority: Int64, target: Target, definition: FieldTable) {
+    package init(name: ByteString, pattern: ByteString, priority: Int64, target: Target, definition: FieldTable) {
         (self.name, self.pattern, self.priority, self.target) = (name, pattern, priority, target)
         packed = PackedTable(definition)
         let types: [QueueType] =
@@ -96,11 +96,14 @@ package struct Policy: Equatable, Sendable {
 }
 
 extension Policy: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(name, pattern, priority, target, definition) }
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(ShortName(name), pattern, priority, target, definition)
+    }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            name: try reader.read(), pattern: try reader.read(), priority: try reader.read(), target: try reader.read(),
+            name: try reader.shortString(), pattern: try reader.read(), priority: try reader.read(),
+            target: try reader.read(),
             definition: try reader.read())
     }
 }

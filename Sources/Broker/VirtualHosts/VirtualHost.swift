@@ -7,15 +7,15 @@ package enum QueueType: UInt8, CaseIterable, Sendable, BinaryCodable {
 
     package static let argument: ByteString = "x-queue-type"
 
-    package var name: String { ["classic", "quorum", "stream"][Int(rawValue)] }
+    package var name: ByteString { ["classic", "quorum", "stream"][Int(rawValue)] }
 
-    package init?(name: String) {
+    package init?(name: ByteString) {
         guard let found = Self.allCases.first(where: { $0.name == name }) else { return nil }
         self = found
     }
 
     package init(_ arguments: FieldTable) {
-        self = arguments[Self.argument]?.text.flatMap { Self(name: $0.description) } ?? .classic
+        self = arguments[Self.argument]?.text.flatMap { Self(name: $0) } ?? .classic
     }
 }
 
@@ -46,21 +46,21 @@ package struct VirtualHost: Equatable, Sendable {
 }
 
 extension VirtualHost.Options: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(defaultQueueType, description) }
+    package func encode(into writer: inout ByteWriter) { writer.write(defaultQueueType, ShortName(description)) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         defaultQueueType = try reader.read()
-        description = try reader.read()
+        description = try reader.shortString()
     }
 }
 
 extension VirtualHost: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(name, createdAt, options, isDeleting, policies, muted)
+        writer.write(ShortName(name), createdAt, options, isDeleting, policies, muted)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        name = try reader.read()
+        name = try reader.shortString()
         createdAt = try reader.read()
         options = try reader.read()
         isDeleting = try reader.read()
@@ -77,10 +77,10 @@ package struct MutedName: Comparable, Sendable, BinaryCodable {
     package init(_ name: ByteString, isExchange: Bool) { (self.name, self.isExchange) = (name, isExchange) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(try reader.read(), isExchange: try reader.read())
+        self.init(try reader.shortString(), isExchange: try reader.read())
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.write(name, isExchange) }
+    package func encode(into writer: inout ByteWriter) { writer.write(ShortName(name), isExchange) }
 
     package static func < (left: Self, right: Self) -> Bool {
         left.isExchange == right.isExchange ? left.name < right.name : right.isExchange

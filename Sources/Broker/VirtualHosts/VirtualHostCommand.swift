@@ -21,25 +21,26 @@ extension VirtualHostCommand {
 
     func encode(into writer: inout ByteWriter) {
         switch self {
-        case .set(let host, let options): writer.command(Kind.set, host, options)
-        case .adopt(let hosts): writer.command(Kind.adopt, hosts)
-        case .beginDeletion(let host): writer.command(Kind.beginDeletion, host)
-        case .endDeletion(let host): writer.command(Kind.endDeletion, host)
-        case .changePolicy(let host, .set(let policy)): writer.command(Kind.setPolicy, host, policy)
-        case .changePolicy(let host, .delete(let name)): writer.command(Kind.deletePolicy, host, name)
-        case .mute(let host, let name, let isMuted): writer.command(Kind.mute, host, name, isMuted)
+        case .set(let host, let options): writer.command(Kind.set, ShortName(host), options)
+        case .adopt(let hosts): writer.command(Kind.adopt, hosts.map(ShortName.init))
+        case .beginDeletion(let host): writer.command(Kind.beginDeletion, ShortName(host))
+        case .endDeletion(let host): writer.command(Kind.endDeletion, ShortName(host))
+        case .changePolicy(let host, .set(let policy)): writer.command(Kind.setPolicy, ShortName(host), policy)
+        case .changePolicy(let host, .delete(let name)):
+            writer.command(Kind.deletePolicy, ShortName(host), ShortName(name))
+        case .mute(let host, let name, let isMuted): writer.command(Kind.mute, ShortName(host), name, isMuted)
         }
     }
 
     init(_ kind: Kind, from reader: inout ByteReader) throws(DecodeError) {
         switch kind {
-        case .set: self = .set(try reader.read(), try reader.read())
-        case .adopt: self = .adopt(try reader.read())
-        case .beginDeletion: self = .beginDeletion(try reader.read())
-        case .endDeletion: self = .endDeletion(try reader.read())
-        case .setPolicy: self = .changePolicy(try reader.read(), .set(try reader.read()))
-        case .deletePolicy: self = .changePolicy(try reader.read(), .delete(try reader.read()))
-        case .mute: self = .mute(try reader.read(), try reader.read(), isMuted: try reader.read())
+        case .set: self = .set(try reader.shortString(), try reader.read())
+        case .adopt: self = .adopt(try reader.shortStrings())
+        case .beginDeletion: self = .beginDeletion(try reader.shortString())
+        case .endDeletion: self = .endDeletion(try reader.shortString())
+        case .setPolicy: self = .changePolicy(try reader.shortString(), .set(try reader.read()))
+        case .deletePolicy: self = .changePolicy(try reader.shortString(), .delete(try reader.shortString()))
+        case .mute: self = .mute(try reader.shortString(), try reader.read(), isMuted: try reader.read())
         }
     }
 }

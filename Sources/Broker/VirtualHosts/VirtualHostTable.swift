@@ -112,12 +112,12 @@ package struct VirtualHostTable: Sendable {
     }
 
     func encode(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(adopted, policiesChangedAt, deletedAt)
+        snapshot.writer.write(adopted.map(ShortName.init), policiesChangedAt, deletedAt)
         snapshot.list(Array(all))
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        adopted = try reader.read()
+        adopted = try reader.shortStrings()
         policiesChangedAt = try reader.read()
         deletedAt = try reader.read()
         for host in try reader.read() as [VirtualHost] {

@@ -126,7 +126,7 @@ extension Command {
                 let stable = partition.lastStableOffset
                 let open = stable < end ? "; open transactions from \(stable) on" : ""
                 let kept = start < end ? "\(start) to \(end - 1)" : "none"
-                rows.append([topic.name, "\(number)", kept, "from \(end) on" + open])
+                rows.append([topic.name.description, "\(number)", kept, "from \(end) on" + open])
             }
         }
         return """

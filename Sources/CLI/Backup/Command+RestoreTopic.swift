@@ -50,7 +50,10 @@ extension Command {
         }
         let (name, host, state) = (arguments.operands[0], try arguments.text("vhost"), image.state)
         let queue = QueueName(host: ByteString(escaped: host), name: ByteString(escaped: name))
-        guard let topic = state.topic(named: queue.topicName) ?? (host == "/" ? state.topic(named: name) : nil) else {
+        guard
+            let topic = state.topic(named: queue.topicName)
+                ?? (host == "/" ? state.topic(named: ByteString(name)) : nil)
+        else {
             throw BackupError("the backup has no topic '\(name)', and no such queue in vhost '\(host)'")
         }
         return try BackupTopic(topic, on: disk, backup.manifest)
@@ -61,7 +64,7 @@ extension Command {
         if let name = arguments.given("as") {
             guard (1...255).contains(name.utf8.count) else { throw .usage("--as needs a name of 1 to 255 bytes") }
             if let old = plan.queue?.name { plan.queue?.name = old.sibling(ByteString(escaped: name)) }
-            plan.name = plan.queue?.name.topicName ?? name
+            plan.name = plan.queue?.name.topicName ?? ByteString(name)
         }
         return plan
     }

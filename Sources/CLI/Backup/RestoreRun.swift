@@ -43,7 +43,7 @@ struct RestoreRun {
             bytes += batch.count
         }
         try flush()
-        _ = try post("end", ByteSlice(utf8: JSONValue.object([("name", .string(plan.name))]).encoded), type: "json")
+        _ = try post("end", ByteSlice(utf8: JSONValue.object([("name", .name(plan.name))]).encoded), type: "json")
         return position
     }
 

@@ -73,7 +73,9 @@ package struct ClusterStatus {
             var members: [(String, JSONValue)] = [
                 ("id", document["node"] ?? .null), ("address", .string("\(address)")), ("reachable", .bool(true)),
             ]
-            if case .object(let own) = document { members += own.filter { $0.0 != "node" } }
+            if case .object(let own) = document {
+                members += own.filter { $0.0 != "node" }.map { ($0.0.description, $0.1) }
+            }
             return .object(members)
         case .refused(let address, let response):
             return .object([

@@ -122,7 +122,7 @@ struct Discovery: Sendable {
             .encodeFrame(into: &writer, version: 3, correlationId: 0)
         try connection.send([writer.finish()])
         let response = try ApiVersionsResponse.decode(frame: try connection.receiveFrame(maximum: 1 << 20), version: 3)
-        let names = response.body.supportedFeatures.compactMap { Command.setting($0.name) }
+        let names = response.body.supportedFeatures.compactMap { Command.setting($0.name.description) }
         return try JSONValue(parsing: names.first { $0.name == "holdfast.ports" }?.value ?? "null")
     }
 

@@ -23,7 +23,7 @@ extension Command {
             guard let list = lists[flag] else { return [] }
             var admin = try QueueAdmin(arguments)
             let found = try admin.get(flag == "queue" ? "/queue/list" : "/" + list)[list]?.elements ?? []
-            return found.filter { $0["name"] != .string("") }.map { QueueText.cell($0["name"]) }
+            return found.filter { $0["name"]?.name != "" }.map { QueueText.cell($0["name"]) }
         } catch {
             // Names are only a help. A message would disturb the user while typing, or hide the command's own error.
             return []

@@ -9,7 +9,7 @@ extension Command {
     ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
         let users = try await admin.listUsers()
-        try list(users, arguments, titles: [], row: { [$0] }, json: { [("name", .text($0))] })
+        try list(users, arguments, titles: [], row: { [ByteString($0).escaped] }, json: { [("name", .text($0))] })
         return 0
     }
 
@@ -26,7 +26,7 @@ extension Command {
         let cluster = try KafkaCluster(arguments)
         let password = try Password.readInput("new password of \(name): ")
         let admin = try cluster.admin()
-        try await admin.setPassword(of: name, to: password)
+        try await admin.setPassword(of: ByteString(escaped: name).description, to: password)
         try Output.printAll("\(name) can log in\n")
         return 0
     }
@@ -38,7 +38,7 @@ extension Command {
         let name = try arguments.text("name")
         let admin = try KafkaCluster(arguments).admin()
         try arguments.confirm("Delete user '\(name)'")
-        try await admin.deleteUser(name)
+        try await admin.deleteUser(ByteString(escaped: name).description)
         try Output.printAll("deleted \(name)\n")
         return 0
     }

@@ -56,7 +56,7 @@ struct QueueAdmin {
         let queue = try getAll("/queue", Self.consistent)
         guard case .object(let members) = queue else { return queue }
         let omitted = ["node", "term", "fromLeader", "time", "bytes", "subscribers"]
-        return .object(members.filter { !omitted.contains($0.0) })
+        return .object(members.filter { !omitted.contains($0.0.description) })
     }
 
     mutating func exchanges() throws(CommandError) -> [JSONValue] {
@@ -77,7 +77,7 @@ struct QueueAdmin {
             if more.isEmpty { break }
             rows += more
         }
-        return .object(members.map { $0.0 == name ? (name, .array(rows)) : $0 })
+        return .object(members.map { $0.0 == ByteString(name) ? ($0.0, .array(rows)) : $0 })
     }
 
     /// Prints `document` if the command has `--json`, otherwise `text`. Returns the exit code.

@@ -58,7 +58,7 @@ enum QueueText {
 
     private static func reasons(_ drops: JSONValue?) -> String {
         guard case .object(let counts)? = drops, !counts.isEmpty else { return "" }
-        return " (" + counts.map { "\($0.0.printable) \(cell($0.1))" }.joined(separator: ", ") + ")"
+        return " (" + counts.map { "\($0.0.description.printable) \(cell($0.1))" }.joined(separator: ", ") + ")"
     }
 
     static func page(ofExchange exchange: JSONValue) -> String {
@@ -78,10 +78,10 @@ enum QueueText {
         var text = ""
         if case .object(let arguments)? = document["effectiveArguments"] {
             let own = document["arguments"]
-            let rows = arguments.map { [cell(.string($0)), cell($1), own?[$0] == $1 ? "queue" : "policy"] }
+            let rows = arguments.map { [cell(.name($0)), cell($1), own?.member(named: $0) == $1 ? "queue" : "policy"] }
             text += "\n" + TextTable(rows: [["ARGUMENT", "VALUE", "FROM"]] + rows).text
         } else if case .object(let arguments)? = document["arguments"], !arguments.isEmpty {
-            let rows = arguments.map { [cell(.string($0.0)), cell($0.1)] }
+            let rows = arguments.map { [cell(.name($0.0)), cell($0.1)] }
             text += "\n" + TextTable(rows: [["ARGUMENT", "VALUE"]] + rows).text
         }
         let bindings = (document["bindings"]?.elements ?? []).map { binding in

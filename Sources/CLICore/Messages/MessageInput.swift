@@ -87,7 +87,7 @@ struct MessageInput {
             case ("key", _): record.key = try Self.payload(value) ?? record.key
             case ("timestamp", .integer(let time)) where time >= -1: record.timestamp = record.timestamp ?? time
             case ("headers", .object(let headers)):
-                record.headers += try headers.map { Header($0, try Self.payload($1)) }
+                record.headers += try headers.map { Header($0.description, try Self.payload($1)) }
             case ("headers", .array(let headers)) where headers.allSatisfy { $0["name"]?.text != nil }:
                 record.headers += try headers.map { Header($0["name"]?.text ?? "", try Self.payload($0["value"])) }
             case ("timestamp", .null): break
@@ -97,7 +97,7 @@ struct MessageInput {
             }
         }
         guard case .object(let properties)? = document["amqp"]?["properties"] else { return (record, []) }
-        return (record, properties.map { ($0, $1.text ?? $1.encoded) })
+        return (record, properties.map { ($0.description, $1.text ?? $1.encoded) })
     }
 
     private static func payload(_ value: JSONValue?) throws(CommandError) -> Payload? {

@@ -31,7 +31,7 @@ function columns({ time, connections }) {
     return flow(series, tone, byteRate);
   };
   const client = (row, index) => {
-    const name = row.client || "no name";
+    const name = printable(row.client || "no name");
     const isRepeated = connections[index - 1]?.client === row.client;
     return [isRepeated ? h("span.muted.repeated", name) : h("strong", name),
       h("p.muted.narrow-only", `${protocol(row)[0]} · node ${row.node}`)];
@@ -76,7 +76,8 @@ const close = ({ node, connection, client }) => ask({
 const CHANNEL_COLUMNS = [
   {
     title: "Channel", look: "name",
-    cell: (row) => [h("strong", row.client || "no name"), row.vhost !== "/" && badge(`in ${row.vhost}`, "blue"),
+    cell: (row) => [h("strong", printable(row.client || "no name")),
+      row.vhost !== "/" && badge(`in ${printable(row.vhost)}`, "blue"),
       h("p.muted", `${row.connection} (${row.number}) · node ${row.node}`)],
   },
   { title: "User", wide: true, cell: login },

@@ -78,5 +78,19 @@ export const sentence = (text) => capital(text) + (/[.?]$/.test(text) ? "" : "."
 const escapes = (text) =>
   [...new TextEncoder().encode(text)].map((byte) => `\\x${byte.toString(16).toUpperCase().padStart(2, "0")}`).join("");
 
+// The same rule as `InvisibleCharacters` in the node. U+2800 is the blank pattern of Braille.
+const INVISIBLE = /(?! )[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]/u;
+const MAXIMUM_MARKS = 6;
+
 /** A name that can be seen, clicked and typed, whatever characters a client has chosen. */
-export const printable = (name = "") => name.replace(/^\s+$|[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escapes) || '""';
+export function printable(name = "") {
+  if (/^ *$/.test(name)) return escapes(name) || '""';
+  let allowedMarks = 0;
+  const shown = [...name].map((character) => {
+    const isInvisible = INVISIBLE.test(character);
+    if (!isInvisible && /\p{M}/u.test(character)) return allowedMarks-- > 0 ? character : escapes(character);
+    allowedMarks = isInvisible ? 0 : MAXIMUM_MARKS;
+    return isInvisible ? escapes(character) : character;
+  });
+  return shown.join("");
+}

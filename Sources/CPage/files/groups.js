@@ -49,7 +49,7 @@ const waiting = ({ lag, lagMilliseconds, shared }) => plural(shared?.waiting ?? 
 export const groupConcerns = (answer) => answer.groups.flatMap((group) => {
   const [outlook, , grows] = outlookOf(answer, group);
   if (!grows) return [];
-  return { label: `Group ${group.name}`, address: groupLink(group), text: `${outlook}. ${waiting(group)}` };
+  return { label: `Group ${printable(group.name)}`, address: groupLink(group), text: `${outlook}. ${waiting(group)}` };
 });
 
 const BEHIND = {
@@ -182,12 +182,13 @@ function summary(group) {
 }
 
 function partitions(group) {
+  const client = (name) => (name == null ? muted("none") : printable(name));
   const clients = new Map(group.members.map((member) => [member.id, member.client]));
   const next = ({ topic, partition, committed }) => (committed === null ? amount(null)
     : h("a", { href: link("topic", { name: topic, partition, by: "offset", find: committed }) }, count(committed)));
   const holder = "retries" in group
-    ? { title: "Locked by", look: "name apart", wide: true, cell: (row) => row.lockedBy ?? muted("none") }
-    : { title: "Consumer", look: "name apart", wide: true, cell: (row) => clients.get(row.member) ?? muted("none") };
+    ? { title: "Locked by", look: "name apart", wide: true, cell: (row) => client(row.lockedBy) }
+    : { title: "Consumer", look: "name apart", wide: true, cell: (row) => client(clients.get(row.member)) };
   const states = SHARED_STATES.map(([field, title, hint]) =>
     ({ title, hint, look: "number", wide: true, cell: (row) => amount(row.shared?.[field] ?? null) }));
   return h("section.card", group.total ? table([
@@ -210,16 +211,18 @@ function assignment({ partitions }) {
 }
 
 const subscriptions = (member) => member.subscriptions?.map(({ topic, filter }) =>
-  h("p", printable(topic), " ", h("code.muted", filter)));
+  h("p", printable(topic), " ", h("code.muted", filter && printable(filter))));
+
+const memberId = (member) => h("code.muted", printable(member.instance ?? member.id));
 
 function members(group) {
   const isSubscribed = group.members.some((member) => member.subscriptions);
   return h("section.card", group.members.length ? table([
-    { title: "Client", look: "name", cell: (member) => h("strong", member.client) },
+    { title: "Client", look: "name", cell: (member) => h("strong", member.client && printable(member.client)) },
     { title: "Host", cell: (member) => member.host },
     isSubscribed && { title: "Subscriptions", look: "name", cell: subscriptions },
     !group.shared && { title: isSubscribed ? "Locks" : "Partitions", look: "name", cell: assignment },
     isSubscribed ? { title: "Mode", wide: true, cell: (member) => muted(member.mode) }
-      : { title: "Member id", look: "name", wide: true, cell: (one) => h("code.muted", one.instance ?? one.id) },
+      : { title: "Member id", look: "name", wide: true, cell: memberId },
   ], group.members, { key: (member) => member.id }) : empty("No consumer is connected"));
 }

@@ -2,7 +2,7 @@
 
 import { get, redraw, watch } from "./api.js";
 import { h } from "./dom.js";
-import { bytes, moment, plural, sentence, ZONE } from "./format.js";
+import { bytes, moment, plural, printable, sentence, ZONE } from "./format.js";
 import { badge, button, empty, facts, muted, notice, switcher } from "./parts.js";
 import { Payload } from "./payload.js";
 import { toast, unlockButtons } from "./question.js";
@@ -50,7 +50,8 @@ export function messageParts(answer, vhost = "/") {
   const { message } = answer.data;
   if (!message) return empty("There is no message at this offset", "It was acked or deleted, or is not written yet.");
   const { headers: table = {}, ...properties } = message.amqp?.properties ?? {};
-  const headers = [...message.headers.map(({ name, value }) => [name, line(value)]), ...entries(table)];
+  const headers = [...message.headers.map(({ name, value }) => [name, line(value)]), ...entries(table)]
+    .map(([name, shown]) => [printable(name), shown]);
   return [
     message.death && h("div.part", death(message.death, vhost)),
     value(message.value),
@@ -69,13 +70,13 @@ const line = (given) => (given ? h("code", payloadOf(given).line, given.cut && "
 function description({ key, timestamp, amqp, rocketmq, compression, transaction, producer }) {
   return [
     (key || !amqp) && [rocketmq?.keys.length > 1 ? "Keys" : "Key", line(key)],
-    rocketmq?.tags ? ["Tags", h("code", rocketmq.tags)] : null,
-    rocketmq?.id ? ["Message id", h("code", rocketmq.id)] : null,
+    rocketmq?.tags ? ["Tags", h("code", printable(rocketmq.tags))] : null,
+    rocketmq?.id ? ["Message id", h("code", printable(rocketmq.id))] : null,
     rocketmq && ["Retries", rocketmq.retries],
-    rocketmq?.originalTopic ? ["Original topic", h("code", rocketmq.originalTopic)] : null,
-    rocketmq?.originalId ? ["Original id", h("code", rocketmq.originalId)] : null,
+    rocketmq?.originalTopic ? ["Original topic", h("code", printable(rocketmq.originalTopic))] : null,
+    rocketmq?.originalId ? ["Original id", h("code", printable(rocketmq.originalId))] : null,
     ["Time", `${moment(timestamp)} ${ZONE}`],
-    amqp && ["Exchange", amqp.exchange ? h("code", amqp.exchange) : muted("default")],
+    amqp && ["Exchange", amqp.exchange ? h("code", printable(amqp.exchange)) : muted("default")],
     amqp && ["Routing key", h("code", amqp.routingKey)],
     compression !== "none" && ["Compression", compression],
     transaction && ["Transaction", badge(transaction, transaction === "committed" ? "ok" : "warning")],

@@ -1,10 +1,11 @@
+import HoldfastBroker
 import HoldfastBytes
 
 package struct AccessSettings: Sendable {
     /// Whether clients may do only what the access rules allow. If false, the rules are ignored.
     package var isEnforced = false
-    /// Principals that no access rule limits, each in the form "User:NAME".
-    package var superUsers: Set<String> = []
+    /// Principals that no access rule limits.
+    package var superUsers: Set<Principal> = []
     /// Whether everybody may use a resource that no rule names (Kafka's `allow.everyone.if.no.acl.found`).
     package var allowsWithoutACL = false
 

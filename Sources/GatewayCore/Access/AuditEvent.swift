@@ -11,8 +11,8 @@ package struct AuditEvent {
     }
 
     package let kind: Kind
-    package let user: String
-    package let host: String
+    package let user: ByteString
+    package let host: ByteString
     /// Name of the listener that the client uses.
     package let listener: String
     /// The change or the missing right. It comes from a fixed set of texts, because each has its own rate limit.
@@ -21,7 +21,8 @@ package struct AuditEvent {
     package let details: String
 
     package init(
-        _ kind: Kind, user: String, host: String, listener: String, action: String, resource: String, details: String
+        _ kind: Kind, user: ByteString, host: ByteString, listener: String, action: String, resource: String,
+        details: String
     ) {
         (self.kind, self.user, self.host, self.listener) = (kind, user, host, listener)
         (self.action, self.resource, self.details) = (action, resource, details)
@@ -30,7 +31,7 @@ package struct AuditEvent {
 
 extension GatewayHub {
     /// Logs a refused login. An unknown name is not logged: it may be a password in the wrong field.
-    package func auditRefusedLogin(of name: String?, host: String, listener: String, reason: String) {
+    package func auditRefusedLogin(of name: ByteString?, host: ByteString, listener: String, reason: String) {
         let user = name.flatMap { broker.users.contains($0) ? $0 : nil } ?? "(unknown)"
         users.onAudit?(
             AuditEvent(
@@ -40,7 +41,7 @@ extension GatewayHub {
 }
 
 extension ClientLink {
-    package func auditRefusedLogin(of name: String?, reason: String) {
+    package func auditRefusedLogin(of name: ByteString?, reason: String) {
         hub.auditRefusedLogin(of: name, host: client.host, listener: client.listener.name, reason: reason)
     }
 }
@@ -66,13 +67,13 @@ extension Rights {
 
     /// Text of a refusal for the client.
     package func lack(of right: String, on resource: String) -> String {
-        "\(client.principal.clipped) lacks the right '\(right)' on \(resource)"
+        "\(client.principal.text.clipped) lacks the right '\(right)' on \(resource)"
     }
 }
 
 extension AclResourceType {
     /// Name of a resource in refusals and in the audit trail.
-    package func label(_ name: String) -> String { self == .cluster ? "the cluster" : "\(self) '\(name.clipped)'" }
+    package func label(_ name: ByteString) -> String { self == .cluster ? "the cluster" : "\(self) '\(name.clipped)'" }
 }
 
 extension QueueName {
@@ -82,8 +83,7 @@ extension QueueName {
     }
 }
 
-extension String {
-    fileprivate var clipped: String {
-        utf8.count <= 255 ? self : String(decoding: utf8.prefix(255), as: UTF8.self) + "..."
-    }
+extension ByteString {
+    /// The beginning of a name, for a message.
+    package var clipped: String { count <= 255 ? description : "\(clipped(to: 255))..." }
 }

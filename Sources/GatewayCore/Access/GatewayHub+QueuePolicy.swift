@@ -12,22 +12,22 @@ extension GatewayHub: QueuePolicy {
 
     package func mayWrite(_ user: ByteString, to queue: QueueName) -> Bool {
         guard settings.access.isEnforced else { return true }
-        let principal = ClientIdentity.principal(of: user.description)
+        let principal = Principal.user(user)
         return settings.access.superUsers.contains(principal) || allows(decision(onWriting: queue, by: user))
     }
 
     package func isDenied(_ user: ByteString, exchange: QueueName) -> Bool {
         guard settings.access.isEnforced, !user.isEmpty else { return false }
-        let principal = ClientIdentity.principal(of: user.description)
+        let principal = Principal.user(user)
         return !settings.access.superUsers.contains(principal) && decision(onWriting: exchange, by: user) == .denied
     }
 
     /// RabbitMQ checks permissions when a queue is declared, and not for a policy or a dead letter. So only a deny rule
     /// stops the dead letters of a user who has a permission in the virtual host.
     private func decision(onWriting name: QueueName, by user: ByteString) -> AclTable.Decision {
-        let principal = ClientIdentity.principal(of: user.description)
+        let principal = Principal.user(user)
         let rules = broker.rules(for: .topic, name.topicName)
-        guard broker.accounts.permission(of: user.description, in: name.host) != nil else {
+        guard broker.accounts.permission(of: user, in: name.host) != nil else {
             return rules.authorize(.write, by: principal, at: nil)
         }
         return rules.denies(.write, by: principal, at: "") ? .denied : .allowed
@@ -36,7 +36,7 @@ extension GatewayHub: QueuePolicy {
     package func chargeProduce(_ bytes: Int, to user: ByteString) -> Int {
         guard broker.quotas.changedAt > 0 else { return 0 }
         // AMQP clients have no client id.
-        let bucket = quotas.bucket(.producerByteRate, user: user.description, client: "")
+        let bucket = quotas.bucket(.producerByteRate, user: user, client: "")
         return Int(bucket?.charge(Double(bytes), now: now) ?? 0)
     }
 }

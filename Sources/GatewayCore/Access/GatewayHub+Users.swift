@@ -4,7 +4,7 @@ import HoldfastDigests
 
 extension ScramUsers {
     /// Mechanism whose credential checks the user's PLAIN logins; nil if there is no such user.
-    fileprivate func firstMechanism(of name: String) -> ScramMechanism? {
+    fileprivate func firstMechanism(of name: ByteString) -> ScramMechanism? {
         ScramMechanism.allCases.first { credential(of: name, $0) != nil }
     }
 }
@@ -18,7 +18,7 @@ extension GatewayHub {
     /// An unknown user gets a decoy credential that matches no password. The decoy copies the iteration count and salt
     /// format of a real user, so that an attacker cannot tell that the user is unknown.
     func credential(
-        of name: String, _ chosen: ScramMechanism?
+        of name: ByteString, _ chosen: ScramMechanism?
     ) -> (mechanism: ScramMechanism, credential: ScramCredential) {
         let users = broker.users
         let choice = keyedHash("model", name).uint64(at: 0)
@@ -39,7 +39,7 @@ extension GatewayHub {
     }
 
     /// Hash of 64 bytes that only the nodes of this cluster can compute.
-    private func keyedHash(_ purpose: String, _ name: String) -> ByteSlice {
+    private func keyedHash(_ purpose: ByteString, _ name: ByteString) -> ByteSlice {
         Digest.sha512.authenticate(ByteSlice(utf8: "\(purpose),\(name)"), key: settings.access.mockSaltSecret)
     }
 

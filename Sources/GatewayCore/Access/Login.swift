@@ -39,9 +39,9 @@ package enum LoginMechanism {
     case plain
     case scram(ScramMechanism)
 
-    package static let names = ["PLAIN"] + ScramMechanism.allCases.map(\.name)
+    package static let names: [ByteString] = ["PLAIN"] + ScramMechanism.allCases.map(\.name)
 
-    init?(_ name: String) {
+    init?(_ name: ByteString) {
         if name == "PLAIN" {
             self = .plain
         } else if let scram = ScramMechanism.allCases.first(where: { $0.name == name }) {
@@ -66,7 +66,7 @@ package enum LoginResult {
 extension ClientLink {
     /// Selects the SASL mechanism. Returns true on success, and false if the name is unknown. Returns nil if the client
     /// has already chosen a mechanism or need not log in.
-    package func chooseMechanism(_ name: String) -> Bool? {
+    package func chooseMechanism(_ name: ByteString) -> Bool? {
         guard case .awaitsChoice? = login?.step else { return nil }
         guard let mechanism = LoginMechanism(name) else { return false }
         login?.step = .awaitsMessage(mechanism)
@@ -96,10 +96,12 @@ extension ClientLink {
 
     /// Decodes a PLAIN message (RFC 4616): authorisation identity, name and password, separated by zero bytes. Nil if
     /// the message is malformed, or if the authorisation identity is neither empty nor equal to the name.
-    package static func plainCredentials(_ message: ByteSlice) -> (name: String, password: ByteSlice)? {
-        let parts = message.array.split(separator: 0, omittingEmptySubsequences: false)
-        guard parts.count == 3, !parts[1].isEmpty, parts[0].isEmpty || parts[0] == parts[1] else { return nil }
-        return (String(decoding: parts[1], as: UTF8.self), ByteSlice(parts[2]))
+    package static func plainCredentials(_ message: ByteSlice) -> (name: ByteString, password: ByteSlice)? {
+        let parts = message.array.split(separator: 0, maxSplits: 3, omittingEmptySubsequences: false)
+        guard parts.count == 3, (1...NameKind.user.maximumBytes).contains(parts[1].count),
+            parts[0].isEmpty || parts[0] == parts[1]
+        else { return nil }
+        return (ByteString(parts[1]), ByteSlice(parts[2]))
     }
 
     /// Logs in as the subject of the client's certificate (SASL EXTERNAL). False if the client has no certificate.
@@ -113,7 +115,7 @@ extension ClientLink {
     }
 
     /// Logs in as `user`, whose proof the session has checked itself. The client may have been another user before.
-    package func acceptLogin(of user: String) { setUser(user, by: nil) }
+    package func acceptLogin(of user: ByteString) { setUser(user, by: nil) }
 
     /// Ends the connection after a short delay, because the session has found a proof to be wrong.
     package func refuseLogin() {
@@ -125,7 +127,7 @@ extension ClientLink {
     /// Logs in with a name and password, which a worker thread checks against the user's SCRAM credential. The login is
     /// refused if `credentials` is nil.
     package func logIn(
-        _ credentials: (name: String, password: ByteSlice)?, _ completion: @escaping (LoginResult) -> Void
+        _ credentials: (name: ByteString, password: ByteSlice)?, _ completion: @escaping (LoginResult) -> Void
     ) {
         guard let (name, password) = credentials else { return refuseLogin(of: nil, "no name or password", completion) }
         login?.step = .isComparing
@@ -138,16 +140,16 @@ extension ClientLink {
 
     /// Whether `credential` is the user's stored credential now. False for the decoy of an unknown user, and if the
     /// user was deleted or got another password during the login.
-    private func isCurrent(_ credential: ScramCredential, of user: String, _ mechanism: ScramMechanism) -> Bool {
+    private func isCurrent(_ credential: ScramCredential, of user: ByteString, _ mechanism: ScramMechanism) -> Bool {
         hub.broker.users.credential(of: user, mechanism) == credential
     }
 
-    private func refuseLogin(of name: String?, _ reason: String, _ completion: (LoginResult) -> Void) {
+    private func refuseLogin(of name: ByteString?, _ reason: String, _ completion: (LoginResult) -> Void) {
         hub.metrics.refusedLogins += 1
         endLogin(of: name, reason, completion)
     }
 
-    private func endLogin(of name: String?, _ reason: String, _ completion: (LoginResult) -> Void) {
+    private func endLogin(of name: ByteString?, _ reason: String, _ completion: (LoginResult) -> Void) {
         auditRefusedLogin(of: name, reason: reason)
         login?.step = .isRefused
         login?.deadline = hub.now + Login.refusalDelay
@@ -157,7 +159,7 @@ extension ClientLink {
 
 extension GatewayHub {
     /// 128 random bits, in characters that SCRAM allows.
-    fileprivate func newNonce() -> String {
-        String(node.entropy.next(), radix: 36) + String(node.entropy.next(), radix: 36)
+    fileprivate func newNonce() -> ByteString {
+        ByteString(String(node.entropy.next(), radix: 36) + String(node.entropy.next(), radix: 36))
     }
 }

@@ -97,7 +97,7 @@ extension Rights {
         hub.broker.accounts.permission(of: client.user, in: host)
     }
 
-    private func isTopic(_ name: String) -> Bool {
+    private func isTopic(_ name: ByteString) -> Bool {
         hub.broker.topicNumber(named: name).flatMap(hub.broker.isQueue) == false || owner(ofTopic: name) != nil
     }
 }
@@ -105,7 +105,7 @@ extension Rights {
 /// Matches names against the patterns of permissions, for all clients of a node.
 final class PermissionMatcher {
     private struct Query: Hashable {
-        let pattern: String
+        let pattern: ByteString
         let name: ByteString
     }
 
@@ -114,17 +114,17 @@ final class PermissionMatcher {
     private static let maximumResults = 20_000
 
     private lazy var searcher = SearchPattern.Searcher()
-    private var patterns: [String: Result<SearchPattern, any Error>] = [:]
+    private var patterns: [ByteString: Result<SearchPattern, any Error>] = [:]
     private var results: [Query: Bool] = [:]
 
     /// Whether `text` matches a part of `name`. A pattern that is invalid, or needs too many steps, does not match.
-    func matches(_ text: String, _ name: ByteString) -> Bool {
+    func matches(_ text: ByteString, _ name: ByteString) -> Bool {
         if text.isEmpty || text == ".*" { return !text.isEmpty }
         let query = Query(pattern: text, name: name)
         if let known = results[query] { return known }
         if results.count >= Self.maximumResults { results = [:] }
         if patterns.count >= Self.maximumPatterns { patterns = [:] }
-        if patterns[text] == nil { patterns[text] = Result { try SearchPattern(text) } }
+        if patterns[text] == nil { patterns[text] = Result { try SearchPattern(text.description) } }
         guard case .success(let pattern) = patterns[text] else { return false }
         var budget = Self.maximumSteps
         let isMatch = searcher.search(for: pattern, in: name.bytes, budget: &budget) == true
@@ -136,7 +136,9 @@ final class PermissionMatcher {
 extension Permission {
     package func validate() throws(UserError) {
         for (name, pattern) in [("configure", configure), ("write", write), ("read", read)] where !pattern.isEmpty {
-            do { _ = try SearchPattern(pattern) } catch { throw .invalid("wrong pattern for '\(name)': \(error)") }
+            do { _ = try SearchPattern(pattern.description) } catch {
+                throw .invalid("wrong pattern for '\(name)': \(error)")
+            }
         }
     }
 }

@@ -1,11 +1,12 @@
 import HoldfastBroker
+import HoldfastBytes
 
 /// Decides what one client may do, by the access rules that this node has applied, like Kafka's authorizer (KIP-11).
 package final class Rights {
     private struct Query: Hashable {
         let operation: AclOperation
         let type: AclResourceType
-        let name: String
+        let name: ByteString
         let isAboutDenial: Bool
     }
 
@@ -28,7 +29,7 @@ package final class Rights {
             || settings.superUsers.contains(client.principal) && !client.isAnonymousOnSecuredPort
     }
 
-    package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
+    package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
         if areUnlimited { return true }
         return decide(Query(operation: operation, type: type, name: name, isAboutDenial: false)) {
             hub.allows($0.authorize($1, by: client.principal, at: client.host))
@@ -36,7 +37,7 @@ package final class Rights {
     }
 
     /// Whether a rule explicitly denies the operation. The mere lack of an allowing rule does not count.
-    package func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
+    package func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
         if areUnlimited { return false }
         return decide(Query(operation: operation, type: type, name: name, isAboutDenial: true)) {
             $0.denies($1, by: client.principal, at: client.host)
@@ -46,7 +47,7 @@ package final class Rights {
     private func decide(_ query: Query, _ evaluate: (AclTable.Rules, AclOperation) -> Bool) -> Bool {
         // Do not cache decisions about `dlq.<queue>`, which also depend on the queues that exist. Do not cache long
         // names either: they would fill the memory.
-        if query.name.utf8.count > 256 || query.type == .topic && hub.broker.mayBeDeadLetterQueue(query.name) {
+        if query.name.count > 256 || query.type == .topic && hub.broker.mayBeDeadLetterQueue(query.name) {
             return evaluate(hub.broker.rules(for: query.type, query.name), query.operation)
         }
         let table = hub.broker.acls
@@ -65,7 +66,7 @@ package final class Rights {
         return decision
     }
 
-    func owner(ofTopic name: String) -> AclResource? {
+    func owner(ofTopic name: ByteString) -> AclResource? {
         if let group = Subscription.group(ofDeadLetterTopic: name) { return AclResource(type: .group, name: group) }
         return hub.gateways.lazy.compactMap { $0.owner(ofTopic: name) }.first
     }
@@ -83,20 +84,20 @@ package final class Rights {
     }
 
     /// Whether the client may create the topic. The right for the whole cluster does not cover a topic with an owner.
-    package func allowCreating(topic: String) -> Bool {
+    package func allowCreating(topic: ByteString) -> Bool {
         allow(.create, .cluster, AclResource.clusterName) && owner(ofTopic: topic) == nil
             || allow(.create, .topic, topic)
     }
 
     /// Whether the access rules forbid the operation. If they do, this counts and logs a refusal.
-    package func mustRefuse(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
+    package func mustRefuse(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
         if allow(operation, type, name) { return false }
         auditRefusal("\(operation)", type.label(name))
         return true
     }
 
     /// Whether a rule explicitly denies the operation. If so, this counts and logs a refusal.
-    package func mustRefuse(ifDenied operation: AclOperation, _ type: AclResourceType, _ name: String) -> Bool {
+    package func mustRefuse(ifDenied operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
         guard deny(operation, type, name) else { return false }
         auditRefusal("\(operation)", type.label(name))
         return true
@@ -111,5 +112,5 @@ package final class Rights {
 
 extension AclResource {
     /// Name of the only resource of type `cluster`.
-    package static let clusterName = "kafka-cluster"
+    package static let clusterName: ByteString = "kafka-cluster"
 }

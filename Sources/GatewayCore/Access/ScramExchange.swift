@@ -7,50 +7,54 @@ struct ScramExchange {
     let mechanism: ScramMechanism
     let credential: ScramCredential
     /// The client's first message without the part about channel binding. Client and server both sign it.
-    private let clientFirstBare: String
+    private let clientFirstBare: ByteString
     /// The server's first message. Client and server both sign it.
-    private let challenge: String
-    private let nonce: String
+    private let challenge: ByteString
+    private let nonce: ByteString
     /// The part about channel binding in the client's first message. Its second message must repeat this part.
-    private let binding: String
-    let user: String
+    private let binding: ByteString
+    let user: ByteString
 
-    var serverFirst: ByteSlice { ByteSlice(utf8: challenge) }
+    var serverFirst: ByteSlice { ByteSlice(challenge) }
 
     /// Starts an exchange. Fails if the client's first message is malformed or asks for channel binding.
     /// - Parameter ownNonce: characters that were never used before and cannot be guessed.
     init?(
-        _ mechanism: ScramMechanism, firstMessage: ByteSlice, ownNonce: String,
-        credential find: (String) -> ScramCredential
+        _ mechanism: ScramMechanism, firstMessage: ByteSlice, ownNonce: ByteString,
+        credential find: (ByteString) -> ScramCredential
     ) {
-        let message = firstMessage.text
+        let message = ByteString(firstMessage)
         let parts = message.split(separator: ",", maxSplits: 2, omittingEmptySubsequences: false)
         // The first part is "n" (no channel binding) or "y" (the client supports it, but thinks that the server does
         // not). The second part is an authorisation identity. It is empty or repeats the name.
         guard parts.count == 3, parts[0] == "n" || parts[0] == "y" else { return nil }
         let fields = ScramMessage.attributes(parts[2])
         guard let name = fields["n"].flatMap(Self.unescaped), let clientNonce = fields["r"], !clientNonce.isEmpty,
-            fields["m"] == nil, parts[1].isEmpty || Self.unescaped(String(parts[1].dropFirst(2))) == name
+            name.count <= NameKind.user.maximumBytes, fields["m"] == nil,
+            parts[1].isEmpty || Self.unescaped(parts[1].dropFirst(2)) == name
         else { return nil }
         self.mechanism = mechanism
         credential = find(name)
         user = name
         binding = "\(parts[0]),\(parts[1]),"
-        clientFirstBare = String(parts[2])
-        nonce = clientNonce + ownNonce
+        clientFirstBare = parts[2]
+        nonce = "\(clientNonce)\(ownNonce)"
         challenge = "r=\(nonce),s=\(Base64.encode(credential.salt)),i=\(credential.iterations)"
     }
 
     /// Checks the client's proof of the password, and returns the server's proof; nil if the client's proof is wrong.
     func finish(_ finalMessage: ByteSlice) -> ByteSlice? {
-        let message = finalMessage.text
-        guard let end = message.start(ofLast: ",p=") else { return nil }
+        let message = ByteString(finalMessage)
+        // The proof is the last attribute.
+        guard let end = message.lastIndex(of: UInt8(ascii: ",")), message.dropFirst(end).hasPrefix(",p=") else {
+            return nil
+        }
         let fields = ScramMessage.attributes(message)
         // Without the nonce check, an attacker could log in with the messages of an earlier login (CVE-2024-56128).
-        guard fields["r"] == nonce, fields["c"] == Base64.encode(ByteSlice(utf8: binding)),
-            let proof = fields["p"].flatMap(Base64.decode)
+        guard fields["r"] == nonce, fields["c"] == ByteString(Base64.encode(ByteSlice(binding))),
+            let proof = fields["p"].flatMap({ Base64.decode($0.description) })
         else { return nil }
-        let signed = ByteSlice(utf8: "\(clientFirstBare),\(challenge),\(message[..<end])")
+        let signed = ByteSlice([clientFirstBare, challenge, message.prefix(end)].joined(separator: ","))
         let digest = mechanism.digest
         let signature = digest.authenticate(signed, key: credential.storedKey)
         guard proof.count == signature.count else { return nil }
@@ -61,30 +65,15 @@ struct ScramExchange {
     }
 
     /// Decodes "=2C" (comma) and "=3D" (equals sign) in a name. Nil if the name has any other equals sign.
-    private static func unescaped(_ name: String) -> String? {
-        var result = ""
-        var rest = name[...]
-        while let position = rest.firstIndex(of: "=") {
-            result += rest[..<position]
-            rest = rest[position...]
-            if rest.hasPrefix("=2C") {
-                result += ","
-            } else if rest.hasPrefix("=3D") {
-                result += "="
-            } else {
-                return nil
-            }
-            rest = rest.dropFirst(3)
+    private static func unescaped(_ name: ByteString) -> ByteString? {
+        let parts = name.split(separator: "=", omittingEmptySubsequences: false)
+        var bytes = parts[0].bytes
+        for part in parts.dropFirst() {
+            guard part.hasPrefix("2C") || part.hasPrefix("3D") else { return nil }
+            bytes.append(UInt8(ascii: part.hasPrefix("2C") ? "," : "="))
+            bytes += part.dropFirst(2)
         }
-        return result + rest
-    }
-}
-
-extension String {
-    /// Index where the last `part` begins. The search compares bytes, because stepping back by characters can take
-    /// quadratic time.
-    fileprivate func start(ofLast part: String) -> String.Index? {
-        utf8.indices.reversed().first { utf8[$0...].starts(with: part.utf8) }
+        return ByteString(bytes)
     }
 }
 

@@ -4,7 +4,7 @@ import HoldfastDigests
 
 package enum UserError: Error, Equatable, Sendable {
     case invalid(String)
-    case unknownUser(String)
+    case unknownUser(ByteString)
     case unknownVirtualHost(ByteString)
     case noPermission
     case failed(OperationError)
@@ -21,22 +21,25 @@ package struct UserDefinition: Sendable {
         case hash(PasswordHash)
     }
 
-    package let name: String
+    package let name: ByteString
     package var password: Password
     /// New tags; nil keeps the old ones.
-    package let tags: [String]?
+    package let tags: [ByteString]?
 
-    package init(name: String, password: Password, tags: [String]?) {
+    package init(name: ByteString, password: Password, tags: [ByteString]?) {
         (self.name, self.password, self.tags) = (name, password, tags)
     }
 
     package func validate() throws(UserError) {
-        guard (1...255).contains(name.utf8.count) else { throw .invalid("a user's name must have 1 to 255 bytes") }
-        if ClientIdentity.principal(of: name) == ClientIdentity.anonymous {
+        let (longest, longestTag) = (NameKind.user.maximumBytes, NameKind.tag.maximumBytes)
+        guard (1...longest).contains(name.count) else {
+            throw .invalid("a user's name must have 1 to \(longest) bytes")
+        }
+        if Principal.user(name) == Principal.anonymous {
             throw .invalid("the name \(name) stands for clients without a login")
         }
-        if let tags, tags.count > 32 || tags.contains(where: { !(1...64).contains($0.utf8.count) }) {
-            throw .invalid("a user may have 32 tags of 1 to 64 bytes")
+        if let tags, tags.count > 32 || tags.contains(where: { !(1...longestTag).contains($0.count) }) {
+            throw .invalid("a user may have 32 tags of 1 to \(longestTag) bytes")
         }
         switch password {
         case .text(let text) where !(1...1_024).contains(text.count):

@@ -25,16 +25,16 @@ package final class UserOperations {
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
     private let passwords = FairQueue()
     /// Users whose first SCRAM credentials are on their way to the leader.
-    private var completing: Set<String> = []
+    private var completing: Set<ByteString> = []
     /// Log index of each user's last proposed tag `administrator`.
-    private var promotions: [String: UInt64] = [:]
+    private var promotions: [ByteString: UInt64] = [:]
     /// Receiver of the audit trail.
     package var onAudit: ((AuditEvent) -> Void)?
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
-    package func rights(of user: String, at host: String, listener: ClientListener) -> Rights {
-        Rights(hub, of: ClientIdentity(principal: ClientIdentity.principal(of: user), host: host, listener: listener))
+    package func rights(of user: ByteString, at host: ByteString, listener: ClientListener) -> Rights {
+        Rights(hub, of: ClientIdentity(principal: Principal.user(user), host: host, listener: listener))
     }
 
     // MARK: Passwords
@@ -42,7 +42,7 @@ package final class UserOperations {
     /// Checks a password on a worker thread. `completion` gets nil for a wrong name or password. It is not called once
     /// the client `isAbandoned`. The first match with an imported hash gives the user SCRAM credentials.
     package func check(
-        _ password: ByteSlice, of user: String, from host: String, isAbandoned: @escaping () -> Bool,
+        _ password: ByteSlice, of user: ByteString, from host: ByteString, isAbandoned: @escaping () -> Bool,
         _ completion: @escaping (LoginProof?) -> Void
     ) {
         let (mechanism, stored) = hub.credential(of: user, nil)
@@ -70,13 +70,13 @@ package final class UserOperations {
     }
 
     /// Whether the user still exists, and has the password that has led to `proof`.
-    package func isCurrent(_ proof: LoginProof, of user: String) -> Bool {
+    package func isCurrent(_ proof: LoginProof, of user: ByteString) -> Bool {
         guard let stored = hub.broker.users.credential(of: user, proof.mechanism) else { return false }
         return stored == proof.credential || stored.isPending && stored.salt == proof.credential.salt
     }
 
     /// Sends new credentials to the leader. After a failure they stay pending, and the next login tries again.
-    private func store(_ credentials: [ScramCredential], of user: String) {
+    private func store(_ credentials: [ScramCredential], of user: ByteString) {
         guard completing.insert(user).inserted else { return }
         let call = CompleteCredentialsCall(user: user, credentials: credentials)
         hub.proxy.call(call, deadline: hub.defaultDeadline) { [self] _ in completing.remove(user) }
@@ -89,7 +89,7 @@ package final class UserOperations {
     package var areOpenToClients: Bool { !hub.settings.access.isEnforced || hub.settings.access.allowsWithoutACL }
 
     /// Whether the user has the tag `administrator`, or gets it before a command that the leader proposes now.
-    package func isOrBecomesAdministrator(_ user: String) -> Bool {
+    package func isOrBecomesAdministrator(_ user: ByteString) -> Bool {
         hub.broker.accounts[user]?.tags.contains("administrator") == true
             || promotions[user] ?? 0 > hub.replica.appliedIndex
     }
@@ -112,7 +112,7 @@ package final class UserOperations {
         }
     }
 
-    package func delete(user: String, _ reply: @escaping Reply) {
+    package func delete(user: ByteString, _ reply: @escaping Reply) {
         change(reply) { [self] () throws(UserError) in
             guard hub.broker.users.contains(user) else { throw .unknownUser(user) }
             return (.delete(user: user), false)
@@ -129,7 +129,7 @@ package final class UserOperations {
         }
     }
 
-    package func deletePermission(of user: String, in host: ByteString, _ reply: @escaping Reply) {
+    package func deletePermission(of user: ByteString, in host: ByteString, _ reply: @escaping Reply) {
         change(reply) { [self] () throws(UserError) in
             guard hub.broker.accounts.permission(of: user, in: host) != nil else { throw .noPermission }
             return (.deletePermission(user: user, host: host), false)
@@ -181,7 +181,7 @@ struct CompleteCredentialsCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 110
 
-    let user: String
+    let user: ByteString
     let credentials: [ScramCredential]
 }
 

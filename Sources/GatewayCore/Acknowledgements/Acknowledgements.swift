@@ -44,7 +44,7 @@ package final class Acknowledgements {
 
     /// Notes that the transaction `name` is about to commit, so that a spool knows that a producer awaits its delivery.
     /// Does nothing on other nodes.
-    package func willCommit(transaction name: String) {
+    package func willCommit(transaction name: ByteString) {
         guard let hold = hub.hold, let leader = hub.replica.leader else { return }
         for key in hub.broker.transaction(named: name)?.partitions ?? [] { hold.awaited[key] = leader.tailIndex }
     }

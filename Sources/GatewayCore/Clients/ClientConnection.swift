@@ -15,7 +15,7 @@ package protocol ClientConnection: AnyObject {
     /// Number of bytes that are queued and not yet taken by the operating system.
     var queuedBytes: Int { get }
     /// The client's address, without the port.
-    var clientHost: String { get }
+    var clientHost: ByteString { get }
     /// The client's address with its port; nil if the client has no socket.
     var clientAddress: String? { get }
     /// Called when the client has logged in. The connection then lifts the limits that hold before a login.

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 
 /// Listener of a node: a port for the clients of one protocol, with or without TLS and login.
@@ -20,26 +21,20 @@ package struct ClientListener: Hashable, Sendable {
 
 /// User, host and listener of a client. Access rules and quotas depend on them.
 package struct ClientIdentity: Equatable, Sendable {
-    /// Name of the client in the form that access rules use: "User:NAME".
-    package internal(set) var principal: String
-    package let host: String
+    package internal(set) var principal: Principal
+    package let host: ByteString
     /// Listener that the client uses. The client is told the addresses of other nodes' listeners with the same name.
     package let listener: ClientListener
 
-    private static let userPrefix = "User:"
-    static let anonymous = principal(of: "ANONYMOUS")
-
-    package static func principal(of user: String) -> String { userPrefix + user }
-
-    package var isAnonymous: Bool { principal == Self.anonymous }
+    package var isAnonymous: Bool { principal == .anonymous }
 
     package var isOnLoopback: Bool { Self.isLoopback(host) }
 
-    static func isLoopback(_ host: String) -> Bool { host.utf8.starts(with: "127.".utf8) || host == "::1" }
+    static func isLoopback(_ host: ByteString) -> Bool { host.hasPrefix("127.") || host == "::1" }
 
     /// Whether the client is anonymous on a port with TLS or login. Such a client is never a super user.
     var isAnonymousOnSecuredPort: Bool { isAnonymous && !listener.isPlain }
 
-    /// Name without the prefix "User:". Quotas are set for this name.
-    package var user: String { String(principal.dropFirst(Self.userPrefix.count)) }
+    /// Name of the user. Quotas are set for this name.
+    package var user: ByteString { principal.name }
 }

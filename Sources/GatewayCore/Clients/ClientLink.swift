@@ -74,11 +74,11 @@ package final class ClientLink {
     func begin(_ session: any ClientSession) { self.session = session }
 
     /// Called when the client has proven that it is `user`.
-    func setUser(_ user: String, by credential: (ScramMechanism, ScramCredential)?) {
+    func setUser(_ user: ByteString, by credential: (ScramMechanism, ScramCredential)?) {
         self.credential = credential
         login = nil
         hub.awaitingLogin.remove(number)
-        client.principal = ClientIdentity.principal(of: user)
+        client.principal = Principal.user(user)
         rights = Rights(hub, of: client)
         usage = QuotaUsage()
         connection?.loginSucceeded()

@@ -13,10 +13,10 @@ package final class FairQueue {
 
     /// Values by name, which are served round-robin.
     private struct RoundRobin<Value> {
-        var values: [String: Value] = [:]
-        var order = Deque<String>()
+        var values: [ByteString: Value] = [:]
+        var order = Deque<ByteString>()
 
-        mutating func change(_ name: String, startingWith empty: Value, _ body: (inout Value) -> Void) {
+        mutating func change(_ name: ByteString, startingWith empty: Value, _ body: (inout Value) -> Void) {
             if values[name] == nil { order.append(name) }
             body(&values[name, default: empty])
         }
@@ -44,18 +44,18 @@ package final class FairQueue {
 
     /// Adds a job for `link`. If the client disconnects before the job begins, the job is dropped, unless it
     /// `outlivesLink`. The connections of one host that give the same `user` count as one client.
-    package func add(_ link: ClientLink, user: String? = nil, outlivesLink: Bool = false, _ work: @escaping Work) {
+    package func add(_ link: ClientLink, user: ByteString? = nil, outlivesLink: Bool = false, _ work: @escaping Work) {
         let isDropped = { link.isClosed && !outlivesLink }
         add(host: link.client.host, client: user ?? "\(link.number)", isDropped: isDropped, work)
     }
 
-    package func add(host: String, client: String, isDropped: @escaping () -> Bool, _ work: @escaping Work) {
+    package func add(host: ByteString, client: ByteString, isDropped: @escaping () -> Bool, _ work: @escaping Work) {
         if count >= sweepCount { sweep() }
         insert(Job(isDropped: isDropped, work: work), host: host, client: client)
         run()
     }
 
-    private func insert(_ job: Job, host: String, client: String) {
+    private func insert(_ job: Job, host: ByteString, client: ByteString) {
         hosts.change(host, startingWith: RoundRobin()) { $0.change(client, startingWith: []) { $0.append(job) } }
         count += 1
     }

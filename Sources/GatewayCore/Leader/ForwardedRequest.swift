@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
@@ -15,9 +16,9 @@ struct ForwardedRequest {
     /// Decodes a forwarded request. Throws if its listener is not among `listeners`, those of the client's protocol.
     init(_ bytes: ByteSlice, listeners: [ClientListener]) throws(DecodeError) {
         var reader = ByteReader(bytes)
-        let principal = try reader.text(Int(try reader.uint32()))
-        let host = try reader.text(Int(try reader.uint32()))
-        let name = try reader.text(Int(try reader.uint32()))
+        let (principal, host, name): (Principal, ByteString, String) = (
+            try reader.read(), try reader.read(), try reader.read()
+        )
         // A named listener is called "KIND:NAME". This node need not have it.
         let kindName = name.prefix { $0 != ":" }
         guard let kind = listeners.first(where: { $0.name == kindName }) else { throw .badValue("listener", 0) }
@@ -28,10 +29,7 @@ struct ForwardedRequest {
 
     var bytes: ByteSlice {
         var writer = ByteWriter(capacity: frame.count + 64)
-        for text in [client.principal, client.host, client.listener.name] {
-            writer.uint32(UInt32(text.utf8.count))
-            writer.text(text)
-        }
+        writer.write(client.principal, client.host, client.listener.name)
         writer.bytes(frame)
         return writer.finish()
     }
@@ -64,7 +62,7 @@ private final class ForwardedConnection: ClientConnection {
 
     func setReading(_ enabled: Bool) {}
     var queuedBytes: Int { 0 }
-    var clientHost: String { "" }
+    var clientHost: ByteString { "" }
 
     private func end(_ body: () -> Void) {
         reply = nil

@@ -17,20 +17,20 @@ package protocol GatewayReporting: AnyObject {
     var replicaPlacement: ReplicaPlacement? { get }
 
     /// The protocol's name for the state of a group; nil if the group does not belong to this protocol.
-    func state(of group: ConsumerGroup) -> String?
+    func state(of group: ConsumerGroup) -> ByteString?
     /// Decodes the assignment that a group member has stored. The result is empty if it has another format.
     func partitions(inAssignment bytes: ByteSlice) -> [PartitionKey]
 
     /// Names of the groups that have members which the log does not store, in any order. Only the leader has any.
-    var groupsWithUnloggedMembers: [String] { get }
+    var groupsWithUnloggedMembers: [ByteString] { get }
     /// Describes a group of a protocol whose members the log does not store; nil for any other group.
-    func report(ofGroup name: String) -> GroupReport?
+    func report(ofGroup name: ByteString) -> GroupReport?
     /// Members of such a group, sorted by id. Only the leader has any.
-    func members(ofGroup name: String) -> [MemberReport]
+    func members(ofGroup name: ByteString) -> [MemberReport]
     /// Whether the gateway has `redrive`. It then serves the groups of all protocols.
     var redrivesGroups: Bool { get }
     /// Returns at most `limit` dead letters to a group's consumers. Call it on the leader.
-    func redrive(group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void)
+    func redrive(group: ByteString, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void)
 }
 
 extension GatewayReporting {
@@ -40,15 +40,15 @@ extension GatewayReporting {
     package func details(of topic: Topic) -> TopicDetails? { nil }
     package func settings(of topic: Topic) -> [TopicSettingReport] { [] }
     package var replicaPlacement: ReplicaPlacement? { nil }
-    package func state(of group: ConsumerGroup) -> String? { nil }
+    package func state(of group: ConsumerGroup) -> ByteString? { nil }
     package func partitions(inAssignment bytes: ByteSlice) -> [PartitionKey] { [] }
-    package var groupsWithUnloggedMembers: [String] { [] }
-    package func report(ofGroup name: String) -> GroupReport? { nil }
-    package func members(ofGroup name: String) -> [MemberReport] { [] }
+    package var groupsWithUnloggedMembers: [ByteString] { [] }
+    package func report(ofGroup name: ByteString) -> GroupReport? { nil }
+    package func members(ofGroup name: ByteString) -> [MemberReport] { [] }
     package var redrivesGroups: Bool { false }
 
     package func redrive(
-        group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
+        group: ByteString, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
     ) { completion(.failure(.refused(.unknownGroup))) }
 }
 
@@ -83,10 +83,10 @@ package struct Traffic: Sendable {
 }
 
 /// Details of a topic. `id` is the topic's id as clients print it. `isInternal` is true if only the nodes write to it.
-package typealias TopicDetails = (id: String, isInternal: Bool)
+package typealias TopicDetails = (id: ByteString, isInternal: Bool)
 
 /// One setting of a topic. `fallback` is the value that applies if the topic does not override the setting.
-package typealias TopicSettingReport = (name: String, value: String, fallback: String, help: String)
+package typealias TopicSettingReport = (name: ByteString, value: ByteString, fallback: ByteString, help: String)
 
 /// Nodes that have copies of a partition, with the ids that clients see. `leader` is nil if it is unknown.
 package typealias ReplicaPlacement = (leader: Int32?, leaderEpoch: Int32, all: [Int32], inSync: [Int32])

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// A consumer group whose members are only in the leader's memory, and which has topics for its failed messages.
 package struct GroupReport: Sendable {
     package let memberCount: Int
@@ -6,9 +8,9 @@ package struct GroupReport: Sendable {
     /// Number of dead letters that were not redriven.
     package let deadLetters: Int64
     /// Name of the topic with the dead letters; nil if it does not exist yet.
-    package let deadLetterTopic: String?
+    package let deadLetterTopic: ByteString?
 
-    package init(memberCount: Int, retries: Int64, deadLetters: Int64, deadLetterTopic: String?) {
+    package init(memberCount: Int, retries: Int64, deadLetters: Int64, deadLetterTopic: ByteString?) {
         (self.memberCount, self.retries) = (memberCount, retries)
         (self.deadLetters, self.deadLetterTopic) = (deadLetters, deadLetterTopic)
     }
@@ -16,15 +18,15 @@ package struct GroupReport: Sendable {
 
 /// A member of a group that has a `GroupReport`.
 package struct MemberReport: Sendable {
-    package typealias Subscription = (topic: String, filter: String)
+    package typealias Subscription = (topic: ByteString, filter: ByteString)
 
-    package let id: String
-    package let host: String
+    package let id: ByteString
+    package let host: ByteString
     /// How the member consumes, in the protocol's words.
     package let mode: String
     package let subscriptions: [Subscription]
 
-    package init(id: String, host: String, mode: String, subscriptions: [Subscription]) {
+    package init(id: ByteString, host: ByteString, mode: String, subscriptions: [Subscription]) {
         (self.id, self.host, self.mode, self.subscriptions) = (id, host, mode, subscriptions)
     }
 }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 
 /// Topic settings that exist only because Kafka's tools set them. All protocols and the admin API accept them.
 extension ConfigCatalog {
@@ -7,7 +8,7 @@ extension ConfigCatalog {
 
     /// Defines a setting that is accepted and stored, but has no effect. `reason` tells users why.
     package static func unused(
-        _ name: String, _ type: ConfigType, _ defaultValue: String, _ rule: ConfigRule, _ reason: String
+        _ name: ByteString, _ type: ConfigType, _ defaultValue: ByteString, _ rule: ConfigRule, _ reason: String
     ) -> ConfigDefinition {
         ConfigDefinition(
             name: name, type: type, defaultValue: defaultValue, rule: rule, documentation: "Kept for tools. \(reason)")
@@ -19,8 +20,8 @@ extension ConfigCatalog {
         let notThrottled = "Followers are never slowed down."
         let localOnly = "Records stay on the nodes' disks."
         let sharedLog = "Segments belong to the log that all topics share."
-        let gzipLevels = ["-1"] + (1...9).map { "\($0)" }
-        let codecs = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]
+        let gzipLevels: [ByteString] = ["-1"] + (1...9).map { "\($0)" }
+        let codecs: [ByteString] = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]
         return [
             unused("compression.gzip.level", .int, "-1", .oneOf(gzipLevels), storedAsSent),
             unused("compression.lz4.level", .int, "9", .integer(1...17), storedAsSent),

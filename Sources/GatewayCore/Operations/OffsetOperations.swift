@@ -10,7 +10,7 @@ package struct OffsetOperations {
     /// `completion` gets the partitions that do not exist; the offsets of all others are committed. An offset that
     /// never expires stays so, unless the new one has metadata of its own.
     package func commit(
-        _ offsets: [CommittedOffset], group: String,
+        _ offsets: [CommittedOffset], group: ByteString,
         completion: @escaping (Result<[PartitionKey], OperationError>) -> Void
     ) {
         if group.isEmpty { return completion(.failure(.emptyGroupName)) }
@@ -27,7 +27,8 @@ package struct OffsetOperations {
     }
 
     /// Commits offsets for an operator. The group must have no members, because they would overwrite the offsets.
-    package func reset(_ offsets: [CommittedOffset], group: String, completion: @escaping (OperationError?) -> Void) {
+    package func reset(_ offsets: [CommittedOffset], group: ByteString, completion: @escaping (OperationError?) -> Void)
+    {
         if hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
         commit(offsets, group: group) { result in
             switch result {
@@ -39,14 +40,16 @@ package struct OffsetOperations {
 
     /// Fetches the offsets of each group, sorted by partition. Leadership is confirmed first, because a deposed leader
     /// may lack the newest commits.
-    package func fetch(groups: [String], completion: @escaping (Result<[[CommittedOffset]], OperationError>) -> Void) {
+    package func fetch(
+        groups: [ByteString], completion: @escaping (Result<[[CommittedOffset]], OperationError>) -> Void
+    ) {
         hub.replica.readBarrier { [unowned hub] isCurrent in
             completion(isCurrent ? .success(groups.map { hub.broker.offsets(ofGroup: $0) }) : .failure(.notLeader))
         }
     }
 
     package func delete(
-        _ partitions: [PartitionKey], group: String, deadline: Instant? = nil,
+        _ partitions: [PartitionKey], group: ByteString, deadline: Instant? = nil,
         completion: @escaping (OperationError?) -> Void
     ) {
         hub.propose([.offsets(.delete(group: group, keys: partitions))], deadline: deadline) {
@@ -55,7 +58,7 @@ package struct OffsetOperations {
     }
 
     /// Deletes a group without members, and all its offsets.
-    package func deleteGroup(_ group: String, completion: @escaping (OperationError?) -> Void) {
+    package func deleteGroup(_ group: ByteString, completion: @escaping (OperationError?) -> Void) {
         hub.replica.readBarrier { isCurrent in
             guard isCurrent else { return completion(.notLeader) }
             if group.isEmpty { return completion(.emptyGroupName) }
@@ -69,7 +72,7 @@ package struct OffsetOperations {
 
     /// Deletes groups that the caller has found empty. `completion` gets one element for each: its error, or nil.
     package func deleteEmptyGroups(
-        _ groups: [String], deadline: Instant? = nil, completion: @escaping ([OperationError?]) -> Void
+        _ groups: [ByteString], deadline: Instant? = nil, completion: @escaping ([OperationError?]) -> Void
     ) {
         hub.propose(groups.map { .groups(.delete($0)) }, deadline: deadline) { [unowned hub] outcomes in
             let errors = outcomes.map { OperationError($0) }
@@ -81,7 +84,7 @@ package struct OffsetOperations {
     }
 
     /// Whether the group has members in any protocol, including those that are still joining.
-    package func hasMembers(_ group: String) -> Bool { hub.gateways.contains { $0.hasMembers(inGroup: group) } }
+    package func hasMembers(_ group: ByteString) -> Bool { hub.gateways.contains { $0.hasMembers(inGroup: group) } }
 }
 
 extension GatewayHub {

@@ -1,10 +1,11 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
 /// Topic that has passed validation and is about to be created.
 package struct TopicPlan {
-    package let name: String
+    package let name: ByteString
     package let id: TopicID
     package let partitionCount: UInt32
     package let configs: [ConfigEntry]
@@ -24,30 +25,33 @@ package struct TopicOperations {
 
     /// Creates a topic. In `configs`, a nil value stands for the default. `completion` gets nil on success.
     package func create(
-        _ name: String, partitions: Int, configs: [ConfigChange] = [], completion: @escaping (OperationError?) -> Void
+        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [],
+        completion: @escaping (OperationError?) -> Void
     ) {
         hub.execute(
             { () throws(OperationError) in try planCreation(name, partitions: partitions, configs: configs).command },
             completion: completion)
     }
 
-    package func addPartitions(to name: String, total: Int, completion: @escaping (OperationError?) -> Void) {
+    package func addPartitions(to name: ByteString, total: Int, completion: @escaping (OperationError?) -> Void) {
         hub.execute({ () throws(OperationError) in try planPartitions(of: name, total: total) }, completion: completion)
     }
 
     /// Changes a topic's settings. In `changes`, a nil value restores the default. `completion` gets nil on success.
-    package func configure(_ name: String, _ changes: [ConfigChange], completion: @escaping (OperationError?) -> Void) {
+    package func configure(
+        _ name: ByteString, _ changes: [ConfigChange], completion: @escaping (OperationError?) -> Void
+    ) {
         hub.execute({ () throws(OperationError) in try planConfigs(of: name, changes) }, completion: completion)
     }
 
-    package func delete(_ name: String, completion: @escaping (OperationError?) -> Void) {
+    package func delete(_ name: ByteString, completion: @escaping (OperationError?) -> Void) {
         hub.execute({ () throws(OperationError) in .topics(.delete(try find(name).number)) }, completion: completion)
     }
 
     // MARK: Validation
 
     package func planCreation(
-        _ name: String, partitions: Int, configs: [ConfigChange]
+        _ name: ByteString, partitions: Int, configs: [ConfigChange]
     ) throws(OperationError) -> TopicPlan {
         try Self.checkSpelling(of: name)
         try checkNotReserved(name)
@@ -59,7 +63,7 @@ package struct TopicOperations {
         return TopicPlan(name: name, id: makeID(), partitionCount: UInt32(clamping: partitions), configs: entries)
     }
 
-    package func planPartitions(of name: String, total: Int) throws(OperationError) -> Command {
+    package func planPartitions(of name: ByteString, total: Int) throws(OperationError) -> Command {
         let topic = try find(name)
         let current = topic.partitions.count
         guard total > current else { throw .refused(.partitionCountNotLarger(current: current, requested: total)) }
@@ -69,7 +73,7 @@ package struct TopicOperations {
     /// Builds the command that changes a topic's settings. With `replacesAll`, the settings that `changes` does not
     /// name return to their defaults.
     package func planConfigs(
-        of name: String, _ changes: [ConfigChange], replacesAll: Bool = false
+        of name: ByteString, _ changes: [ConfigChange], replacesAll: Bool = false
     ) throws(OperationError) -> Command {
         let topic = try findConfigurable(name)
         // As in Kafka, an unknown setting can be deleted. Tools delete all settings that they may have set.
@@ -80,7 +84,7 @@ package struct TopicOperations {
 
     /// Finds a topic for a request about its settings. The spelling of the name is checked only if there is no such
     /// topic, because the name of a queue may break the rules for topics.
-    package func findConfigurable(_ name: String) throws(OperationError) -> Topic {
+    package func findConfigurable(_ name: ByteString) throws(OperationError) -> Topic {
         if hub.broker.topicNumber(named: name) == nil { try Self.checkSpelling(of: name) }
         return try find(name)
     }
@@ -93,24 +97,24 @@ package struct TopicOperations {
         }
     }
 
-    func checkNotReserved(_ name: String) throws(OperationError) {
+    func checkNotReserved(_ name: ByteString) throws(OperationError) {
         for gateway in hub.gateways {
             if let reason = gateway.reservationReason(ofTopic: name) { throw .reservedTopic(reason: reason) }
         }
     }
 
-    private func find(_ name: String) throws(OperationError) -> Topic {
+    private func find(_ name: ByteString) throws(OperationError) -> Topic {
         guard let topic = hub.broker.topic(named: name) else { throw .unknownTopic }
         return topic
     }
 
-    private static func checkSpelling(of name: String) throws(OperationError) {
+    private static func checkSpelling(of name: ByteString) throws(OperationError) {
         if let fault = TopicName.invalidReason(of: name) { throw .refused(.invalidTopicName(name, fault)) }
     }
 
     /// Checks names and values, and returns the values in the form that the log stores.
-    private func validated(_ configs: [ConfigChange], of topic: String) throws(OperationError) -> [ConfigChange] {
-        var seen: Set<String> = []
+    private func validated(_ configs: [ConfigChange], of topic: ByteString) throws(OperationError) -> [ConfigChange] {
+        var seen: Set<ByteString> = []
         return try configs.map { config throws(OperationError) in
             let name = config.name
             guard seen.insert(name).inserted else { throw .refused(.duplicateConfig(name: name)) }

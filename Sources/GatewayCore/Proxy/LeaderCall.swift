@@ -38,7 +38,7 @@ struct CreateTopicCall: LeaderCall {
     typealias Response = UInt64
     static let id: CallID = 2
 
-    let name: String
+    let name: ByteString
     let partitions: Int64
     let configs: [ConfigChange]
 }

@@ -98,7 +98,7 @@ package final class LeaderProxy {
 
     /// Creates a topic unless it exists. `completion` gets nil when this node knows the topic.
     package func createTopic(
-        _ name: String, partitions: Int, configs: [ConfigChange] = [], deadline: Instant,
+        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], deadline: Instant,
         completion: @escaping (OperationError?) -> Void
     ) {
         let request = CreateTopicCall(name: name, partitions: Int64(partitions), configs: configs)

@@ -19,7 +19,7 @@ package struct NewRecord: Equatable, Sendable {
     /// Upper bound of the record's size in a batch, in bytes.
     var maximumSize: Int {
         headers.reduce(36 + (key?.count ?? 0) + (value?.count ?? 0)) {
-            $0 + 10 + $1.name.utf8.count + ($1.value?.count ?? 0)
+            $0 + 10 + $1.name.count + ($1.value?.count ?? 0)
         }
     }
 

@@ -3,7 +3,7 @@ import HoldfastBytes
 
 /// Encodes an error for the calling node: a code, a list of strings, and a list of numbers.
 extension OperationError: BinaryCodable {
-    private typealias Parts = (code: UInt8, texts: [String], numbers: [Int64])
+    private typealias Parts = (code: UInt8, texts: [ByteString], numbers: [Int64])
 
     /// Errors without values. Their code is 100 plus their position, so new ones go to the end.
     private static let plain: [OperationError] =
@@ -21,7 +21,7 @@ extension OperationError: BinaryCodable {
 
     private var parts: Parts {
         if let position = Self.plain.firstIndex(of: self) { return (100 + UInt8(position), [], []) }
-        if case .reservedTopic(let reason) = self { return (0, [reason], []) }
+        if case .reservedTopic(let reason) = self { return (0, [ByteString(reason)], []) }
         guard case .refused(let error) = self else { return Self.unreadable.parts }
         return switch error {
         case .topicExists(let name): (1, [name], [])
@@ -32,7 +32,7 @@ extension OperationError: BinaryCodable {
         case .tooManyTopics(let limit): (6, [], [Int64(limit)])
         case .tooManyPartitions(let limit): (7, [], [Int64(limit)])
         case .unknownConfig(let name): (8, [name], [])
-        case .invalidConfig(let name, let value, let expected): (9, [name, value, expected], [])
+        case .invalidConfig(let name, let value, let expected): (9, [name, value, ByteString(expected)], [])
         case .duplicateConfig(let name): (10, [name], [])
         case .messageTooLarge(let size, let limit): (11, [], [Int64(size), Int64(limit)])
         case .headersTooLarge(let size, let limit): (12, [], [Int64(size), Int64(limit)])
@@ -41,7 +41,7 @@ extension OperationError: BinaryCodable {
         case .invalidProducerEpoch(let current): (15, [], [Int64(current)])
         case .outOfOrderSequence(let expected): (16, [], expected.map { [Int64($0)] } ?? [])
         case .offsetOutOfRange(let start, let end): (17, [], [start, end])
-        case .tooMany(let things, let limit): (18, [things], [Int64(limit)])
+        case .tooMany(let things, let limit): (18, [ByteString(things)], [Int64(limit)])
         case .levelTooLow(let needed, let current): (19, [], [Int64(needed.rawValue), Int64(current.rawValue)])
         case .offsetMismatch(let expected, let found): (20, [], [expected, found])
         case .tooManyIDs(let limit): (70, [], [Int64(limit)])
@@ -61,7 +61,7 @@ extension OperationError: BinaryCodable {
         if Self.plain.indices.contains(Int(parts.code) - 100) {
             self = Self.plain[Int(parts.code) - 100]
         } else if parts.code == 0 {
-            self = .reservedTopic(reason: parts.texts.first ?? "")
+            self = .reservedTopic(reason: parts.texts.first?.description ?? "")
         } else {
             self = Self.refusal(parts).map(OperationError.refused) ?? .unreadable
         }
@@ -80,7 +80,7 @@ extension OperationError: BinaryCodable {
         case 6: .tooManyTopics(limit: first)
         case 7: .tooManyPartitions(limit: first)
         case 8: .unknownConfig(name: name)
-        case 9: .invalidConfig(name: name, value: texts[1], expected: texts[2])
+        case 9: .invalidConfig(name: name, value: texts[1], expected: texts[2].description)
         case 10: .duplicateConfig(name: name)
         case 11: .messageTooLarge(size: first, limit: second)
         case 12: .headersTooLarge(size: first, limit: second)
@@ -89,7 +89,7 @@ extension OperationError: BinaryCodable {
         case 15: .invalidProducerEpoch(current: Int16(clamping: first))
         case 16: .outOfOrderSequence(expected: positions.first)
         case 17: .offsetOutOfRange(logStart: numbers[0], end: numbers[1])
-        case 18: .tooMany(name, limit: first)
+        case 18: .tooMany(name.description, limit: first)
         case 19:
             .levelTooLow(
                 needed: ClusterLevel(rawValue: .init(clamping: first)),

@@ -22,7 +22,7 @@ extension ClientLink {
         guard table.changedAt > 0, !isForwarded else { return }
         if usage.changedAt != table.changedAt || usage.clientID != clientID {
             let user = client.user
-            let name = clientID?.text ?? ""
+            let name = ByteString(clientID ?? .empty)
             usage = QuotaUsage(
                 clientID: clientID?.detached(), changedAt: table.changedAt,
                 produce: hub.quotas.bucket(.producerByteRate, user: user, client: name),

@@ -9,8 +9,8 @@ final class ClientQuotas {
     /// Clients that share one quota. `user` or `client` is nil if the quota does not depend on it.
     private struct Owner: Hashable {
         let kind: QuotaKind
-        let user: String?
-        let client: String?
+        let user: ByteString?
+        let client: ByteString?
     }
 
     private unowned let hub: GatewayHub
@@ -21,7 +21,7 @@ final class ClientQuotas {
     init(_ hub: GatewayHub) { self.hub = hub }
 
     /// The bucket that limits a client; nil if no quota applies. Only the most specific quota counts (KIP-55).
-    func bucket(_ kind: QuotaKind, user name: String, client: String) -> QuotaBucket? {
+    func bucket(_ kind: QuotaKind, user name: ByteString, client: ByteString) -> QuotaBucket? {
         let table = hub.broker.quotas
         if changedAt != table.changedAt {
             buckets = [:]

@@ -30,7 +30,7 @@ extension TakeCall {
         request.maximumCount = min(Int(try reader.uint32()), SubscriptionOperations.maximumMessages)
         request.maximumBytes = Int(try reader.uint32())
         if try reader.read() as Bool {
-            let (code, expression): (UInt8, String) = (try reader.read(), try reader.read())
+            let (code, expression): (UInt8, ByteString) = (try reader.read(), try reader.read())
             guard let language = MessageFilter.Language(rawValue: code),
                 case .success(let filter) = Result(catching: { try MessageFilter(language, expression) })
             else { throw .badValue("filter", Int64(code)) }
@@ -44,7 +44,7 @@ struct CancelTakeCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 41
 
-    let group: String
+    let group: ByteString
     let token: UInt64
 }
 
@@ -59,7 +59,7 @@ struct SettleCall: LeaderCall {
     static let id: CallID = 42
 
     let receipts: [TakeReceipt]
-    let group: String
+    let group: ByteString
     let topic: UInt32
     let type: AckType
     let milliseconds: Int64

@@ -29,7 +29,7 @@ package final class SubscriptionOperations {
         completion: @escaping (Result<[TakenMessages], OperationError>) -> Void
     ) {
         // Takes wait long, so they must leave room in the proxy for sends and acknowledgements.
-        let bytes = 600 + request.group.utf8.count + (request.filter?.expression.utf8.count ?? 0)
+        let bytes = 600 + request.group.count + (request.filter?.expression.count ?? 0)
         let limit = hub.settings.maximumProxyBytes / 2
         guard takeBytes < limit else {
             return completion(.failure(.refused(.tooMany("bytes for waiting consumers", limit: limit))))
@@ -44,13 +44,13 @@ package final class SubscriptionOperations {
     }
 
     /// Ends a waiting take, whose client has gone. If this fails, its messages return after their invisible time.
-    package func cancel(group: String, token: UInt64) {
+    package func cancel(group: ByteString, token: UInt64) {
         hub.proxy.call(CancelTakeCall(group: group, token: token), deadline: hub.defaultDeadline) { _ in }
     }
 
     /// See `SubscriptionManager.settle`. Receipts of another group or topic are invalid.
     package func settle(
-        _ receipts: [TakeReceipt], group: String, topic: UInt32, _ type: AckType, milliseconds: Int64 = 0,
+        _ receipts: [TakeReceipt], group: ByteString, topic: UInt32, _ type: AckType, milliseconds: Int64 = 0,
         deadline: Instant, completion: @escaping (Result<[Bool], OperationError>) -> Void
     ) {
         guard receipts.count <= Self.maximumMessages else {

@@ -10,7 +10,7 @@ struct EndHalfMessageCall: LeaderCall {
         /// Number of the message's topic if the outcome is `denied`.
         let topic: UInt32?
         /// Name of that topic. The calling node may not know the topic yet.
-        let name: String?
+        let name: ByteString?
     }
 
     static let id: CallID = 21
@@ -46,9 +46,9 @@ struct ProducerGroupsCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 22
 
-    let groups: [String]
+    let groups: [ByteString]
 
-    init(groups: [String]) { self.groups = groups }
+    init(groups: [ByteString]) { self.groups = groups }
     init(from reader: inout ByteReader) throws(DecodeError) { groups = try reader.read() }
     func encode(into writer: inout ByteWriter) { writer.write(groups) }
 }

@@ -16,13 +16,13 @@ package final class HalfMessages {
 
     private unowned let hub: GatewayHub
     /// Number of producers on this node, by group.
-    private var producers: [String: Int] = [:]
+    private var producers: [ByteString: Int] = [:]
     /// Whether the leader may lack a change of the groups in `producers`.
     private var isReportDue = false
     private var isReporting = false
     private var observers: [(HalfMessageCheck) -> Void] = []
     /// On the leader, the producer groups that each node has reported.
-    private var reports: [(session: ProxySession, groups: Set<String>)] = []
+    private var reports: [(session: ProxySession, groups: Set<ByteString>)] = []
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
@@ -37,15 +37,15 @@ package final class HalfMessages {
     /// errors, see `LeaderProxy.append`. The message counts in the share of `client`'s user. Without a login, it counts
     /// in the share of its topic. While that share is used up, the error is `queueFull`.
     package func append(
-        _ record: NewRecord, to key: PartitionKey, producerGroup: String, transactionID: String,
+        _ record: NewRecord, to key: PartitionKey, producerGroup: ByteString, transactionID: ByteString,
         firstCheckAfter: Duration? = nil, client: ClientIdentity? = nil, deadline: Instant,
         completion: @escaping WaitingCompletion
     ) {
-        let size = max(producerGroup.utf8.count, transactionID.utf8.count)
+        let size = max(producerGroup.count, transactionID.count)
         guard size <= Self.maximumNameBytes else {
             return completion(.failure(.refused(.headersTooLarge(size: size, limit: Self.maximumNameBytes))))
         }
-        let user = client.flatMap { $0.isAnonymous ? nil : $0.principal }
+        let user = client.flatMap { $0.isAnonymous ? nil : $0.principal.text }
         let origin = WaitingEnvelope.Origin(
             producerGroup: producerGroup, transactionID: transactionID, node: hub.replica.node.rawValue,
             firstCheck: firstCheckAfter?.wholeMilliseconds, owner: user ?? "Topic:\(key.topic)")
@@ -55,7 +55,8 @@ package final class HalfMessages {
     /// Commits or rolls back the open message at `offset`. The first end of a message wins. A nil `transactionID` is
     /// not compared. `rights` must allow writing to the message's topic; nil allows everything.
     package func end(
-        offset: Int64, producerGroup: String, transactionID: String?, _ decision: HalfMessageDecision, rights: Rights?,
+        offset: Int64, producerGroup: ByteString, transactionID: ByteString?, _ decision: HalfMessageDecision,
+        rights: Rights?,
         deadline: Instant, completion: @escaping EndCompletion
     ) {
         var end = HalfMessageEnd(offset: offset, decision)
@@ -79,9 +80,9 @@ package final class HalfMessages {
 
     /// Counts a producer of this node that can respond to the checks of `group`. Returns false, and counts nothing, if
     /// the name is too long or the node has too many groups.
-    @discardableResult package func addProducer(group: String) -> Bool {
+    @discardableResult package func addProducer(group: ByteString) -> Bool {
         if producers[group] == nil {
-            guard producers.count < Self.maximumGroups, group.utf8.count <= Self.maximumNameBytes else { return false }
+            guard producers.count < Self.maximumGroups, group.count <= Self.maximumNameBytes else { return false }
             isReportDue = true
         }
         producers[group, default: 0] += 1
@@ -89,7 +90,7 @@ package final class HalfMessages {
     }
 
     /// Undoes one successful call of `addProducer`.
-    package func removeProducer(group: String) {
+    package func removeProducer(group: ByteString) {
         guard let count = producers[group] else { return }
         producers[group] = count > 1 ? count - 1 : nil
         if count == 1 { isReportDue = true }
@@ -121,7 +122,7 @@ package final class HalfMessages {
     /// Commits or rolls back a parked message, by the offset that `list` gives. The first end of a message wins. A
     /// nil `transactionID` is not compared.
     package func endParked(
-        offset: Int64, transactionID: String? = nil, _ decision: HalfMessageDecision, deadline: Instant,
+        offset: Int64, transactionID: ByteString? = nil, _ decision: HalfMessageDecision, deadline: Instant,
         completion: @escaping EndCompletion
     ) {
         var end = HalfMessageEnd(offset: offset, decision)
@@ -170,7 +171,7 @@ package final class HalfMessages {
 
     /// Finds a node that has a producer of `group`, and room for a check: `node`, or else the next one by id. Returns
     /// the function that sends the check.
-    private func findProducer(of group: String, preferring node: UInt32) -> ((HalfMessageCheck) -> Void)? {
+    private func findProducer(of group: ByteString, preferring node: UInt32) -> ((HalfMessageCheck) -> Void)? {
         let sessions = reports.filter { $0.groups.contains(group) && $0.session.hasRoom }.map(\.session)
         guard let session = sessions.min(by: { $0.node.rawValue &- node < $1.node.rawValue &- node }) else {
             return nil

@@ -14,8 +14,8 @@ private struct DeclareInternalCall: LeaderCall {
     let name: ByteString
 
     init(name: ByteString) { self.name = name }
-    init(from reader: inout ByteReader) throws(DecodeError) { name = try reader.read() }
-    func encode(into writer: inout ByteWriter) { writer.write(name) }
+    init(from reader: inout ByteReader) throws(DecodeError) { name = try reader.shortString() }
+    func encode(into writer: inout ByteWriter) { writer.write(ShortName(name)) }
 }
 
 /// Call that fails unless the leader reaches `count` nodes. If it `waits`, the response also waits until so many nodes

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// A rule that allows or denies a user one operation on a resource. Kafka calls it an ACL (KIP-11, KIP-290).
@@ -64,8 +65,8 @@ extension AccessRule {
 
     var acl: KafkaAcl {
         KafkaAcl(
-            resourceType: resource.number, resourceName: name, patternType: isPrefix ? 4 : 3,
-            principal: Self.userPrefix + user, host: host, operation: operation.number,
+            resourceType: resource.number, resourceName: ByteString(name), patternType: isPrefix ? 4 : 3,
+            principal: ByteString(Self.userPrefix + user), host: ByteString(host), operation: operation.number,
             permissionType: isDenial ? 2 : 3)
     }
 
@@ -82,8 +83,9 @@ extension AccessRule {
             let operation = Operation.allCases.first(where: { $0.number == acl.operation })
         else { return nil }
         self.init(
-            resource: type, name: resource.resourceName, isPrefix: resource.patternType == 4,
-            user: String(acl.principal.dropFirst(Self.userPrefix.count)), host: acl.host, operation: operation,
+            resource: type, name: resource.resourceName.description, isPrefix: resource.patternType == 4,
+            user: acl.principal.dropFirst(Self.userPrefix.utf8.count).description, host: acl.host.description,
+            operation: operation,
             isDenial: acl.permissionType == 2)
     }
 }

@@ -6,7 +6,9 @@ extension Admin {
     // MARK: Users
 
     /// Names of the users that log in with a password.
-    public func listUsers() async throws(HoldfastError) -> [String] { try await describeUsers().map(\.user) }
+    public func listUsers() async throws(HoldfastError) -> [String] {
+        try await describeUsers().map(\.user.description)
+    }
 
     private func describeUsers() async throws(HoldfastError) -> [DescribeUserScramCredentialsResponse.Result] {
         try await call("listing the users", DescribeUserScramCredentialsRequest(users: nil)) {
@@ -29,7 +31,7 @@ extension Admin {
                         // Brokers accept 4096 to 16384 iterations. They number the mechanisms from 1.
                         let salt = salts.slice(index * 24, 24)
                         return Upsertion(
-                            name: user, mechanism: Int8(index + 1), iterations: 8192, salt: salt,
+                            name: ByteString(user), mechanism: Int8(index + 1), iterations: 8192, salt: salt,
                             saltedPassword: digest.pbkdf2(ByteSlice(utf8: password), salt: salt, iterations: 8192))
                     }
                 } then: {
@@ -43,9 +45,11 @@ extension Admin {
     /// Deletes a user. Open connections stay open. Throws `notFound` if there is no such user.
     public func deleteUser(_ user: String) async throws(HoldfastError) {
         // Delete only the SCRAM mechanisms that the user has: deleting a missing one would fail the request.
-        let known = try await describeUsers().first { $0.user == user }?.credentialInfos.map(\.mechanism) ?? [1, 2]
+        let known =
+            try await describeUsers().first { $0.user == ByteString(user) }?.credentialInfos.map(\.mechanism) ?? [1, 2]
         try await alterUser(
-            "deleting a user", .init(deletions: known.map { .init(name: user, mechanism: $0) }, upsertions: []))
+            "deleting a user",
+            .init(deletions: known.map { .init(name: ByteString(user), mechanism: $0) }, upsertions: []))
     }
 
     private func alterUser(_ what: String, _ request: AlterUserScramCredentialsRequest) async throws(HoldfastError) {
@@ -107,7 +111,9 @@ extension Admin {
             try response.errorCode.check("the quotas", response.errorMessage)
             return (response.entries ?? []).flatMap { entry in
                 let owner = QuotaOwner(entry.entity)
-                return entry.values.map { Quota(owner: owner, name: $0.key, value: Double(bitPattern: $0.valueBits)) }
+                return entry.values.map {
+                    Quota(owner: owner, name: $0.key.description, value: Double(bitPattern: $0.valueBits))
+                }
             }.sorted { ($0.owner.order, $0.name) < ($1.owner.order, $1.name) }
         }
     }
@@ -121,7 +127,7 @@ extension Admin {
             .init(
                 entity: owner.parts,
                 operations: changes.map {
-                    .init(key: $0.name, valueBits: ($0.value ?? 0).bitPattern, remove: $0.value == nil)
+                    .init(key: ByteString($0.name), valueBits: ($0.value ?? 0).bitPattern, remove: $0.value == nil)
                 })
         ])
         try await call("setting quotas", request) { (response: AlterClientQuotasResponse, _) in

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 extension Admin {
@@ -24,7 +25,7 @@ extension Admin {
 
     private func describeMembers(of name: String) async throws(HoldfastError) -> GroupDescription {
         let operation = "describing group '\(name)'"
-        let classic = try await call(operation, DescribeGroupsRequest(groups: [name]), to: .group(name)) {
+        let classic = try await call(operation, DescribeGroupsRequest(groups: [ByteString(name)]), to: .group(name)) {
             (response: DescribeGroupsResponse, _) -> GroupDescription? in
             let group = try response.groups.first.required("group '\(name)'")
             // This request reports a group of the new consumer protocol (KIP-848) as missing or dead.
@@ -32,23 +33,25 @@ extension Admin {
             try Self.check(group.errorCode, group: name, group.errorMessage)
             if group.groupState == "Dead" { return nil }
             return GroupDescription(
-                name: name, state: group.groupState, protocolType: group.protocolType, assignor: group.protocolData,
+                name: name, state: group.groupState.description, protocolType: group.protocolType.description,
+                assignor: group.protocolData.description,
                 members: group.members.map(GroupDescription.Member.init), progress: [])
         }
         if let classic { return classic }
-        return try await call(operation, ConsumerGroupDescribeRequest(groupIds: [name]), to: .group(name)) {
+        return try await call(operation, ConsumerGroupDescribeRequest(groupIds: [ByteString(name)]), to: .group(name)) {
             (response: ConsumerGroupDescribeResponse, _) in
             let group = try response.groups.first.required("group '\(name)'")
             try Self.check(group.errorCode, group: name, group.errorMessage)
             return GroupDescription(
-                name: name, state: group.groupState, protocolType: "consumer", assignor: group.assignorName,
+                name: name, state: group.groupState.description, protocolType: "consumer",
+                assignor: group.assignorName.description,
                 members: group.members.map(GroupDescription.Member.init), progress: [])
         }
     }
 
     /// Returns the group's committed offsets, by partition. A committed offset is that of the next record to read.
     public func committedOffsets(of name: String) async throws(HoldfastError) -> [TopicPartition: Int64] {
-        let request = OffsetFetchRequest(groups: [.init(groupId: name, topics: nil)])
+        let request = OffsetFetchRequest(groups: [.init(groupId: ByteString(name), topics: nil)])
         return try await call("reading the offsets of group '\(name)'", request, to: .group(name)) {
             (response: OffsetFetchResponse, _) in
             let group = try response.groups.first.required("group '\(name)'")
@@ -56,7 +59,8 @@ extension Admin {
             var offsets: [TopicPartition: Int64] = [:]
             for topic in group.topics {
                 for entry in topic.partitions where entry.committedOffset >= 0 {
-                    offsets[TopicPartition(topic: topic.name, partition: entry.partitionIndex)] = entry.committedOffset
+                    offsets[TopicPartition(topic: topic.name.description, partition: entry.partitionIndex)] =
+                        entry.committedOffset
                 }
             }
             return offsets
@@ -67,9 +71,10 @@ extension Admin {
     /// `refused` (NON_EMPTY_GROUP) if the group has members.
     public func commitOffsets(_ offsets: [TopicPartition: Int64], of name: String) async throws(HoldfastError) {
         let request = OffsetCommitRequest(
-            groupId: name,
+            groupId: ByteString(name),
             topics: offsets.byTopic.map { topic, offsets in
-                .init(name: topic, partitions: offsets.map { .init(partitionIndex: $0, committedOffset: $1) })
+                .init(
+                    name: ByteString(topic), partitions: offsets.map { .init(partitionIndex: $0, committedOffset: $1) })
             })
         try await call("setting the offsets of group '\(name)'", request, to: .group(name)) {
             (response: OffsetCommitResponse, _) in
@@ -86,7 +91,9 @@ extension Admin {
     /// Deletes a group and its committed offsets. Throws `refused` (NON_EMPTY_GROUP) if the group has members. If the
     /// response to an earlier attempt was lost, a missing group counts as success: that attempt may have deleted it.
     public func deleteGroup(_ name: String) async throws(HoldfastError) {
-        try await call("deleting group '\(name)'", DeleteGroupsRequest(groupsNames: [name]), to: .group(name)) {
+        try await call(
+            "deleting group '\(name)'", DeleteGroupsRequest(groupsNames: [ByteString(name)]), to: .group(name)
+        ) {
             (response: DeleteGroupsResponse, loop) in
             let code = try response.results.first.required("group '\(name)'").errorCode
             if code != .groupIdNotFound || !loop.mayHaveExecuted { try Self.check(code, group: name) }
@@ -118,15 +125,17 @@ extension Admin {
             let lag = offset.lag < 0 ? nil : offset.lag
             progress.append(.init(partition: key, committed: offset.startOffset, end: end, unsettled: lag))
         }
-        let request = ShareGroupDescribeRequest(groupIds: [name])
+        let request = ShareGroupDescribeRequest(groupIds: [ByteString(name)])
         return try await call("describing group '\(name)'", request, to: .group(name)) {
             [progress] (response: ShareGroupDescribeResponse, _) in
             let group = try response.groups.first.required("group '\(name)'")
             try Self.check(group.errorCode, group: name)
             return GroupDescription(
-                name: name, state: group.groupState, protocolType: "share", assignor: "",
+                name: name, state: group.groupState.description, protocolType: "share", assignor: "",
                 members: group.members.map {
-                    .init(id: $0.memberId, instance: nil, client: $0.clientId, host: $0.clientHost, partitions: [])
+                    .init(
+                        id: $0.memberId.description, instance: nil, client: $0.clientId.description,
+                        host: $0.clientHost.description, partitions: [])
                 }, progress: progress.sorted { $0.partition < $1.partition })
         }
     }
@@ -140,7 +149,8 @@ extension Admin {
         let committed = try await committedOffsets(of: name).keys.map(\.topic)
         guard shared.contains(topic) || committed.isEmpty else { return try await commitOffsets(offsets, of: name) }
         let starts = offsets.map { ShareStartOffset(index: $0.key.partition, startOffset: $0.value) }
-        let request = AlterShareGroupOffsetsRequest(groupId: name, topics: [.init(name: topic, partitions: starts)])
+        let request = AlterShareGroupOffsetsRequest(
+            groupId: ByteString(name), topics: [.init(name: ByteString(topic), partitions: starts)])
         try await call("setting the offsets of group '\(name)'", request, to: .group(name)) {
             (response: AlterShareGroupOffsetsResponse, _) in
             try Self.check(response.errorCode, group: name)
@@ -151,7 +161,7 @@ extension Admin {
 
     /// Offsets of a share group; empty if there is none, also because the cluster or the name does not allow one.
     private func shareOffsets(of name: String) async throws(HoldfastError) -> [TopicPartition: SharePartitionOffset] {
-        let request = DescribeShareGroupOffsetsRequest(groups: [.init(groupId: name)])
+        let request = DescribeShareGroupOffsetsRequest(groups: [.init(groupId: ByteString(name))])
         do {
             return try await call("reading the offsets of group '\(name)'", request, to: .group(name)) {
                 (response: DescribeShareGroupOffsetsResponse, _) in
@@ -160,7 +170,7 @@ extension Admin {
                 var offsets: [TopicPartition: SharePartitionOffset] = [:]
                 for topic in group.topics {
                     for offset in topic.partitions where offset.startOffset >= 0 {
-                        offsets[TopicPartition(topic: topic.name, partition: offset.index)] = offset
+                        offsets[TopicPartition(topic: topic.name.description, partition: offset.index)] = offset
                     }
                 }
                 return offsets
@@ -176,7 +186,7 @@ extension Admin {
 extension KafkaClient {
     /// Makes one attempt to find all coordinators and to ask each. After a failure, the groups may have moved.
     fileprivate func listGroups(_ loop: RetryLoop, _ done: @escaping Completion<[GroupListing]>) {
-        var groups: [String: GroupListing] = [:]
+        var groups: [ByteString: GroupListing] = [:]
         func send<Response: KafkaResponseBody>(
             _ request: some KafkaRequestBody, to target: Target, failures: Int = 0,
             next: @escaping (Response) throws -> Void
@@ -192,7 +202,8 @@ extension KafkaClient {
                 try response.errorCode.check("the groups")
                 for group in response.groups {
                     groups["\(group.groupId)\0\(group.protocolType)"] = GroupListing(
-                        name: group.groupId, protocolType: group.protocolType, state: group.groupState)
+                        name: group.groupId.description, protocolType: group.protocolType.description,
+                        state: group.groupState.description)
                 }
                 ask(nodes.dropFirst())
             }

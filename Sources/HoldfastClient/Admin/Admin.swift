@@ -21,8 +21,8 @@ public struct Admin: Sendable {
         _ name: String, partitions: Int32? = nil, configs: [String: String] = [:], ifMissing: Bool = false
     ) async throws(HoldfastError) {
         let topic = CreateTopicsRequest.Topic(
-            name: name, numPartitions: partitions ?? -1, replicationFactor: -1, assignments: [],
-            configs: configs.sorted(by: <).map { .init(name: $0.key, value: $0.value) })
+            name: ByteString(name), numPartitions: partitions ?? -1, replicationFactor: -1, assignments: [],
+            configs: configs.sorted(by: <).map { .init(name: ByteString($0.key), value: ByteString($0.value)) })
         try await call("creating topic '\(name)'", CreateTopicsRequest(topics: [topic], timeoutMs: brokerTimeout)) {
             [engine = runtime.engine] (response: CreateTopicsResponse, loop) in
             engine.lastCreation = engine.now
@@ -35,7 +35,7 @@ public struct Admin: Sendable {
     /// Deletes a topic and its records. Throws `notFound` if there is no such topic, unless the response to an earlier
     /// attempt was lost: that attempt may have deleted it.
     public func deleteTopic(_ name: String) async throws(HoldfastError) {
-        let request = DeleteTopicsRequest(topics: [.init(name: name)], timeoutMs: brokerTimeout)
+        let request = DeleteTopicsRequest(topics: [.init(name: ByteString(name))], timeoutMs: brokerTimeout)
         try await call("deleting topic '\(name)'", request) { (response: DeleteTopicsResponse, loop) in
             let result = try response.responses.first.required("topic '\(name)'")
             if result.errorCode == .unknownTopicOrPartition, loop.mayHaveExecuted { return }
@@ -46,7 +46,8 @@ public struct Admin: Sendable {
     /// Raises the number of partitions to `total`. Keys then go to other partitions than before.
     public func addPartitions(to name: String, total: Int32) async throws(HoldfastError) {
         let request = CreatePartitionsRequest(
-            topics: [.init(name: name, count: total, assignments: nil)], timeoutMs: brokerTimeout, validateOnly: false)
+            topics: [.init(name: ByteString(name), count: total, assignments: nil)], timeoutMs: brokerTimeout,
+            validateOnly: false)
         do {
             try await call("adding partitions to topic '\(name)'", request) {
                 [engine = runtime.engine] (response: CreatePartitionsResponse, _) in
@@ -67,7 +68,8 @@ public struct Admin: Sendable {
     }
 
     public func describeTopic(_ name: String) async throws(HoldfastError) -> TopicDescription {
-        try await describe([.init(name: name)], "describing topic '\(name)'").first.required("topic '\(name)'")
+        try await describe([.init(name: ByteString(name))], "describing topic '\(name)'").first.required(
+            "topic '\(name)'")
     }
 
     private func describe(
@@ -78,7 +80,7 @@ public struct Admin: Sendable {
             // The first attempt may reach a former controller.
             try engine.metadata.update(response, isLastAttempt: loop.failures >= 2 && !engine.mayMissPartitions)
             return response.topics.compactMap(\.name).sorted().compactMap { name in
-                engine.metadata.topics[name].map { TopicDescription(name, $0) }
+                engine.metadata.topics[name.description].map { TopicDescription(name.description, $0) }
             }
         }
     }
@@ -103,14 +105,16 @@ public struct Admin: Sendable {
     /// All settings of a topic, defaults included, sorted by name.
     public func topicConfigs(_ name: String) async throws(HoldfastError) -> [TopicConfig] {
         let request = DescribeConfigsRequest(
-            resources: [.init(resourceType: 2, resourceName: name, configurationKeys: nil)])
+            resources: [.init(resourceType: 2, resourceName: ByteString(name), configurationKeys: nil)])
         return try await call("reading the settings of topic '\(name)'", request) {
             [engine = runtime.engine] (response: DescribeConfigsResponse, _) in
             let result = try response.results.first.required("topic '\(name)'")
             if engine.mayMissPartitions { try result.errorCode.check("topic '\(name)'", result.errorMessage) }
             try Self.check(result.errorCode, topic: name, result.errorMessage)
-            return result.configs.map { TopicConfig(name: $0.name, value: $0.value, isDefault: $0.configSource != 1) }
-                .sorted { $0.name < $1.name }
+            return result.configs.map {
+                TopicConfig(name: $0.name.description, value: $0.value?.description, isDefault: $0.configSource != 1)
+            }
+            .sorted { $0.name < $1.name }
         }
     }
 
@@ -121,9 +125,11 @@ public struct Admin: Sendable {
     ) async throws(HoldfastError) {
         let request = IncrementalAlterConfigsRequest(resources: [
             .init(
-                resourceType: 2, resourceName: name,
+                resourceType: 2, resourceName: ByteString(name),
                 configs: changes.map {
-                    .init(name: $0.name, operation: $0.value == nil ? 1 : 0, value: $0.value)
+                    .init(
+                        name: ByteString($0.name), operation: $0.value == nil ? 1 : 0,
+                        value: $0.value.map { ByteString($0) })
                 })
         ])
         try await call("changing the settings of topic '\(name)'", request) {
@@ -140,7 +146,7 @@ public struct Admin: Sendable {
             [engine = runtime.engine] (response: MetadataResponse, _) in
             try engine.metadata.update(response, isLastAttempt: false)
             return ClusterDescription(
-                clusterID: response.clusterId ?? "", controller: engine.metadata.controller,
+                clusterID: response.clusterId?.description ?? "", controller: engine.metadata.controller,
                 brokers: engine.metadata.brokers.sorted { $0.key < $1.key }.map { .init(id: $0, address: $1) })
         }
     }

@@ -62,20 +62,20 @@ public struct TopicPartition: Hashable, Comparable, Sendable {
 
 extension GroupDescription.Member {
     init(_ member: DescribeGroupsResponse.Member) {
-        id = member.memberId
-        instance = member.groupInstanceId
-        client = member.clientId
-        host = member.clientHost
+        id = member.memberId.description
+        instance = member.groupInstanceId?.description
+        client = member.clientId.description
+        host = member.clientHost.description
         partitions = Self.partitions(of: member.memberAssignment)
     }
 
     init(_ member: ConsumerGroupDescribeResponse.Member) {
-        id = member.memberId
-        instance = member.instanceId
-        client = member.clientId
-        host = member.clientHost
+        id = member.memberId.description
+        instance = member.instanceId?.description
+        client = member.clientId.description
+        host = member.clientHost.description
         partitions = member.assignment.flatMap { topic in
-            topic.partitions.map { TopicPartition(topic: topic.topicName, partition: $0) }
+            topic.partitions.map { TopicPartition(topic: topic.topicName.description, partition: $0) }
         }.sorted()
     }
 
@@ -88,7 +88,7 @@ extension GroupDescription.Member {
             for _ in 0..<(try reader.kafkaCount(flexible: false, minimumSize: 6)) {
                 let topic = try reader.kafkaString(flexible: false)
                 for _ in 0..<(try reader.kafkaCount(flexible: false, minimumSize: 4)) {
-                    found.append(TopicPartition(topic: topic, partition: try reader.int32()))
+                    found.append(TopicPartition(topic: topic.description, partition: try reader.int32()))
                 }
             }
             return found.sorted()

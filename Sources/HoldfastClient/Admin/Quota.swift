@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Clients that a quota applies to (KIP-55): all clients of a user, all with a certain client id, or only those of a
@@ -35,19 +36,19 @@ public struct Quota: Equatable, Sendable {
 extension QuotaOwner {
     init(_ parts: [KafkaQuotaEntity]) {
         let name = { (type: String) -> Name? in
-            parts.first { $0.entityType == type }.map { Name(text: $0.entityName) }
+            parts.first { $0.entityType == ByteString(type) }.map { Name(text: $0.entityName?.description) }
         }
         self.init(user: name("user"), client: name("client-id"))
     }
 
     var parts: [KafkaQuotaEntity] {
         [("user", user), ("client-id", client)].compactMap { type, name in
-            name.map { KafkaQuotaEntity(entityType: type, entityName: $0.text) }
+            name.map { KafkaQuotaEntity(entityType: ByteString(type), entityName: $0.text.map { ByteString($0) }) }
         }
     }
 
     /// Sort key: by user, then by client id. In both, nil comes first, then `anyOther`, then the names.
-    var order: String { [user, client].map(Self.order).joined(separator: "\u{0}") }
+    var order: ByteString { ByteString([user, client].map(Self.order).joined(separator: "\u{0}")) }
 
     private static func order(_ name: Name?) -> String {
         name.map { $0.text.map { "2" + $0 } ?? "1" } ?? "0"

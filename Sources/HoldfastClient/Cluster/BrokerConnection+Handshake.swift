@@ -20,8 +20,8 @@ extension BrokerConnection {
                 hint = ""
                 // A Holdfast node names its cluster here already, so a node of another cluster gets no password.
                 let prefix = "holdfast.cluster="
-                let feature = response.supportedFeatures.first { $0.name.hasPrefix(prefix) }
-                try requireOwnCluster(feature.map { String($0.name.dropFirst(prefix.count)) })
+                let feature = response.supportedFeatures.first { $0.name.hasPrefix(ByteString(prefix)) }
+                try requireOwnCluster(feature.map { $0.name.dropFirst(prefix.utf8.count).description })
                 guard let login = engine.settings.login else { return checkCluster(done) }
                 logIn(login, password) { $0.then(done) { self.checkCluster(done) } }
             }
@@ -36,8 +36,8 @@ extension BrokerConnection {
             ? " at the first request; it may want a login" : cutOff
         send(MetadataRequest(topics: []), MetadataResponse.self) { [self] result in
             result.then(done) { response in
-                try requireOwnCluster(response.clusterId)
-                engine.clusterID = engine.clusterID ?? response.clusterId
+                try requireOwnCluster(response.clusterId?.description)
+                engine.clusterID = engine.clusterID ?? response.clusterId?.description
                 greeting = response
                 hint = response.controllerId < 0 ? "; \(HoldfastError.noLeader)" : cutOff
                 done(.success(()))
@@ -53,7 +53,7 @@ extension BrokerConnection {
     /// Logs in by SASL (KIP-43, KIP-152).
     private func logIn(_ login: Login, _ password: String, _ done: @escaping Completion<Void>) {
         let name = login.mechanism.name
-        send(SaslHandshakeRequest(mechanism: name), SaslHandshakeResponse.self) { [self] result in
+        send(SaslHandshakeRequest(mechanism: ByteString(name)), SaslHandshakeResponse.self) { [self] result in
             result.then(done) { choice in
                 let offered = choice.mechanisms.joined(separator: ", ")
                 let problem =

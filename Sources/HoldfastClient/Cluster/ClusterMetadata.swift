@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Brokers, controller and topics of the cluster, from the metadata responses so far.
@@ -25,19 +26,19 @@ struct ClusterMetadata {
     mutating func update(_ response: MetadataResponse, isLastAttempt: Bool) throws(HoldfastError) {
         if response.errorCode.isError { throw .temporary("metadata: \(response.errorCode)") }
         if !response.brokers.isEmpty { brokers = [:] }
-        for broker in response.brokers { add(broker.nodeId, broker.host, broker.port) }
+        for broker in response.brokers { add(broker.nodeId, broker.host.description, broker.port) }
         controller = response.controllerId >= 0 ? response.controllerId : nil
         for topic in response.topics {
             guard let name = topic.name else { continue }
-            if topic.errorCode == .unknownTopicOrPartition { topics[name] = nil }
+            if topic.errorCode == .unknownTopicOrPartition { topics[name.description] = nil }
             if topic.errorCode.isError { continue }
-            topics[name] = merged(topic, with: topics[name])
+            topics[name.description] = merged(topic, with: topics[name.description])
         }
         for topic in response.topics {
             let name = topic.name ?? "?"
             if topic.errorCode == .unknownTopicOrPartition {
                 // A broker without a leader may have missed the topic's creation.
-                throw .unknownTopic(name, isRetriable: !isLastAttempt || controller == nil)
+                throw .unknownTopic(name.description, isRetriable: !isLastAttempt || controller == nil)
             }
             try topic.errorCode.check("topic '\(name)'")
         }

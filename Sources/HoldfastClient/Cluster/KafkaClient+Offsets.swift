@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Special timestamps in a ListOffsets request.
@@ -21,7 +22,7 @@ extension KafkaClient {
             let wanted = ListOffsetsRequest.Partition(partitionIndex: key.partition, timestamp: timestamp)
             let request = ListOffsetsRequest(
                 replicaId: -1, isolationLevel: isCommitted ? 1 : 0,
-                topics: [.init(name: key.topic, partitions: [wanted])], timeoutMs: engine.brokerTimeout)
+                topics: [.init(name: ByteString(key.topic), partitions: [wanted])], timeoutMs: engine.brokerTimeout)
             connection.send(request, ListOffsetsResponse.self) { result in
                 result.then(done) { response in
                     let found = try (response.topics.first?.partitions.first).required(subject)

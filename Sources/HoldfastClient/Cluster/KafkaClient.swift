@@ -65,7 +65,8 @@ package final class KafkaClient: @unchecked Sendable {
     package func refresh(
         topics: [String], createsTopics: Bool = false, failures: Int, _ done: @escaping Completion<Void>
     ) {
-        let request = MetadataRequest(topics: topics.map { .init(name: $0) }, allowAutoTopicCreation: createsTopics)
+        let request = MetadataRequest(
+            topics: topics.map { .init(name: ByteString($0)) }, allowAutoTopicCreation: createsTopics)
         lookUp(request, failures, done) { [engine] (response: MetadataResponse) in
             try engine.metadata.update(response, isLastAttempt: failures + 1 >= Self.unknownTopicAttempts)
             done(.success(()))
@@ -106,11 +107,11 @@ package final class KafkaClient: @unchecked Sendable {
         case .group(let name), .transaction(let name):
             let isGroup = target == .group(name)
             let subject = "\(isGroup ? "group" : "transactional id") '\(name)'"
-            let request = FindCoordinatorRequest(keyType: isGroup ? 0 : 1, coordinatorKeys: [name])
+            let request = FindCoordinatorRequest(keyType: isGroup ? 0 : 1, coordinatorKeys: [ByteString(name)])
             lookUp(request, failures, done) { [self] (response: FindCoordinatorResponse) in
                 let found = try response.coordinators.first.required(subject)
                 try found.errorCode.check(subject, found.errorMessage)
-                engine.metadata.add(found.nodeId, found.host, found.port)
+                engine.metadata.add(found.nodeId, found.host.description, found.port)
                 coordinator = (target, found.nodeId)
                 proceed(.success(()))
             }

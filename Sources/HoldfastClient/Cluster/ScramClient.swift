@@ -38,9 +38,10 @@
         /// Returns the client's proof. `challenge` has the broker's nonce, the user's salt and the iteration count.
         mutating func finalMessage(for challenge: ByteSlice) throws(ScramError) -> ByteSlice {
             let text = challenge.text
-            let fields = ScramMessage.attributes(text)
-            guard let joined = fields["r"], joined.hasPrefix(nonce), joined.count > nonce.count,
-                let salt = fields["s"].flatMap(Base64.decode), let iterations = fields["i"].flatMap(UInt32.init)
+            let fields = ScramMessage.attributes(ByteString(text))
+            guard let joined = fields["r"], joined.hasPrefix(ByteString(nonce)), joined.count > nonce.utf8.count,
+                let salt = fields["s"].flatMap({ Base64.decode($0.description) }),
+                let iterations = fields["i"].flatMap({ UInt32($0) })
             else { throw ScramError(reason: "its challenge is not a SCRAM message") }
             guard Self.iterations.contains(iterations) else {
                 throw ScramError(reason: "it asks for \(iterations) iterations, not \(Self.iterations)")
@@ -59,9 +60,9 @@
 
         /// Checks the signature in the broker's last message.
         func verify(_ message: ByteSlice) throws(ScramError) {
-            let fields = ScramMessage.attributes(message.text)
-            if let refusal = fields["e"] { throw ScramError(reason: refusal) }
-            guard let signature, let shown = fields["v"].flatMap(Base64.decode),
+            let fields = ScramMessage.attributes(ByteString(message))
+            if let refusal = fields["e"] { throw ScramError(reason: refusal.description) }
+            guard let signature, let shown = fields["v"].flatMap({ Base64.decode($0.description) }),
                 shown.isEqualInConstantTime(to: signature)
             else {
                 throw ScramError(reason: "it does not know the user's password itself")

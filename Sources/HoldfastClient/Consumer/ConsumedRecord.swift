@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastRecords
 
 /// A record that a loop has received.
@@ -13,7 +14,9 @@ public struct ConsumedRecord: Sendable {
     public var key: Payload? { record.key.map(Payload.init(sharing:)) }
     /// Nil for a tombstone.
     public var value: Payload? { record.value.map(Payload.init(sharing:)) }
-    public var headers: [Header] { record.headers.map { Header($0.name, $0.value.map(Payload.init(sharing:))) } }
+    public var headers: [Header] {
+        record.headers.map { Header($0.name.description, $0.value.map(Payload.init(sharing:))) }
+    }
 }
 
 /// Consecutive records of one partition; never empty.

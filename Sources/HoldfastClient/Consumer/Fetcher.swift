@@ -176,7 +176,7 @@ final class Fetcher {
 
     private func onResponse(_ response: FetchResponse, _ topics: [[PartitionClaim]]) throws(HoldfastError) {
         try response.errorCode.check("fetching records")
-        for node in response.nodeEndpoints { engine.metadata.add(node.nodeId, node.host, node.port) }
+        for node in response.nodeEndpoints { engine.metadata.add(node.nodeId, node.host.description, node.port) }
         let before = turns
         for topic in response.topics {
             let name = topic.nameText

@@ -67,8 +67,9 @@ final class GroupMember {
         var owned = target
         for claim in owner.claims { owned[claim.topicID, default: []].insert(claim.key.partition) }
         return ConsumerGroupHeartbeatRequest(
-            groupId: group, memberId: id, memberEpoch: epoch, rebalanceTimeoutMs: rebalanceTimeout,
-            subscribedTopicNames: topics, subscribedTopicRegex: "",
+            groupId: ByteString(group), memberId: ByteString(id), memberEpoch: epoch,
+            rebalanceTimeoutMs: rebalanceTimeout,
+            subscribedTopicNames: topics.map { ByteString($0) }, subscribedTopicRegex: "",
             topicPartitions: owned.sorted { ($0.key.high, $0.key.low) < ($1.key.high, $1.key.low) }.map {
                 KafkaTopicPartitions(topicId: $0.key, partitions: $0.value.sorted())
             })
@@ -78,7 +79,9 @@ final class GroupMember {
         let assigned = response.assignment.map { Assignment($0.map { ($0.topicId, Set($0.partitions)) }) { $1 } }
         let isNewEpoch = epoch != response.memberEpoch
         quietBeats = isNewEpoch || assigned ?? target != target ? 0 : quietBeats + 1
-        (id, epoch, target, hasJoined) = (response.memberId ?? id, response.memberEpoch, assigned ?? target, true)
+        (id, epoch, target, hasJoined) = (
+            response.memberId?.description ?? id, response.memberEpoch, assigned ?? target, true
+        )
         let pause = isUrgent || quietBeats == 0 ? 0 : max(response.heartbeatIntervalMs, 10)
         timer = engine.after(.milliseconds(pause), beat)
         owner.onAssignment(isNewEpoch: isNewEpoch)
@@ -87,7 +90,7 @@ final class GroupMember {
     /// Leaves the group. If that fails, the coordinator removes the member at the end of its session.
     func leave(_ completion: @escaping () -> Void) {
         stop()
-        let last = ConsumerGroupHeartbeatRequest(groupId: group, memberId: id, memberEpoch: -1)
+        let last = ConsumerGroupHeartbeatRequest(groupId: ByteString(group), memberId: ByteString(id), memberEpoch: -1)
         request = kafka.call("leaving \(subject)", .group(group), last) {
             [subject] (response: ConsumerGroupHeartbeatResponse, _) in
             try response.errorCode.check(subject)

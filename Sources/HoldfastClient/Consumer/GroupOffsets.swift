@@ -36,9 +36,11 @@ final class GroupOffsets {
         readLoop?.cancel()
         guard !claims.isEmpty else { return }
         let wanted = claims.byTopic.map {
-            OffsetFetchRequest.Topic(name: $0[0].key.topic, topicId: $0[0].topicID, partitions: $0.map(\.key.partition))
+            OffsetFetchRequest.Topic(
+                name: ByteString($0[0].key.topic), topicId: $0[0].topicID, partitions: $0.map(\.key.partition))
         }
-        let request = OffsetFetchRequest(groups: [.init(groupId: member.group, topics: wanted)], requireStable: true)
+        let request = OffsetFetchRequest(
+            groups: [.init(groupId: ByteString(member.group), topics: wanted)], requireStable: true)
         let subject = member.subject
         readLoop = kafka.call(
             "reading the offsets of \(subject)", .group(member.group), request,
@@ -110,10 +112,10 @@ final class GroupOffsets {
         if claims.isEmpty { return done(.success(())) }
         let offsets = claims.map(\.wanted)
         let request = OffsetCommitRequest(
-            groupId: member.group, generationIdOrMemberEpoch: member.epoch, memberId: member.id,
+            groupId: ByteString(member.group), generationIdOrMemberEpoch: member.epoch, memberId: ByteString(member.id),
             topics: claims.byTopic.map { claims in
                 .init(
-                    name: claims[0].key.topic, topicId: claims[0].topicID,
+                    name: ByteString(claims[0].key.topic), topicId: claims[0].topicID,
                     partitions: claims.map {
                         .init(partitionIndex: $0.key.partition, committedOffset: $0.wanted)
                     })
@@ -141,13 +143,14 @@ final class GroupOffsets {
     }
 
     private static func lookup(of claims: [PartitionClaim]) -> MetadataRequest {
-        MetadataRequest(topics: claims.byTopic.map { .init(name: $0[0].key.topic) }, allowAutoTopicCreation: false)
+        MetadataRequest(
+            topics: claims.byTopic.map { .init(name: ByteString($0[0].key.topic)) }, allowAutoTopicCreation: false)
     }
 
     /// A commit that names its topic would also count for a new topic of that name.
     private static func findDeleted(_ claims: [PartitionClaim], in response: MetadataResponse) {
         for claim in claims {
-            guard let topic = response.topics.first(where: { $0.name == claim.key.topic }) else { continue }
+            guard let topic = response.topics.first(where: { $0.name == ByteString(claim.key.topic) }) else { continue }
             claim.isDeleted =
                 topic.errorCode.isError ? topic.errorCode == .unknownTopicOrPartition : topic.topicId != claim.topicID
         }

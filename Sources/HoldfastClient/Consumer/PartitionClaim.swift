@@ -64,7 +64,9 @@ package final class PartitionClaim: @unchecked Sendable {
     var deletion: HoldfastError { HoldfastError(.notFound, "topic '\(key.topic)' was deleted while it was read") }
 
     /// Whether a response means this topic. It has the id or the name, depending on its version.
-    func isOf(_ id: KafkaUUID?, _ name: String) -> Bool { name.isEmpty ? id == topicID : name == key.topic }
+    func isOf(_ id: KafkaUUID?, _ name: ByteString) -> Bool {
+        name.isEmpty ? id == topicID : name == ByteString(key.topic)
+    }
 }
 
 extension [PartitionClaim] {

@@ -143,7 +143,8 @@ extension ProducerMachine {
 
     private func send(_ attempts: [Attempt], size: Int, on connection: BrokerConnection) {
         var request = ProduceRequest(
-            transactionalId: transaction?.id, acks: settings.acks.code, timeoutMs: engine.brokerTimeout)
+            transactionalId: (transaction?.id).map { ByteString($0) }, acks: settings.acks.code,
+            timeoutMs: engine.brokerTimeout)
         var rest = attempts.sorted { $0.partition.key < $1.partition.key }[...]
         while let first = rest.first?.partition {
             let same = rest.prefix { $0.partition.key.topic == first.key.topic }
@@ -160,7 +161,9 @@ extension ProducerMachine {
         connection.send(request, ProduceResponse.self, size: size) { [self] result in
             if case .success(let response) = result {
                 connection.throttle(milliseconds: response.throttleTimeMs)
-                for node in response.nodeEndpoints { engine.metadata.add(node.nodeId, node.host, node.port) }
+                for node in response.nodeEndpoints {
+                    engine.metadata.add(node.nodeId, node.host.description, node.port)
+                }
             }
             for attempt in attempts {
                 onResult(attempt, result.flatMap { Self.answer(for: attempt.partition, in: $0) })

@@ -20,7 +20,7 @@ struct RecordList {
 
     mutating func append(_ record: ProducerRecord, _ token: SendToken) {
         let before = contents.count
-        let headers = record.headers.map { RecordHeader(name: $0.name, value: $0.value?.bytes) }
+        let headers = record.headers.map { RecordHeader(name: ByteString($0.name), value: $0.value?.bytes) }
         contents.reserve(record.size)
         contents.recordContent(key: record.key?.bytes, value: record.value?.bytes, headers: headers)
         entries.append(

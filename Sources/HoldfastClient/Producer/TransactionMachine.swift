@@ -54,7 +54,7 @@ package final class TransactionMachine: @unchecked Sendable {
         }
         producer.reset(Self.aborted)
         let request = InitProducerIdRequest(
-            transactionalId: id, transactionTimeoutMs: Int32(clamping: timeout.wholeMilliseconds),
+            transactionalId: ByteString(id), transactionTimeoutMs: Int32(clamping: timeout.wholeMilliseconds),
             producerId: identity.id, producerEpoch: identity.epoch)
         call("beginning a transaction", request) { [self] (response: InitProducerIdResponse) in
             try response.errorCode.check("transactional id '\(id)'")
@@ -80,14 +80,18 @@ package final class TransactionMachine: @unchecked Sendable {
         let (operation, subject) = ("adding offsets to a transaction", "group '\(group)'")
         let commit = { [id, identity] in
             TxnOffsetCommitRequest(
-                transactionalId: id, groupId: group, producerId: identity.id, producerEpoch: identity.epoch,
-                generationId: member().epoch, memberId: member().id,
+                transactionalId: ByteString(id), groupId: ByteString(group), producerId: identity.id,
+                producerEpoch: identity.epoch,
+                generationId: member().epoch, memberId: ByteString(member().id),
                 topics: offsets.byTopic.map { topic, offsets in
-                    .init(name: topic, partitions: offsets.map { .init(partitionIndex: $0, committedOffset: $1) })
+                    .init(
+                        name: ByteString(topic),
+                        partitions: offsets.map { .init(partitionIndex: $0, committedOffset: $1) })
                 })
         }
         let request = AddOffsetsToTxnRequest(
-            transactionalId: id, producerId: identity.id, producerEpoch: identity.epoch, groupId: group)
+            transactionalId: ByteString(id), producerId: identity.id, producerEpoch: identity.epoch,
+            groupId: ByteString(group))
         call(operation, request) { (response: AddOffsetsToTxnResponse) in
             try response.errorCode.check(subject)
         } completion: { [self] result in
@@ -136,10 +140,10 @@ package final class TransactionMachine: @unchecked Sendable {
         guard failure == nil, !added.isEmpty, !isAddingPartitions else { return }
         (isStarted, isAddingPartitions) = (true, true)
         let topics = Dictionary(uniqueKeysWithValues: added.map { ($0, ()) }).byTopic.map {
-            KafkaTopicIndexes(name: $0.topic, partitions: $0.partitions.map(\.number))
+            KafkaTopicIndexes(name: ByteString($0.topic), partitions: $0.partitions.map(\.number))
         }
         let request = AddPartitionsToTxnRequest(
-            transactionalId: id, producerId: identity.id, producerEpoch: identity.epoch, topics: topics)
+            transactionalId: ByteString(id), producerId: identity.id, producerEpoch: identity.epoch, topics: topics)
         call("adding partitions to a transaction", request) { [self] (response: AddPartitionsToTxnResponse) in
             let errors = response.topics.flatMap { topic in
                 topic.partitions.filter(\.errorCode.isError).map {
@@ -183,7 +187,8 @@ package final class TransactionMachine: @unchecked Sendable {
         guard isStarted else { return finish(.success(())) }
         send(
             EndTxnRequest(
-                transactionalId: id, producerId: identity.id, producerEpoch: identity.epoch, committed: failure == nil),
+                transactionalId: ByteString(id), producerId: identity.id, producerEpoch: identity.epoch,
+                committed: failure == nil),
             finish)
     }
 

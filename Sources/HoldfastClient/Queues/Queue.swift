@@ -41,7 +41,7 @@ public struct Queue: Sendable {
         let encoded = try message.encoded(exchange: "", routingKey: wireName.description)
         let headers =
             message.hasProperties
-            ? [Header(QueueMessage.envelopeHeader, Payload(sharing: encoded.envelope))] : message.headers
+            ? [Header(QueueMessage.envelopeHeader.description, Payload(sharing: encoded.envelope))] : message.headers
         try await queues.producers.send(ProducerRecord(topic: topic, value: message.body, headers: headers))
     }
 

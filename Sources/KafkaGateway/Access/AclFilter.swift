@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 
@@ -16,20 +17,24 @@ extension AclBinding {
         if type == .cluster, acl.resourceName != AclResource.clusterName {
             throw ApiError(.invalidRequest, "a resource of type cluster must be named \(AclResource.clusterName)")
         }
-        guard acl.principal.hasPrefix(ClientIdentity.principal(of: "")) else {
+        guard let principal = Principal(parsing: acl.principal) else {
             throw ApiError(.invalidRequest, "principal '\(acl.principal)' does not have the form User:NAME")
         }
+        let names: [(NameKind, ByteString)] = [
+            (.resource, acl.resourceName), (.principal, principal.name), (.host, acl.host),
+        ]
+        for (kind, name) in names { try kind.check(name) }
         self.init(
             resource: AclResource(type: type, name: acl.resourceName, isPrefix: pattern == .prefixed),
             rule: AclRule(
-                principal: acl.principal, host: acl.host, operation: operation,
+                principal: principal, host: acl.host, operation: operation,
                 isDenial: acl.permissionType == AclPermission.deny))
     }
 
     var kafkaAcl: KafkaAcl {
         KafkaAcl(
             resourceType: Int8(resource.type.rawValue), resourceName: resource.name,
-            patternType: resource.kafkaPattern, principal: rule.principal, host: rule.host,
+            patternType: resource.kafkaPattern, principal: rule.principal.text, host: rule.host,
             operation: Int8(rule.operation.rawValue), permissionType: rule.kafkaPermission)
     }
 }
@@ -81,7 +86,7 @@ struct AclFilter {
     func accepts(_ binding: AclBinding) -> Bool {
         let (resource, rule) = (binding.resource, binding.rule)
         return accepts(resource)
-            && (filter.principal == nil || filter.principal == rule.principal)
+            && (filter.principal == nil || filter.principal == rule.principal.text)
             && (filter.host == nil || filter.host == rule.host)
             && (filter.operation == Self.any || filter.operation == Int8(rule.operation.rawValue))
             && (filter.permissionType == Self.any || filter.permissionType == rule.kafkaPermission)

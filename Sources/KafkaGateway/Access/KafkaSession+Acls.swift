@@ -116,7 +116,7 @@ extension DescribeAclsResponse.Resource {
             patternType: resource.kafkaPattern,
             acls: rules.map {
                 .init(
-                    principal: $0.principal, host: $0.host, operation: Int8($0.operation.rawValue),
+                    principal: $0.principal.text, host: $0.host, operation: Int8($0.operation.rawValue),
                     permissionType: $0.kafkaPermission)
             })
     }

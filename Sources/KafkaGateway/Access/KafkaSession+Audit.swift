@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 
 extension KafkaSession {
@@ -24,7 +25,7 @@ extension KafkaSession {
         case .access(.remove(let bindings)): for binding in bindings { audit("remove access rule", binding) }
         case .access(.setCredential(let user, let mechanism, let credential)):
             let action = credential == nil ? "delete password" : "set password"
-            rights.auditChange(action, AclResourceType.user.label(user), mechanism.name)
+            rights.auditChange(action, AclResourceType.user.label(user), mechanism.name.description)
         case .quotas(.set(let entity, let changes)):
             let names = [entity.user?.label("user"), entity.client?.label("client id")].compactMap { $0 }
             let values = changes.map { ConfigChange(name: $0.kind.name, value: $0.bits.map(Self.text)) }
@@ -40,7 +41,7 @@ extension KafkaSession {
             "\(rule.isDenial ? "deny" : "allow") \(rule.operation) to \(rule.principal) from \(rule.host)")
     }
 
-    private static func text(ofQuota bits: UInt64) -> String { "\(Double(bitPattern: bits))" }
+    private static func text(ofQuota bits: UInt64) -> ByteString { "\(Double(bitPattern: bits))" }
 
     private static func text(_ changes: [ConfigChange]) -> String {
         changes.map { "\($0.name)=\($0.value ?? "(default)")" }.joined(separator: " ")
@@ -48,8 +49,8 @@ extension KafkaSession {
 }
 
 extension Rights {
-    func auditOffsets(_ action: String, of group: String, in topics: [String]) {
-        auditChange(action, AclResourceType.group.label(group), "topics=" + topics.prefix(100).joined(separator: ","))
+    func auditOffsets(_ action: String, of group: ByteString, in topics: [ByteString]) {
+        auditChange(action, AclResourceType.group.label(group), "topics=\(topics.prefix(100).joined(separator: ","))")
     }
 }
 

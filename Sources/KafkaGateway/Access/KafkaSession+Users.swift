@@ -9,7 +9,7 @@ extension KafkaSession {
         if let error = rights.error(.describe) {
             return .init(errorCode: error.code, errorMessage: error.message, results: [])
         }
-        var credentials: [String: [DescribeUserScramCredentialsResponse.Credential]] = [:]
+        var credentials: [ByteString: [DescribeUserScramCredentialsResponse.Credential]] = [:]
         for entry in gateway.broker.users.entries {
             credentials[entry.name, default: []].append(
                 .init(
@@ -37,7 +37,7 @@ extension KafkaSession {
     }
 
     /// Without access rules, every client may change users. It must not become an administrator in this way.
-    private func protectAdministrator(_ user: String) throws(ApiError) {
+    private func protectAdministrator(_ user: ByteString) throws(ApiError) {
         guard gateway.hub.users.areOpenToClients else { return }
         if gateway.broker.lastImport.isRunning {
             throw ApiError(.policyViolation, "an import of definitions may be changing this user; try again after it")
@@ -51,7 +51,7 @@ extension KafkaSession {
 
     /// AlterUserScramCredentials (key 51). If one change to a user is invalid, none of that user's changes is made.
     func alterUsers(_ header: KafkaRequestHeader, _ request: AlterUserScramCredentialsRequest, frame: ByteSlice) {
-        func reply(_ call: LeaderCall, _ results: [(user: String, refusal: ApiError?)]) {
+        func reply(_ call: LeaderCall, _ results: [(user: ByteString, refusal: ApiError?)]) {
             call.respond(
                 AlterUserScramCredentialsResponse(
                     results: results.map {
@@ -98,16 +98,16 @@ private struct UserChange {
     /// SCRAM iteration counts that Kafka accepts.
     private static let iterations: ClosedRange<Int32> = 4096...16384
 
-    let user: String
+    let user: ByteString
     private var deletions: [AlterUserScramCredentialsRequest.Deletion] = []
     private var upsertions: [AlterUserScramCredentialsRequest.Upsertion] = []
 
-    private init(user: String) { self.user = user }
+    private init(user: ByteString) { self.user = user }
 
     static func grouped(_ request: AlterUserScramCredentialsRequest) -> [UserChange] {
         var changes: [UserChange] = []
-        var indexes: [String: Int] = [:]
-        func index(_ user: String) -> Int {
+        var indexes: [ByteString: Int] = [:]
+        func index(_ user: ByteString) -> Int {
             if let index = indexes[user] { return index }
             indexes[user] = changes.count
             changes.append(UserChange(user: user))
@@ -136,6 +136,7 @@ private struct UserChange {
             commands.append(.access(.setCredential(user: user, mechanism, nil)))
         }
         for upsertion in upsertions {
+            try NameKind.user.check(user, else: .unacceptableCredential)
             let mechanism = try Self.mechanism(upsertion.mechanism)
             guard Self.iterations.contains(upsertion.iterations) else {
                 let range = "\(Self.iterations.lowerBound) to \(Self.iterations.upperBound)"

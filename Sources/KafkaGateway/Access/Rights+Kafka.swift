@@ -1,10 +1,12 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 
 /// A client's rights in Kafka's terms: error codes (nil if allowed), and bit fields of allowed operations (KIP-430).
 extension Rights {
-    func refusal(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> KafkaErrorCode? {
+    func refusal(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> KafkaErrorCode? {
+        if let error = type.lengthError(of: name) { return error.code }
         guard mustRefuse(operation, type, name) else { return nil }
         switch type {
         case .topic: return .topicAuthorizationFailed
@@ -19,27 +21,28 @@ extension Rights {
     }
 
     /// Like `refusal`, with a message that names the missing right.
-    func error(_ operation: AclOperation, _ type: AclResourceType, _ name: String) -> ApiError? {
-        refusal(operation, type, name).map { ApiError($0, lack(of: "\(operation)", on: type.label(name))) }
+    func error(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> ApiError? {
+        type.lengthError(of: name)
+            ?? refusal(operation, type, name).map { ApiError($0, lack(of: "\(operation)", on: type.label(name))) }
     }
 
     func error(_ operation: AclOperation) -> ApiError? { error(operation, .cluster, AclResource.clusterName) }
 
     /// Like `error`, but without the topic's name. Use it if the client may know only the topic's id, or if the
     /// response repeats the message for each partition.
-    func error(_ operation: AclOperation, unnamedTopic name: String) -> ApiError? {
+    func error(_ operation: AclOperation, unnamedTopic name: ByteString) -> ApiError? {
         refusal(operation, .topic, name).map { ApiError($0, lack(of: "\(operation)", on: "the topic")) }
     }
 
     /// Error if the client may not describe all topics of a group.
-    func error(describingTopics names: [String]) -> ApiError? {
+    func error(describingTopics names: [ByteString]) -> ApiError? {
         guard names.contains(where: { mustRefuse(.describe, .topic, $0) }) else { return nil }
         return ApiError(.topicAuthorizationFailed, lack(of: "describe", on: "a topic of the group"))
     }
 
     /// Error if the client may not perform `operation` on a resource's settings; otherwise nil. Topic and group
     /// settings need a right on the topic or group itself. Other settings need a right on the cluster.
-    func error(_ operation: AclOperation, ofConfigs type: Int8, _ name: String) -> ApiError? {
+    func error(_ operation: AclOperation, ofConfigs type: Int8, _ name: ByteString) -> ApiError? {
         switch type {
         case ConfigResource.topic: error(operation, .topic, name)
         case ConfigResource.group: error(operation, .group, name)
@@ -48,7 +51,7 @@ extension Rights {
     }
 
     /// Error if the client may not create the topic. The right can be for this topic or for the whole cluster.
-    func creationError(_ topic: String) -> ApiError? {
+    func creationError(_ topic: ByteString) -> ApiError? {
         if allowCreating(topic: topic) { return nil }
         return error(.create, .topic, topic)
     }
@@ -57,17 +60,29 @@ extension Rights {
     var clusterOperations: Int32 { operations(of: 0x1fa0, .cluster, AclResource.clusterName) }
 
     /// Allowed operations among: read, write, create, delete, alter, describe, describe configs, alter configs.
-    func topicOperations(_ name: String) -> Int32 { operations(of: 0x0df8, .topic, name) }
+    func topicOperations(_ name: ByteString) -> Int32 { operations(of: 0x0df8, .topic, name) }
 
     /// Allowed operations among: read, delete, describe.
-    func groupOperations(_ name: String) -> Int32 { operations(of: 0x148, .group, name) }
+    func groupOperations(_ name: ByteString) -> Int32 { operations(of: 0x148, .group, name) }
 
     /// Returns `mask` without the operations that are not allowed. Bit N stands for Kafka's operation N (KIP-430).
-    private func operations(of mask: Int32, _ type: AclResourceType, _ name: String) -> Int32 {
+    private func operations(of mask: Int32, _ type: AclResourceType, _ name: ByteString) -> Int32 {
         if areUnlimited { return mask }
         return AclOperation.allCases.reduce(0) { bits, operation in
             let bit = Int32(1) << Int32(operation.rawValue)
             return mask & bit != 0 && allow(operation, type, name) ? bits | bit : bits
+        }
+    }
+}
+
+extension AclResourceType {
+    /// Error if no group or transaction can have so long a name. Every request checks a right on each name that it
+    /// uses, even without access rules, so that check refuses such a name, too.
+    fileprivate func lengthError(of name: ByteString) -> ApiError? {
+        switch self {
+        case .group: NameKind.group.refusal(of: name).map { ApiError(.invalidGroupId, $0) }
+        case .transactionalID: NameKind.transaction.refusal(of: name).map { ApiError(.invalidRequest, $0) }
+        case .topic, .cluster, .delegationToken, .user: nil
         }
     }
 }

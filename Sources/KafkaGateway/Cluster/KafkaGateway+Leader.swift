@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
@@ -6,9 +7,9 @@ import HoldfastPorts
 /// Node as Kafka clients see it. Host and port are those of the listener that the client uses.
 struct KafkaBroker {
     let id: Int32
-    let host: String
+    let host: ByteString
     let port: Int32
-    let rack: String?
+    let rack: ByteString?
     /// False if the leader cannot reach the node. Metadata responses omit such a node, because clients wait for every
     /// listed broker.
     let isOnline: Bool
@@ -46,8 +47,9 @@ extension KafkaGateway {
             let advertisement = replica.membership.advertisement(of: node)
             guard let endpoint = advertisement.endpoint(of: listener.name) else { return nil }
             return KafkaBroker(
-                id: brokerID(of: node), host: endpoint.host, port: Int32(endpoint.port),
-                rack: advertisement.rack.isEmpty ? nil : advertisement.rack, isOnline: !offline.contains(node))
+                id: brokerID(of: node), host: ByteString(endpoint.host), port: Int32(endpoint.port),
+                rack: advertisement.rack.isEmpty ? nil : ByteString(advertisement.rack),
+                isOnline: !offline.contains(node))
         }
     }
 

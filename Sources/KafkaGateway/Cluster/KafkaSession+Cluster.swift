@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
@@ -7,7 +8,7 @@ extension KafkaSession {
     /// DescribeCluster (key 60). Every node responds from its own state.
     func describeCluster(_ header: KafkaRequestHeader, _ request: DescribeClusterRequest) {
         var response = DescribeClusterResponse(
-            endpointType: request.endpointType, clusterId: gateway.node.identity.cluster.description, brokers: [])
+            endpointType: request.endpointType, clusterId: "\(gateway.node.identity.cluster)", brokers: [])
         if request.endpointType != 1 {
             response.errorCode = request.endpointType == 2 ? .mismatchedEndpointType : .unsupportedEndpointType
             response.errorMessage = "this listener has only brokers (endpoint type 1), no controllers"

@@ -52,7 +52,7 @@ private struct LeaderElection {
     }
 
     private struct Topic {
-        let name: String
+        let name: ByteString
         let partitions: [(number: Int32, refusal: ApiError?)]
     }
 

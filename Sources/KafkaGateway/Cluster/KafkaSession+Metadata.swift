@@ -33,13 +33,13 @@ extension KafkaSession {
             }
             // A name with "%" or "/" is valid only as the topic of a queue. Clients do not retry after "invalid topic",
             // so only the leader may report such a name as invalid.
-            let isEscaped = name.utf8.contains { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "/") }
+            let isEscaped = name.contains { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "/") }
             return isEscaped ? gateway.broker.topicNumber(named: name) == nil : isUnknownHere(name)
         }
     }
 
     /// Whether `name` is a legal topic name that this node does not know. Other nodes may know the topic already.
-    func isUnknownHere(_ name: String) -> Bool {
+    func isUnknownHere(_ name: ByteString) -> Bool {
         gateway.broker.topicNumber(named: name) == nil && TopicName.invalidReason(of: name) == nil
     }
 
@@ -61,7 +61,8 @@ extension KafkaSession {
     }
 
     private func createMissing(
-        _ names: [String], _ refused: [String: KafkaErrorCode], for call: LeaderCall, _ describer: MetadataDescriber
+        _ names: [ByteString], _ refused: [ByteString: KafkaErrorCode], for call: LeaderCall,
+        _ describer: MetadataDescriber
     ) {
         let partitions = UInt32(clamping: max(gateway.settings.defaultPartitions, 1))
         let commands = names.map {
@@ -88,13 +89,13 @@ extension KafkaSession {
     /// and the errors for topics that the client may not create (`refused`).
     private func topicsToCreate(
         _ request: MetadataRequest
-    ) -> (missing: [String], refused: [String: KafkaErrorCode]) {
+    ) -> (missing: [ByteString], refused: [ByteString: KafkaErrorCode]) {
         guard gateway.settings.autoCreateTopics, request.allowAutoTopicCreation, let topics = request.topics else {
             return ([], [:])
         }
-        var refused: [String: KafkaErrorCode] = [:]
-        var seen: Set<String> = []
-        var missing: [String] = []
+        var refused: [ByteString: KafkaErrorCode] = [:]
+        var seen: Set<ByteString> = []
+        var missing: [ByteString] = []
         for topic in topics {
             guard let name = topic.wantedName, isUnknownHere(name), seen.insert(name).inserted else { continue }
             guard rights.allow(.describe, .topic, name) else { continue }

@@ -117,7 +117,7 @@ extension KafkaSession {
                             .init(
                                 nodeId: $0.id,
                                 listeners: [
-                                    .init(name: name, host: $0.host, port: UInt16(clamping: $0.port))
+                                    .init(name: ByteString(name), host: $0.host, port: UInt16(clamping: $0.port))
                                 ])
                         }))
             },

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
@@ -21,12 +22,12 @@ struct MetadataDescriber {
 
     /// Builds the response. `errors` has the error for each topic that could not be created. `isAuthoritative` is false
     /// if this node may lack topics; unknown topics then get a retriable error.
-    func response(errors: [String: KafkaErrorCode], isAuthoritative: Bool) -> MetadataResponse {
+    func response(errors: [ByteString: KafkaErrorCode], isAuthoritative: Bool) -> MetadataResponse {
         var response = MetadataResponse(
             brokers: gateway.brokers(by: session.link.client.listener).filter(\.isOnline).map {
                 .init(nodeId: $0.id, host: $0.host, port: $0.port, rack: $0.rack)
             },
-            clusterId: gateway.node.identity.cluster.description, controllerId: gateway.controllerID,
+            clusterId: "\(gateway.node.identity.cluster)", controllerId: gateway.controllerID,
             topics: topics(errors, isAuthoritative))
         if request.includeClusterAuthorizedOperations {
             response.clusterAuthorizedOperations = rights.clusterOperations
@@ -34,11 +35,11 @@ struct MetadataDescriber {
         return response
     }
 
-    private func topics(_ errors: [String: KafkaErrorCode], _ isAuthoritative: Bool) -> [MetadataResponse.Topic] {
+    private func topics(_ errors: [ByteString: KafkaErrorCode], _ isAuthoritative: Bool) -> [MetadataResponse.Topic] {
         let replicas = Replicas(gateway)
         guard let requested = request.topics else { return allTopics(replicas) }
         // Describe each topic once, as Kafka does. A request that repeats a large topic would cost too much.
-        var named: Set<String> = []
+        var named: Set<ByteString> = []
         var identified: Set<TopicID> = []
         var topics: [MetadataResponse.Topic] = []
         for topic in requested {
@@ -72,7 +73,7 @@ struct MetadataDescriber {
     }
 
     private func describe(
-        named name: String, _ error: KafkaErrorCode, _ replicas: Replicas
+        named name: ByteString, _ error: KafkaErrorCode, _ replicas: Replicas
     ) -> MetadataResponse.Topic {
         if let refusal = rights.refusal(.describe, .topic, name) {
             return .init(errorCode: refusal, name: name, partitions: [])
@@ -104,7 +105,7 @@ struct MetadataDescriber {
     }
 
     private func describe(
-        _ name: String, _ id: TopicID, _ partitions: [MetadataResponse.Partition]
+        _ name: ByteString, _ id: TopicID, _ partitions: [MetadataResponse.Partition]
     ) -> MetadataResponse.Topic {
         .init(
             name: name, topicId: KafkaUUID(id), isInternal: InternalTopics.contains(name), partitions: partitions,

@@ -6,15 +6,15 @@ import HoldfastNode
 /// Broker setting of this node, as Kafka's tools see it.
 package struct BrokerConfig {
     let definition: ConfigDefinition
-    let value: String
+    let value: ByteString
     let source: ConfigSource
     /// Whether the setting is fixed while the node runs.
     let isReadOnly: Bool
 
-    var name: String { definition.name }
+    var name: ByteString { definition.name }
 
     /// Maps the name of each Kafka broker setting to the corresponding setting of `holdfast serve`.
-    package static let nodeSettings = [
+    package static let nodeSettings: [ByteString: String] = [
         "advertised.listeners": "kafka-advertise", "auto.create.topics.enable": "auto-create-topics",
         "broker.id": "first-broker-id", "broker.rack": "rack", "connections.max.idle.ms": "connections-max-idle-ms",
         "group.consumer.heartbeat.interval.ms": "group-consumer-heartbeat-ms",
@@ -47,18 +47,18 @@ package struct BrokerConfig {
         let settings = gateway.settings
         let own = gateway.node.identity.node
         let advertised = gateway.replica.membership.advertisement(of: own)
-        let number = "\(gateway.brokerID(of: own))"
+        let number: ByteString = "\(gateway.brokerID(of: own))"
         return [
             fixed(
-                "advertised.listeners", KafkaListener.text(of: advertised.listeners), .list,
+                "advertised.listeners", ByteString(KafkaListener.text(of: advertised.listeners)), .list,
                 "Addresses at which clients reach this node."),
             fixed("broker.id", number, .int, "Id of this node in the cluster."),
-            fixed("broker.rack", advertised.rack, .string, "Rack or zone of this node's machine."),
+            fixed("broker.rack", ByteString(advertised.rack), .string, "Rack or zone of this node's machine."),
             fixed(
                 "connections.max.idle.ms", "\(gateway.hub.settings.idleMilliseconds)", .long,
                 "Time after which a silent connection is closed, in milliseconds."),
             fixed(
-                "listeners", KafkaListener.text(of: settings.listeners), .list,
+                "listeners", ByteString(KafkaListener.text(of: settings.listeners)), .list,
                 "Addresses on which this node listens."),
             fixed("max.connections", "\(settings.maximumConnections)", .int, "Maximum number of clients."),
             fixed("node.id", number, .int, "Id of this node in the cluster."),
@@ -143,10 +143,10 @@ package struct BrokerConfig {
 
     private static let replicationDescription = "Number of voting nodes: each has a copy of every partition."
 
-    private static func replicas(_ gateway: KafkaGateway) -> String { "\(gateway.voters.count)" }
+    private static func replicas(_ gateway: KafkaGateway) -> ByteString { "\(gateway.voters.count)" }
 
     private static func fixed(
-        _ name: String, _ value: String, _ type: ConfigType, _ documentation: String,
+        _ name: ByteString, _ value: ByteString, _ type: ConfigType, _ documentation: String,
         _ source: ConfigSource = .staticBroker
     ) -> BrokerConfig {
         let definition = ConfigDefinition(

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 
@@ -13,9 +14,9 @@ struct ConfigAlteration {
     }
 
     private struct Change {
-        let name: String
+        let name: ByteString
         let operation: Int8
-        let value: String?
+        let value: ByteString?
     }
 
     let resource: ConfigResource
@@ -59,7 +60,7 @@ struct ConfigAlteration {
     /// Builds the command that changes broker settings. The change applies to all brokers, whichever broker the request
     /// names, because all brokers have the same partitions.
     private func planBrokers(_ gateway: KafkaGateway) throws(ApiError) -> Command {
-        let brokers = gateway.voters.map { "\(gateway.brokerID(of: $0))" }
+        let brokers: [ByteString] = gateway.voters.map { "\(gateway.brokerID(of: $0))" }
         guard resource.name.isEmpty || brokers.contains(resource.name) else {
             throw ApiError(.invalidRequest, "there is no broker '\(resource.name)', only \(brokers)")
         }
@@ -102,7 +103,7 @@ struct ConfigAlteration {
     private func resolved(
         _ definitions: [ConfigDefinition], _ current: [ConfigEntry]
     ) throws(ApiError) -> [ConfigChange] {
-        var named: Set<String> = []
+        var named: Set<ByteString> = []
         var resolved: [ConfigChange] = []
         for change in changes {
             guard named.insert(change.name).inserted else {
@@ -120,7 +121,7 @@ struct ConfigAlteration {
     /// applied. So if two requests change a list concurrently, one change may be lost.
     private static func value(
         after change: Change, _ definitions: [ConfigDefinition], _ current: [ConfigEntry]
-    ) throws(ApiError) -> String? {
+    ) throws(ApiError) -> ByteString? {
         guard let operation = Operation(rawValue: change.operation) else {
             throw ApiError(.invalidRequest, "operation \(change.operation) does not exist; use 0 to 3 (KIP-339)")
         }
@@ -145,8 +146,8 @@ struct ConfigAlteration {
         return value
     }
 
-    private static func list(_ text: String) -> [String] {
-        text.split(separator: ",").map { String($0.drop { $0 == " " }) }
+    private static func list(_ text: ByteString) -> [ByteString] {
+        text.split(separator: ",").map(\.trimmed)
     }
 }
 
@@ -157,5 +158,5 @@ struct ConfigResource: Hashable {
     static let group: Int8 = 32
 
     let type: Int8
-    let name: String
+    let name: ByteString
 }

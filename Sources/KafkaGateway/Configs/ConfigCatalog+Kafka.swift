@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 
 /// Definitions of the settings that Kafka's tools can read and change. Each list is sorted by name.
@@ -18,25 +19,27 @@ extension ConfigCatalog {
     /// Settings that can differ between groups. A node's configuration file has the defaults of `consumer.*`.
     static let ofGroups = (timers("consumer") + timers("share") + ofSubscriptions).sorted { $0.name < $1.name }
 
-    private static func timers(_ type: String) -> [ConfigDefinition] {
+    private static func timers(_ type: ByteString) -> [ConfigDefinition] {
         [
             ConfigDefinition(
-                name: type + ".heartbeat.interval.ms", type: .int, defaultValue: "5000", rule: .integer(10...600_000),
+                name: "\(type).heartbeat.interval.ms", type: .int, defaultValue: "5000", rule: .integer(10...600_000),
                 documentation: "Interval between the heartbeats of a member."),
             ConfigDefinition(
-                name: type + ".session.timeout.ms", type: .int, defaultValue: "45000", rule: .integer(100...1_800_000),
+                name: "\(type).session.timeout.ms", type: .int, defaultValue: "45000", rule: .integer(100...1_800_000),
                 documentation: "Time without a heartbeat after which a member is removed."),
         ]
     }
 
     /// Broker setting with the default for a topic setting, such as `log.retention.ms` for `retention.ms`; nil if none.
-    static func brokerName(of topicName: String) -> String? { brokerNames.first { $0.topic == topicName }?.broker }
+    static func brokerName(of topicName: ByteString) -> ByteString? {
+        brokerNames.first { $0.topic == topicName }?.broker
+    }
 
     /// Broker settings that have no effect here. They are accepted, because tools change them on running Kafka brokers.
     private static let unusedOfBrokers: [ConfigDefinition] = {
         let ownThreads = "The number of threads is fixed."
         let notThrottled = "Followers are never slowed down."
-        let settings = [
+        let settings: [(ByteString, ByteString, String)] = [
             ("background.threads", "10", ownThreads), ("log.cleaner.threads", "1", ownThreads),
             ("num.io.threads", "8", ownThreads), ("num.network.threads", "3", ownThreads),
             ("num.recovery.threads.per.data.dir", "2", ownThreads), ("num.replica.fetchers", "1", ownThreads),
@@ -65,7 +68,7 @@ extension ConfigType {
 
 extension QuotaKind {
     /// Name of this kind of quota in Kafka's protocol (KIP-546).
-    var name: String {
+    var name: ByteString {
         switch self {
         case .producerByteRate: "producer_byte_rate"
         case .consumerByteRate: "consumer_byte_rate"

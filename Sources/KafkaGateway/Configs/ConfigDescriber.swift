@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
@@ -82,7 +83,7 @@ struct ConfigDescriber {
     /// Describes one setting. `synonyms` has the values from all sources (topic, brokers), with the value in force
     /// first; nil if `value` is the only value.
     private func describe(
-        _ definition: ConfigDefinition, _ value: String, _ source: ConfigSource, isReadOnly: Bool = false,
+        _ definition: ConfigDefinition, _ value: ByteString, _ source: ConfigSource, isReadOnly: Bool = false,
         synonyms: [DescribeConfigsResponse.Synonym]? = nil
     ) -> DescribeConfigsResponse.Config {
         let own = DescribeConfigsResponse.Synonym(name: definition.name, value: value, source: source.rawValue)

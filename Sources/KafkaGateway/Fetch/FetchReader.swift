@@ -120,7 +120,7 @@ struct FetchReader {
         }
     }
 
-    private func refusal(of topic: KafkaTopicRange, _ number: UInt32?, rack: String) -> KafkaErrorCode? {
+    private func refusal(of topic: KafkaTopicRange, _ number: UInt32?, rack: ByteString) -> KafkaErrorCode? {
         if let number, gateway.mayFetch?(number, rack) == false { return .topicAuthorizationFailed }
         if session.rights.areUnlimited { return nil }
         let name = topic.id == nil ? topic.nameText : number.flatMap { gateway.broker.topic(number: $0)?.name }

@@ -37,7 +37,7 @@ final class FetchSession {
     }
 
     let id: Int32
-    let principal: String
+    let principal: Principal
     unowned let owner: KafkaSession
     private let term: UInt64
     private let isReadCommitted: Bool
@@ -151,7 +151,7 @@ final class FetchSession {
             guard let name = broker.name(ofTopic: topic), let id = broker.topicID(ofTopic: topic) else { return nil }
             let run = rest.prefix { $0.key.topic == topic }
             next.append(
-                topic: ByteSlice(utf8: name), id: usesIDs ? KafkaUUID(id) : nil, partitions: run.map(\.wanted))
+                topic: ByteSlice(name), id: usesIDs ? KafkaUUID(id) : nil, partitions: run.map(\.wanted))
             rest = rest.dropFirst(run.count)
         }
         return next

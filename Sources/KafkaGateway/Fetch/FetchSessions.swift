@@ -96,13 +96,13 @@ final class FetchSessions {
 
     /// Returns whether all partitions fit. If necessary, evicts idle sessions, and those of users who have
     /// more partitions than `principal`. Active sessions of equal users never displace each other.
-    private func makeRoom(for principal: String) -> Bool {
+    private func makeRoom(for principal: Principal) -> Bool {
         var excess = partitionCount - limit
         if excess <= 0 { return true }
         let now = gateway.hub.now
         guard now >= nextEviction else { return false }
         nextEviction = now + Self.evictionInterval
-        var shares: [String: Int] = [:]
+        var shares: [Principal: Int] = [:]
         for session in sessions.values { shares[session.principal, default: 0] += session.entries.count }
         var evicted: [FetchSession] = []
         for session in sessions.values.sorted(by: { ($0.usedAt, $0.id) < ($1.usedAt, $1.id) }) where excess > 0 {

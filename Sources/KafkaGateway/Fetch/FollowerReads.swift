@@ -54,7 +54,7 @@ final class FollowerReads {
 
     private var hub: GatewayHub { gateway.hub }
     private var replica: Replica { gateway.replica }
-    private var rack: String { replica.settings.advertisement.rack }
+    private var rack: ByteString { ByteString(replica.settings.advertisement.rack) }
     var hasReaders: Bool { hub.now < hasReadersUntil }
 
     func serveCalls() {
@@ -85,7 +85,7 @@ final class FollowerReads {
     }
 
     /// Route for a consumer in `clientRack`, which is empty if the consumer names no rack.
-    func route(rack clientRack: String, listener: ClientListener) -> FetchRoute {
+    func route(rack clientRack: ByteString, listener: ClientListener) -> FetchRoute {
         if replica.leader != nil {
             guard !clientRack.isEmpty, clientRack != rack else { return .own }
             let offering = offers.filter { hub.now < $0.value }.keys.map(gateway.brokerID)

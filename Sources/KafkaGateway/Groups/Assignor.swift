@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 
 /// Strategies by which the coordinator assigns partitions to the members of a group (KIP-848).
 enum Assignor: String, CaseIterable {
@@ -19,8 +20,8 @@ enum Assignor: String, CaseIterable {
     /// Computes the partitions that each member should get, in the order of `members`. `subscriptions` has the topic
     /// names of each member, in the same order. `find` returns nil for a topic that does not exist.
     func targets(
-        of members: [ConsumerMember], reading subscriptions: [[String]],
-        _ find: (String) -> (number: UInt32, partitions: Int)?
+        of members: [ConsumerMember], reading subscriptions: [[ByteString]],
+        _ find: (ByteString) -> (number: UInt32, partitions: Int)?
     ) -> [[PartitionKey]] {
         let topics = Self.topics(in: subscriptions, find)
         var targets = Array(repeating: [PartitionKey](), count: members.count)
@@ -41,7 +42,7 @@ enum Assignor: String, CaseIterable {
     /// Lists the subscribed topics, those with the fewest subscribers first. Widely subscribed topics are assigned
     /// last, so that their partitions can even out the load.
     private static func topics(
-        in subscriptions: [[String]], _ find: (String) -> (number: UInt32, partitions: Int)?
+        in subscriptions: [[ByteString]], _ find: (ByteString) -> (number: UInt32, partitions: Int)?
     ) -> [Topic] {
         var topics: [UInt32: Topic] = [:]
         for (position, names) in subscriptions.enumerated() {

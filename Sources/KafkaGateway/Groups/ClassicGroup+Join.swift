@@ -50,7 +50,7 @@ extension ClassicGroup {
         if !isReturning, members.count + pending.count >= settings.maximumMembers {
             return reply(.failed(.groupMaxSizeReached, memberId: ""))
         }
-        let id = "\(request.groupInstanceId ?? client.id)-\(makeSuffix())"
+        let id: ByteString = "\(request.groupInstanceId ?? client.id)-\(makeSuffix())"
         if let instance = request.groupInstanceId {
             guard let member = member(instance: instance) else {
                 return add(request, id: id, client: client, now: now, reply: reply)
@@ -66,7 +66,7 @@ extension ClassicGroup {
     }
 
     private func add(
-        _ request: JoinGroupRequest, id: String, client: GroupClient, now: Instant,
+        _ request: JoinGroupRequest, id: ByteString, client: GroupClient, now: Instant,
         reply: @escaping (JoinGroupResponse) -> Void
     ) {
         if members.isEmpty { protocolType = request.protocolType }
@@ -80,7 +80,7 @@ extension ClassicGroup {
 
     /// Gives a restarted static member its new member id. If the subscription is unchanged, no rebalance is needed.
     private func replace(
-        _ member: ClassicMember, by id: String, _ request: JoinGroupRequest, version: Int16, client: GroupClient,
+        _ member: ClassicMember, by id: ByteString, _ request: JoinGroupRequest, version: Int16, client: GroupClient,
         now: Instant, reply: @escaping (JoinGroupResponse) -> Void
     ) {
         let old = member.id
@@ -221,7 +221,7 @@ extension ClassicGroup {
     }
 
     /// Protocol that all members support and that most members prefer. A tie follows the first member's preference.
-    func chosenProtocol() -> String? {
+    func chosenProtocol() -> ByteString? {
         let offered = members.first?.protocols.map(\.name) ?? []
         let common = offered.filter { name in members.allSatisfy { $0.supports(name) } }
         let votes = members.compactMap { member in member.protocols.first { common.contains($0.name) }?.name }

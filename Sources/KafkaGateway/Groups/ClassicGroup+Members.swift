@@ -75,7 +75,7 @@ extension ClassicGroup {
         }
     }
 
-    func leave(_ id: String, instance: String?, now: Instant) -> KafkaErrorCode {
+    func leave(_ id: ByteString, instance: ByteString?, now: Instant) -> KafkaErrorCode {
         if let instance {
             guard let member = member(instance: instance) else { return .unknownMemberId }
             if !id.isEmpty, id != member.id { return .fencedInstanceId }
@@ -101,7 +101,7 @@ extension ClassicGroup {
     }
 
     /// Error code for an offset commit. A negative `generation` stands for a client outside of the group.
-    func checkCommit(_ id: String, instance: String?, generation: Int32, now: Instant) -> KafkaErrorCode {
+    func checkCommit(_ id: ByteString, instance: ByteString?, generation: Int32, now: Instant) -> KafkaErrorCode {
         if generation < 0, phase == .empty { return .none }
         do throws(GroupError) {
             let member = try identify(id, instance: instance)

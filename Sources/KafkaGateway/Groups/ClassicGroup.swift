@@ -23,22 +23,22 @@ final class ClassicGroup {
         case stable = "Stable"
     }
 
-    let name: String
+    let name: ByteString
     let settings: GroupSettings
     /// Writes a generation to the log. Calls back with true when it is committed, with false if that is not certain.
     let store: (GroupGeneration, @escaping (Bool) -> Void) -> Void
     /// Random suffix for a new member id.
-    let makeSuffix: () -> String
+    let makeSuffix: () -> ByteString
 
     var phase = Phase.empty
     var generation: Int32
-    var protocolType: String
-    var protocolName: String?
+    var protocolType: ByteString
+    var protocolName: ByteString?
     /// Id of the leading member, which computes the assignment.
-    var leader: String?
+    var leader: ByteString?
     var members: [ClassicMember] = []
     /// Ids given to clients that have not joined with them yet, and the time at which each expires (KIP-394).
-    var pending: [(id: String, deadline: Instant)] = []
+    var pending: [(id: ByteString, deadline: Instant)] = []
     /// Time at which a rebalance stops waiting for members to join.
     var joinDeadline = Instant.zero
     /// State of a new group's wait for more members (KIP-134); nil if it does not wait.
@@ -58,7 +58,7 @@ final class ClassicGroup {
     }
 
     init(
-        stored: GroupGeneration, now: Instant, settings: GroupSettings, makeSuffix: @escaping () -> String,
+        stored: GroupGeneration, now: Instant, settings: GroupSettings, makeSuffix: @escaping () -> ByteString,
         store: @escaping (GroupGeneration, @escaping (Bool) -> Void) -> Void
     ) {
         name = stored.group
@@ -73,15 +73,15 @@ final class ClassicGroup {
         phase = members.isEmpty ? .empty : .stable
     }
 
-    func member(_ id: String) -> ClassicMember? { members.first { $0.id == id } }
+    func member(_ id: ByteString) -> ClassicMember? { members.first { $0.id == id } }
 
-    func member(instance: String) -> ClassicMember? { members.first { $0.instance == instance } }
+    func member(instance: ByteString) -> ClassicMember? { members.first { $0.instance == instance } }
 
     /// Whether the group can be removed from memory: it has no members, and the log contains its last generation.
     var isIdle: Bool { phase == .empty && pending.isEmpty && !isEmptyStatePending }
 
     /// Finds the sender of a request: a static member by its instance id, any other by its member id.
-    func identify(_ id: String, instance: String?) throws(GroupError) -> ClassicMember {
+    func identify(_ id: ByteString, instance: ByteString?) throws(GroupError) -> ClassicMember {
         let found = instance.map { member(instance: $0) } ?? member(id)
         guard let found else { throw GroupError(code: .unknownMemberId) }
         if found.id != id { throw GroupError(code: .fencedInstanceId) }
@@ -174,7 +174,7 @@ extension GroupSettings {
     }
 
     /// Value of a setting whose default is in the node's configuration; nil for other settings.
-    func value(of name: String) -> String? {
+    func value(of name: ByteString) -> ByteString? {
         switch name {
         case "consumer.heartbeat.interval.ms": "\(consumerHeartbeatMilliseconds)"
         case "consumer.session.timeout.ms": "\(consumerSessionMilliseconds)"

@@ -4,10 +4,10 @@ import HoldfastKafkaWire
 
 /// Member of a `ClassicGroup`, with its session and its waiting requests.
 final class ClassicMember {
-    private(set) var id: String
-    let instance: String?
-    private(set) var clientID: String
-    private(set) var clientHost: String
+    private(set) var id: ByteString
+    let instance: ByteString?
+    private(set) var clientID: ByteString
+    private(set) var clientHost: ByteString
     private(set) var rebalanceMilliseconds: Int32
     private(set) var sessionMilliseconds: Int32
     /// Protocols that the member supports; it prefers the first.
@@ -22,7 +22,7 @@ final class ClassicMember {
     /// Whether the member has asked for the assignment of this generation.
     private(set) var hasSynced = false
 
-    init(_ request: JoinGroupRequest, id: String, client: GroupClient, now: Instant) {
+    init(_ request: JoinGroupRequest, id: ByteString, client: GroupClient, now: Instant) {
         self.id = id
         instance = request.groupInstanceId
         clientID = client.id
@@ -34,7 +34,7 @@ final class ClassicMember {
         update(request, now: now)
     }
 
-    convenience init(stored: GroupMember, protocolName: String, now: Instant) {
+    convenience init(stored: GroupMember, protocolName: ByteString, now: Instant) {
         self.init(stored: stored, protocols: [.init(name: protocolName, metadata: stored.subscription)], now: now)
     }
 
@@ -70,7 +70,7 @@ final class ClassicMember {
 
     /// Gives this static member a new id after its client has restarted. Requests that wait under the old id are
     /// fenced.
-    func replace(id: String, client: GroupClient) {
+    func replace(id: ByteString, client: GroupClient) {
         failRequests(.fencedInstanceId)
         self.id = id
         clientID = client.id
@@ -79,11 +79,11 @@ final class ClassicMember {
 
     func matches(_ others: [JoinGroupRequest.GroupProtocol]) -> Bool { protocols == others }
 
-    func metadata(of protocolName: String?) -> ByteSlice {
+    func metadata(of protocolName: ByteString?) -> ByteSlice {
         protocols.first { $0.name == protocolName }?.metadata ?? .empty
     }
 
-    func supports(_ protocolName: String) -> Bool { protocols.contains { $0.name == protocolName } }
+    func supports(_ protocolName: ByteString) -> Bool { protocols.contains { $0.name == protocolName } }
 
     /// Stores the callback of a JoinGroup request until the next generation begins. Fails any earlier waiting request.
     func awaitJoin(_ reply: @escaping (JoinGroupResponse) -> Void) {
@@ -129,11 +129,11 @@ final class ClassicMember {
 
     /// Size of a joining member, in bytes. The client id and the instance id count twice: the member id repeats them.
     static func byteCount(of request: JoinGroupRequest, _ client: GroupClient) -> Int {
-        let names = 2 * client.id.utf8.count + 2 * (request.groupInstanceId?.utf8.count ?? 0)
-        return request.protocols.reduce(names) { $0 + $1.name.utf8.count + $1.metadata.count }
+        let names = 2 * client.id.count + 2 * (request.groupInstanceId?.count ?? 0)
+        return request.protocols.reduce(names) { $0 + $1.name.count + $1.metadata.count }
     }
 
-    func stored(subscribedBy protocolName: String?, assignment: ByteSlice) -> GroupMember {
+    func stored(subscribedBy protocolName: ByteString?, assignment: ByteSlice) -> GroupMember {
         GroupMember(
             id: id, instance: instance, clientID: clientID, clientHost: clientHost,
             rebalanceTimeoutMilliseconds: rebalanceMilliseconds, sessionTimeoutMilliseconds: sessionMilliseconds,
@@ -142,12 +142,12 @@ final class ClassicMember {
 }
 
 struct GroupClient {
-    let id: String
-    let host: String
+    let id: ByteString
+    let host: ByteString
 }
 
 extension JoinGroupResponse {
-    static func failed(_ code: KafkaErrorCode, memberId: String) -> JoinGroupResponse {
+    static func failed(_ code: KafkaErrorCode, memberId: ByteString) -> JoinGroupResponse {
         JoinGroupResponse(errorCode: code, protocolName: nil, leader: "", memberId: memberId, members: [])
     }
 }

@@ -7,7 +7,7 @@ import HoldfastKafkaWire
 /// heartbeat response tells them to join again.
 extension ConsumerProtocolGroup {
     /// Member with this id; nil if it does not use the classic protocol.
-    func classicMember(_ id: String) -> ConsumerMember? {
+    func classicMember(_ id: ByteString) -> ConsumerMember? {
         state.position(of: id).map { state[$0] }.flatMap { $0.classic == nil ? nil : $0 }
     }
 
@@ -115,7 +115,7 @@ extension ConsumerProtocolGroup {
     }
 
     private func sender(
-        _ id: String, _ instance: String?, _ generation: Int32
+        _ id: ByteString, _ instance: ByteString?, _ generation: Int32
     ) throws(GroupError) -> ConsumerMember {
         if let holder = instance.flatMap(state.position(instance:)), state[holder].id != id {
             throw GroupError(code: .fencedInstanceId)
@@ -128,7 +128,7 @@ extension ConsumerProtocolGroup {
     }
 
     /// Removes a member of either protocol: administrators also use LeaveGroup to remove consumer-protocol members.
-    func leave(_ id: String, instance: String?, now: Instant) -> KafkaErrorCode {
+    func leave(_ id: ByteString, instance: ByteString?, now: Instant) -> KafkaErrorCode {
         let found = instance.map(state.position(instance:)) ?? state.position(of: id)
         guard let found else { return .unknownMemberId }
         if !id.isEmpty, id != state[found].id { return .fencedInstanceId }
@@ -162,5 +162,5 @@ extension ConsumerMember {
 }
 
 extension ClassicMemberMetadata {
-    func supports(_ protocolName: String) -> Bool { protocols.contains { $0.name == protocolName } }
+    func supports(_ protocolName: ByteString) -> Bool { protocols.contains { $0.name == protocolName } }
 }

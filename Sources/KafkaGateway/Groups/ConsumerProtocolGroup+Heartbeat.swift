@@ -8,7 +8,7 @@ extension ConsumerProtocolGroup {
     /// Handles a ConsumerGroupHeartbeat request whose fields the caller has validated. `id` is the member id in the
     /// request, or a new id if the request has none.
     func heartbeat(
-        _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: Instant,
+        _ request: ConsumerGroupHeartbeatRequest, id: ByteString, client: GroupClient, rights: Rights, now: Instant,
         reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) {
         do throws(GroupError) {
@@ -20,7 +20,7 @@ extension ConsumerProtocolGroup {
     }
 
     private func joinOrStay(
-        _ request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient, rights: Rights, now: Instant,
+        _ request: ConsumerGroupHeartbeatRequest, id: ByteString, client: GroupClient, rights: Rights, now: Instant,
         _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) throws(GroupError) {
         let owned = request.memberEpoch == 0 ? [] : request.topicPartitions.map(catalog.keys)
@@ -75,7 +75,7 @@ extension ConsumerProtocolGroup {
         if state.members.count >= settings.maximumMembers { throw GroupError(code: .groupMaxSizeReached) }
     }
 
-    private func add(_ pattern: String) throws(GroupError) {
+    private func add(_ pattern: ByteString) throws(GroupError) {
         do throws(NamePatternError) { try patterns.add(pattern) } catch {
             let message = "cannot use the regular expression '\(pattern)': \(error)"
             throw GroupError(code: .invalidRegularExpression, message: message)
@@ -84,7 +84,7 @@ extension ConsumerProtocolGroup {
 
     /// Position of the member that sends the request, or that the sender replaces; nil if the sender is a new member.
     private func find(
-        _ request: ConsumerGroupHeartbeatRequest, id: String, owned: [PartitionKey]?
+        _ request: ConsumerGroupHeartbeatRequest, id: ByteString, owned: [PartitionKey]?
     ) throws(GroupError) -> Int? {
         let joins = request.memberEpoch == 0
         guard let instance = request.instanceId else {
@@ -141,7 +141,7 @@ extension ConsumerProtocolGroup {
 
     /// Error code for a commit or fetch of offsets. A negative epoch stands for a client outside of the group.
     /// A commit may have an old epoch, if the member has had all its partitions since then (KIP-1251).
-    func checkOffsets(_ id: String, epoch: Int32, committing keys: [PartitionKey] = []) -> KafkaErrorCode {
+    func checkOffsets(_ id: ByteString, epoch: Int32, committing keys: [PartitionKey] = []) -> KafkaErrorCode {
         if epoch < 0, state.members.isEmpty { return .none }
         guard let position = state.position(of: id) else { return .unknownMemberId }
         let member = state[position]
@@ -206,7 +206,7 @@ extension ConsumerMembership {
 }
 
 extension ConsumerMember {
-    fileprivate init(joining request: ConsumerGroupHeartbeatRequest, id: String, client: GroupClient) {
+    fileprivate init(joining request: ConsumerGroupHeartbeatRequest, id: ByteString, client: GroupClient) {
         self.init(
             id: id, instance: request.instanceId, rack: nil, clientID: client.id, clientHost: client.host,
             rebalanceTimeoutMilliseconds: request.rebalanceTimeoutMs, topics: [], assignor: nil)
@@ -217,7 +217,7 @@ extension ConsumerMember {
     var holdsInstanceID: Bool { epoch != Self.staticLeaveEpoch && classic == nil }
 
     /// This static member with the id of its new process. It keeps its partitions and begins with epoch 0.
-    func replaced(by id: String) -> ConsumerMember {
+    func replaced(by id: ByteString) -> ConsumerMember {
         var member = ConsumerMember(
             id: id, instance: instance, rack: rack, clientID: clientID, clientHost: clientHost,
             rebalanceTimeoutMilliseconds: rebalanceTimeoutMilliseconds, topics: topics, pattern: pattern,
@@ -245,8 +245,8 @@ extension ConsumerMember {
 
     fileprivate var byteCount: Int {
         let own = [id, instance ?? "", rack ?? "", clientID, clientHost, pattern ?? "", assignor ?? ""]
-        let classic = classic?.protocols.reduce(0) { $0 + $1.name.utf8.count + $1.subscription.count } ?? 0
-        return (own + topics).reduce(classic) { $0 + $1.utf8.count + 8 }
+        let classic = classic?.protocols.reduce(0) { $0 + $1.name.count + $1.subscription.count } ?? 0
+        return (own + topics).reduce(classic) { $0 + $1.count + 8 }
     }
 }
 

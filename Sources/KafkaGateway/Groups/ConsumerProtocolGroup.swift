@@ -11,11 +11,11 @@ import HoldfastKafkaWire
 ///
 /// During a migration, the group may also have classic members. They get their member epoch as the generation.
 final class ConsumerProtocolGroup {
-    let name: String
+    let name: ByteString
     /// Settings in force for this group. They are read for each use, because an administrator can change them.
     private let currentSettings: () -> GroupSettings
     let catalog: TopicCatalog
-    let makeSuffix: () -> String
+    let makeSuffix: () -> ByteString
     /// Writes a change to the log and calls back with the result.
     private let store: (ConsumerMembershipChange, @escaping (KafkaErrorCode) -> Void) -> Void
 
@@ -24,7 +24,7 @@ final class ConsumerProtocolGroup {
     /// Whether `state` is in the log or proposed. False for a classic group whose migration is not proposed yet.
     private(set) var isStored: Bool
     /// Deadlines of the members, by member id.
-    private var deadlines: [String: Deadlines] = [:]
+    private var deadlines: [ByteString: Deadlines] = [:]
     private var pendingChanges: [PendingChange] = []
     private var lastChangeNumber: UInt64 = 0
     /// Value of `catalog.stamp` at the last check of the target assignments. It changes with the topics and the ACLs.
@@ -45,9 +45,9 @@ final class ConsumerProtocolGroup {
     }
 
     init(
-        name: String, state: ConsumerMembership, isStored: Bool, now: Instant,
+        name: ByteString, state: ConsumerMembership, isStored: Bool, now: Instant,
         settings: @escaping () -> GroupSettings,
-        catalog: TopicCatalog, makeSuffix: @escaping () -> String,
+        catalog: TopicCatalog, makeSuffix: @escaping () -> ByteString,
         store: @escaping (ConsumerMembershipChange, @escaping (KafkaErrorCode) -> Void) -> Void
     ) {
         self.name = name
@@ -100,7 +100,7 @@ final class ConsumerProtocolGroup {
     func computeTargets(_ next: inout ConsumerMembership) {
         next.epoch = max(next.epoch &+ 1, 1)
         let assignor = preferredAssignor(of: next.members)
-        next.assignor = assignor.rawValue
+        next.assignor = ByteString(assignor.rawValue)
         patterns.retain(next.members)
         let targets = assignor.targets(of: next.members, reading: subscriptions(of: next.members), catalog.find)
         for (position, target) in targets.enumerated() where next[position].target != target {
@@ -109,7 +109,7 @@ final class ConsumerProtocolGroup {
         checkedStamp = catalog.stamp
     }
 
-    func subscriptions(of members: [ConsumerMember]) -> [[String]] { members.map { patterns.topics(of: $0) } }
+    func subscriptions(of members: [ConsumerMember]) -> [[ByteString]] { members.map { patterns.topics(of: $0) } }
 
     private func preferredAssignor(of members: [ConsumerMember]) -> Assignor {
         let votes = members.compactMap { $0.assignor.flatMap(Assignor.init) }
@@ -185,7 +185,7 @@ final class ConsumerProtocolGroup {
     }
 
     /// Removes members and reassigns their partitions. If only classic members remain, the group's leader reassigns.
-    func remove(_ ids: [String], from next: inout ConsumerMembership) {
+    func remove(_ ids: [ByteString], from next: inout ConsumerMembership) {
         for id in ids { next.remove(id) }
         if !next.isClassic { computeTargets(&next) }
     }

@@ -4,13 +4,13 @@ import HoldfastKafkaWire
 
 /// Group of the classic or the consumer protocol, for requests that work with both.
 protocol CoordinatedGroup: AnyObject {
-    var stateName: String { get }
+    var stateName: ByteString { get }
     /// Type of the group: "classic" or "consumer".
-    var typeName: String { get }
-    var protocolType: String { get }
+    var typeName: ByteString { get }
+    var protocolType: ByteString { get }
     var hasMembers: Bool { get }
     /// Topics that the members subscribe to; nil if the subscriptions cannot be read.
-    var subscribedTopics: [String]? { get }
+    var subscribedTopics: [ByteString]? { get }
 
     /// Handles JoinGroup, and responds once the member is in the group. `version` is the version of the request.
     func join(
@@ -20,7 +20,7 @@ protocol CoordinatedGroup: AnyObject {
     func sync(_ request: SyncGroupRequest, now: Instant, reply: @escaping (SyncGroupResponse) -> Void)
     func heartbeat(_ request: HeartbeatRequest, now: Instant) -> KafkaErrorCode
     /// Removes one member, found by its id or, if it is static, by its instance id.
-    func leave(_ id: String, instance: String?, now: Instant) -> KafkaErrorCode
+    func leave(_ id: ByteString, instance: ByteString?, now: Instant) -> KafkaErrorCode
 
     /// Error code for an offset commit. Clients that do not use the group's assignment send a negative generation.
     func checkCommit(
@@ -29,8 +29,8 @@ protocol CoordinatedGroup: AnyObject {
 }
 
 extension ClassicGroup: CoordinatedGroup {
-    var stateName: String { phase.rawValue }
-    var typeName: String { "classic" }
+    var stateName: ByteString { ByteString(phase.rawValue) }
+    var typeName: ByteString { "classic" }
     var hasMembers: Bool { phase != .empty }
 
     func checkCommit(
@@ -43,7 +43,7 @@ extension ClassicGroup: CoordinatedGroup {
 }
 
 extension ConsumerProtocolGroup: CoordinatedGroup {
-    var stateName: String {
+    var stateName: ByteString {
         if state.members.isEmpty { return "Empty" }
         let hasArrived = state.members.allSatisfy {
             $0.epoch == state.epoch && $0.revoking.isEmpty && $0.held == $0.target
@@ -51,10 +51,10 @@ extension ConsumerProtocolGroup: CoordinatedGroup {
         return hasArrived ? "Stable" : "Reconciling"
     }
 
-    var typeName: String { "consumer" }
-    var protocolType: String { "consumer" }
+    var typeName: ByteString { "consumer" }
+    var protocolType: ByteString { "consumer" }
     var hasMembers: Bool { !state.members.isEmpty }
-    var subscribedTopics: [String]? { subscriptions(of: state.members).flatMap { $0 } }
+    var subscribedTopics: [ByteString]? { subscriptions(of: state.members).flatMap { $0 } }
 
     func checkCommit(
         _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: Instant

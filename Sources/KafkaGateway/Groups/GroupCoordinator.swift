@@ -10,10 +10,10 @@ import HoldfastPorts
 final class GroupCoordinator {
     private unowned let gateway: KafkaGateway
     private var groups: [ClassicGroup] = []
-    private var groupOfName: [String: ClassicGroup] = [:]
+    private var groupOfName: [ByteString: ClassicGroup] = [:]
     /// Groups of the consumer protocol. None of them has the same name as a group in `groups`.
     private var consumerGroups: [ConsumerProtocolGroup] = []
-    private var consumerGroupOfName: [String: ConsumerProtocolGroup] = [:]
+    private var consumerGroupOfName: [ByteString: ConsumerProtocolGroup] = [:]
     var shareGroups = ShareGroups()
     /// Term for which the groups were loaded; nil while this node does not lead.
     private var term: UInt64?
@@ -61,7 +61,7 @@ final class GroupCoordinator {
         }
     }
 
-    private func make(_ state: ConsumerMembership, _ name: String, isStored: Bool) -> ConsumerProtocolGroup {
+    private func make(_ state: ConsumerMembership, _ name: ByteString, isStored: Bool) -> ConsumerProtocolGroup {
         ConsumerProtocolGroup(
             name: name, state: state, isStored: isStored, now: now,
             settings: { [unowned self] in settings.applying(gateway.broker.configs[.group(name)]) }, catalog: catalog,
@@ -79,7 +79,7 @@ final class GroupCoordinator {
         consumerGroupOfName[group.name] = group
     }
 
-    @discardableResult private func load(_ stored: ConsumerMembership, _ name: String) -> ConsumerProtocolGroup {
+    @discardableResult private func load(_ stored: ConsumerMembership, _ name: ByteString) -> ConsumerProtocolGroup {
         let group = make(stored, name, isStored: true)
         add(group)
         return group
@@ -87,7 +87,7 @@ final class GroupCoordinator {
 
     /// Changes a group back to the classic protocol, because its last member of the consumer protocol has left. The log
     /// has the old membership until the next generation is stored. A new leader may have to repeat this change.
-    private func rebalance(_ membership: ConsumerMembership, _ name: String) {
+    private func rebalance(_ membership: ConsumerMembership, _ name: ByteString) {
         let group = load(GroupGeneration(group: name, number: membership.epoch, protocolType: "consumer"))
         group.begin(with: membership, catalog: catalog, now: now)
     }
@@ -101,9 +101,9 @@ final class GroupCoordinator {
         return group
     }
 
-    private func makeSuffix() -> String {
+    private func makeSuffix() -> ByteString {
         let parts = [gateway.node.entropy.next(), gateway.node.entropy.next()]
-        return parts.map { String($0, radix: 16) }.joined(separator: "-")
+        return ByteString(parts.map { String($0, radix: 16) }.joined(separator: "-"))
     }
 
     private func store(_ generation: GroupGeneration, _ completion: @escaping (Bool) -> Void) {
@@ -115,27 +115,27 @@ final class GroupCoordinator {
     // Call the methods below only while this node coordinates groups (`refusal` is nil).
 
     /// Classic group with this name, in memory or in the replicated state.
-    func find(_ name: String) -> ClassicGroup? {
+    func find(_ name: ByteString) -> ClassicGroup? {
         if let group = groupOfName[name] { return group }
         guard consumerGroupOfName[name] == nil, let stored = gateway.broker.group(named: name) else { return nil }
         return stored.membership == nil ? load(stored.generation) : nil
     }
 
-    func findConsumerGroup(_ name: String) -> ConsumerProtocolGroup? {
+    func findConsumerGroup(_ name: ByteString) -> ConsumerProtocolGroup? {
         if let group = consumerGroupOfName[name] { return group }
         guard groupOfName[name] == nil else { return nil }
         return gateway.broker.group(named: name)?.membership.map { load($0, name) }
     }
 
-    func consumerGroup(_ name: String) throws(GroupError) -> ConsumerProtocolGroup {
+    func consumerGroup(_ name: ByteString) throws(GroupError) -> ConsumerProtocolGroup {
         if let group = findConsumerGroup(name) { return group }
         throw GroupError(code: .groupIdNotFound, message: "group \(name) is not a group of the consumer protocol")
     }
 
-    func findAny(_ name: String) -> (any CoordinatedGroup)? { find(name) ?? findConsumerGroup(name) }
+    func findAny(_ name: ByteString) -> (any CoordinatedGroup)? { find(name) ?? findConsumerGroup(name) }
 
     /// Group that a new classic member joins. A group of the consumer protocol without members becomes a classic one.
-    func findOrCreate(_ name: String) -> any CoordinatedGroup {
+    func findOrCreate(_ name: ByteString) -> any CoordinatedGroup {
         if let group = find(name) { return group }
         guard let other = findConsumerGroup(name) else { return load(GroupGeneration(group: name)) }
         if other.hasMembers { return other }
@@ -145,7 +145,7 @@ final class GroupCoordinator {
 
     /// Group that a new member of the consumer protocol joins. A classic group with members changes its protocol only
     /// after the new member is accepted: see `finishMigration`.
-    func findOrCreateConsumerGroup(_ name: String) throws(GroupError) -> ConsumerProtocolGroup {
+    func findOrCreateConsumerGroup(_ name: ByteString) throws(GroupError) -> ConsumerProtocolGroup {
         if shareGroups.hasMembers(name) {
             throw GroupError(code: .groupIdNotFound, message: "group \(name) is a share group")
         }
@@ -186,17 +186,17 @@ final class GroupCoordinator {
     }
 
     /// Names of all groups, in memory and in the replicated state, in no particular order.
-    var names: [String] {
+    var names: [ByteString] {
         let stored = gateway.broker.allGroups.map(\.name)
         let inMemory = groups.map(\.name) + consumerGroups.map(\.name)
         return stored + inMemory.filter { gateway.broker.group(named: $0) == nil }
     }
 
     /// Group with this name if it is in memory. Unlike `findAny`, this does not load it from the replicated state.
-    func active(_ name: String) -> (any CoordinatedGroup)? { groupOfName[name] ?? consumerGroupOfName[name] }
+    func active(_ name: ByteString) -> (any CoordinatedGroup)? { groupOfName[name] ?? consumerGroupOfName[name] }
 
     /// Drops a group that was deleted from the replicated state, unless a new member is joining it.
-    func onDeleted(_ name: String) {
+    func onDeleted(_ name: ByteString) {
         if let group = groupOfName[name], group.isIdle { drop(group) }
         if let group = consumerGroupOfName[name], group.isIdle { drop(group) }
     }

@@ -43,7 +43,7 @@ extension KafkaSession {
             return reply(.failed(error.code, error.message))
         }
         let id = request.memberId.isEmpty ? gateway.newMemberID() : request.memberId
-        let client = GroupClient(id: header.clientId?.text ?? "", host: "/" + link.client.host)
+        let client = GroupClient(id: header.clientIdText ?? "", host: "/\(link.client.host)")
         let now = gateway.hub.now
         group.heartbeat(request, id: id, client: client, rights: rights, now: now, reply: reply)
         coordinator.finishMigration(group)
@@ -65,7 +65,7 @@ extension KafkaSession {
     }
 
     private func describe(
-        _ names: [String], _ request: ConsumerGroupDescribeRequest, version: Int16
+        _ names: [ByteString], _ request: ConsumerGroupDescribeRequest, version: Int16
     ) -> ConsumerGroupDescribeResponse {
         ConsumerGroupDescribeResponse(
             groups: names.map { name in
@@ -91,7 +91,7 @@ extension KafkaSession {
 
 extension KafkaGateway {
     /// New random id of 22 characters for a group member.
-    fileprivate func newMemberID() -> String { KafkaUUID(hub.topics.makeID()).description }
+    fileprivate func newMemberID() -> ByteString { "\(KafkaUUID(hub.topics.makeID()))" }
 }
 
 extension ConsumerProtocolGroup {
@@ -130,7 +130,7 @@ extension ConsumerGroupHeartbeatRequest {
                 return (.invalidRequest, "a joining member must subscribe to topics")
             }
         }
-        if let assignor = serverAssignor, Assignor(rawValue: assignor) == nil {
+        if let assignor = serverAssignor, Assignor(named: assignor) == nil {
             let known = Assignor.allCases.map(\.rawValue).joined(separator: ", ")
             return (.unsupportedAssignor, "unknown assignor '\(assignor)'; this cluster has \(known)")
         }

@@ -24,7 +24,7 @@ extension KafkaSession {
     }
 
     /// Descriptions of a name for ListGroups. It can have both committed offsets and subscriptions.
-    private func listings(of name: String) -> [ListGroupsResponse.Group] {
+    private func listings(of name: ByteString) -> [ListGroupsResponse.Group] {
         var found: [ListGroupsResponse.Group] = []
         if !gateway.coordinator.shareGroups.hasMembers(name), let group = gateway.coordinator.findAny(name) {
             found.append(
@@ -48,7 +48,7 @@ extension KafkaSession {
     }
 
     private func describe(
-        _ names: [String], _ request: DescribeGroupsRequest, version: Int16
+        _ names: [ByteString], _ request: DescribeGroupsRequest, version: Int16
     ) -> DescribeGroupsResponse {
         DescribeGroupsResponse(
             groups: names.map { name in
@@ -81,7 +81,7 @@ extension KafkaSession {
         }
     }
 
-    private func delete(_ names: [String], _ call: LeaderCall) {
+    private func delete(_ names: [ByteString], _ call: LeaderCall) {
         let limit = gateway.settings.maximumItemsPerRequest
         let codes = names.enumerated().map { number, name -> KafkaErrorCode in
             if number >= limit { return .policyViolation }
@@ -108,7 +108,7 @@ extension ClassicGroup {
         // During a rebalance there is no valid protocol and no valid assignment.
         let isSettled = phase == .stable
         return .init(
-            groupId: name, groupState: phase.rawValue, protocolType: protocolType,
+            groupId: name, groupState: stateName, protocolType: protocolType,
             protocolData: isSettled ? protocolName ?? "" : "",
             members: members.map { member in
                 .init(
@@ -121,10 +121,10 @@ extension ClassicGroup {
 
     /// Topics that the members subscribe to. Nil if a subscription cannot be decoded; only the protocol type "consumer"
     /// has a known format.
-    var subscribedTopics: [String]? {
+    var subscribedTopics: [ByteString]? {
         if members.isEmpty { return [] }
         guard protocolType == "consumer" else { return nil }
-        var topics: [String] = []
+        var topics: [ByteString] = []
         for member in members {
             for offered in member.protocols {
                 do { topics += try Self.topics(ofSubscription: offered.metadata) } catch { return nil }
@@ -134,7 +134,7 @@ extension ClassicGroup {
     }
 
     /// Reads only the first two fields of a subscription (Kafka's ConsumerProtocolSubscription): version and topics.
-    private static func topics(ofSubscription bytes: ByteSlice) throws(DecodeError) -> [String] {
+    private static func topics(ofSubscription bytes: ByteSlice) throws(DecodeError) -> [ByteString] {
         var reader = ByteReader(bytes)
         _ = try reader.int16()
         return try reader.kafkaStringArray(flexible: false)
@@ -142,7 +142,7 @@ extension ClassicGroup {
 }
 
 extension DescribeGroupsResponse.Group {
-    fileprivate static func failed(_ name: String, _ code: KafkaErrorCode, state: String) -> Self {
+    fileprivate static func failed(_ name: ByteString, _ code: KafkaErrorCode, state: ByteString) -> Self {
         .init(errorCode: code, groupId: name, groupState: state, protocolType: "", protocolData: "", members: [])
     }
 }

@@ -15,7 +15,7 @@ extension KafkaSession {
             for partition in topic.partitions {
                 let key = gateway.key(number, partition.partitionIndex)
                 let metadata = partition.committedMetadata ?? ""
-                let isTooLong = metadata.utf8.count > gateway.settings.groups.maximumMetadataBytes
+                let isTooLong = metadata.count > gateway.settings.groups.maximumMetadataBytes
                 let refusal = refused ?? (isTooLong ? .offsetMetadataTooLarge : .unknownTopicOrPartition)
                 guard let key, !isTooLong, refused == nil else {
                     items.append((nil, refusal))

@@ -8,7 +8,7 @@ extension KafkaSession {
     private var now: Instant { gateway.hub.now }
 
     /// Error code for a request about this group; nil if the client may send it and this node coordinates groups.
-    private func refusal(of group: String) -> KafkaErrorCode? {
+    private func refusal(of group: ByteString) -> KafkaErrorCode? {
         rights.refusal(.read, .group, group) ?? gateway.coordinator.refusal ?? (group.isEmpty ? .invalidGroupId : nil)
     }
 
@@ -54,7 +54,7 @@ extension KafkaSession {
             return respond(header, JoinGroupResponse.failed(.unknownMemberId, memberId: request.memberId))
         }
         let ticket = reserve(holding: 0)
-        let client = GroupClient(id: header.clientId?.text ?? "", host: "/" + link.client.host)
+        let client = GroupClient(id: header.clientIdText ?? "", host: "/\(link.client.host)")
         group.join(request, version: header.apiVersion, client: client, now: now) { [weak self] response in
             self?.fill(ticket, header, response)
         }
@@ -107,7 +107,7 @@ extension KafkaSession {
 }
 
 extension FindCoordinatorResponse.Coordinator {
-    fileprivate static func none(_ key: String, _ code: KafkaErrorCode, _ message: String?) -> Self {
+    fileprivate static func none(_ key: ByteString, _ code: KafkaErrorCode, _ message: String?) -> Self {
         .init(key: key, nodeId: -1, host: "", port: -1, errorCode: code, errorMessage: message)
     }
 }

@@ -9,18 +9,18 @@ import HoldfastRecords
 /// Copies changed offsets to the topic `__consumer_offsets` once a second, for tools that read them there. A new leader
 /// copies all offsets again: it does not know what its predecessor has copied. Compaction removes duplicates.
 final class OffsetsPublisher {
-    static let topic = "__consumer_offsets"
+    static let topic: ByteString = "__consumer_offsets"
     private static let interval = Duration.seconds(1)
     /// Size at which a batch is full, in bytes. The remaining offsets are copied a second later.
     private static let maximumBytes = 512 * 1024
 
     private struct GroupPartition: Hashable {
-        let group: String
+        let group: ByteString
         let key: PartitionKey
     }
 
     private struct Published {
-        let topic: String
+        let topic: ByteString
         let offset: CommittedOffset
     }
 
@@ -69,9 +69,9 @@ final class OffsetsPublisher {
     }
 
     /// Committed offsets that differ from the published ones. The offset is nil if it was deleted.
-    private func changes() -> [(source: GroupPartition, change: (topic: String, offset: CommittedOffset?))] {
+    private func changes() -> [(source: GroupPartition, change: (topic: ByteString, offset: CommittedOffset?))] {
         let broker = gateway.broker
-        var changes: [(source: GroupPartition, change: (topic: String, offset: CommittedOffset?))] = []
+        var changes: [(source: GroupPartition, change: (topic: ByteString, offset: CommittedOffset?))] = []
         var current = 0
         for group in broker.committedOffsets {
             for offset in group.offsets {
@@ -87,7 +87,7 @@ final class OffsetsPublisher {
         return changes
     }
 
-    private func removals() -> [(source: GroupPartition, change: (topic: String, offset: CommittedOffset?))] {
+    private func removals() -> [(source: GroupPartition, change: (topic: ByteString, offset: CommittedOffset?))] {
         let deleted = published.filter { source, _ in
             gateway.broker.offsets(ofGroup: source.group).offset(of: source.key) == nil
         }
@@ -97,7 +97,7 @@ final class OffsetsPublisher {
     }
 
     /// Record key in Kafka's format OffsetCommitKey, version 1.
-    private static func key(_ source: GroupPartition, topic: String) -> ByteSlice {
+    private static func key(_ source: GroupPartition, topic: ByteString) -> ByteSlice {
         var writer = ByteWriter()
         writer.int16(1)
         writer.kafkaString(source.group, flexible: false)

@@ -7,17 +7,17 @@ import HoldfastNamePatterns
 /// Topic patterns of a group's members, and the topics that they match. Each pattern is compared with each topic once.
 struct SubscribedPatterns {
     private let catalog: TopicCatalog
-    private var matches: [String: Matches] = [:]
+    private var matches: [ByteString: Matches] = [:]
     /// Rights of the members, by member id. The log does not have them, so a new leader learns them from heartbeats.
-    private var rights: [String: Rights] = [:]
+    private var rights: [ByteString: Rights] = [:]
 
     /// Cached results of `describable`, and the version of the topics and access rules for which they are valid.
-    private var filtered: (stamp: TopicCatalog.Stamp?, names: [[String]: [String]]) = (nil, [:])
+    private var filtered: (stamp: TopicCatalog.Stamp?, names: [[ByteString]: [ByteString]]) = (nil, [:])
 
     private struct Matches {
         let pattern: NamePattern
         /// Names of the matching topics, sorted, without duplicates.
-        var names: [String] = []
+        var names: [ByteString] = []
         /// Internal id of the first topic that has not been compared with the pattern yet.
         var next: UInt32 = 0
         /// Value of `catalog.stamp.directory` at the last update. If it is still the same, the topics have not changed.
@@ -27,20 +27,20 @@ struct SubscribedPatterns {
     init(_ catalog: TopicCatalog) { self.catalog = catalog }
 
     /// Adds a pattern. Throws if it is invalid, or if the comparison with an existing topic takes too many steps.
-    mutating func add(_ text: String) throws(NamePatternError) {
+    mutating func add(_ text: ByteString) throws(NamePatternError) {
         if matches[text] != nil { return }
-        var found = Matches(pattern: try NamePattern(text))
+        var found = Matches(pattern: try NamePattern(text.description))
         try update(&found) { (failure) throws(NamePatternError) in throw failure }
         matches[text] = found
     }
 
     /// Records the rights of a member. Returns true if they may differ from those recorded before.
-    mutating func record(_ new: Rights, of id: String) -> Bool {
+    mutating func record(_ new: Rights, of id: ByteString) -> Bool {
         catalog.checksRights && rights.updateValue(new, forKey: id)?.client != new.client
     }
 
     /// Sorted names of the topics that `member` reads. Topics that it subscribes to by name may not exist.
-    mutating func topics(of member: ConsumerMember) -> [String] {
+    mutating func topics(of member: ConsumerMember) -> [ByteString] {
         guard let text = member.pattern, var names = names(matching: text) else { return member.topics }
         if let rights = rights[member.id] {
             names = describable(names, matching: text, by: rights)
@@ -56,9 +56,11 @@ struct SubscribedPatterns {
 
     /// Keeps the `names` that `rights` may describe. The result is cached by user and host, because groups can be
     /// large.
-    private mutating func describable(_ names: [String], matching text: String, by rights: Rights) -> [String] {
+    private mutating func describable(_ names: [ByteString], matching text: ByteString, by rights: Rights)
+        -> [ByteString]
+    {
         if filtered.stamp != catalog.stamp { filtered = (catalog.stamp, [:]) }
-        let key = [text, rights.client.principal, rights.client.host, rights.client.listener.name]
+        let key = [text, rights.client.user, rights.client.host, ByteString(rights.client.listener.name)]
         if let known = filtered.names[key] { return known }
         let allowed = names.filter { rights.allow(.describe, .topic, $0) }
         filtered.names[key] = allowed
@@ -67,7 +69,7 @@ struct SubscribedPatterns {
 
     /// Matching topics; nil if this node cannot compile the pattern. A comparison that exceeds the step limit counts as
     /// no match.
-    private mutating func names(matching text: String) -> [String]? {
+    private mutating func names(matching text: ByteString) -> [ByteString]? {
         guard var found = matches[text] ?? compile(text) else { return nil }
         update(&found) { _ in catalog.countPatternFailure() }
         matches[text] = found
@@ -75,8 +77,8 @@ struct SubscribedPatterns {
     }
 
     /// Compiles a pattern that an earlier leader has accepted; nil if the pattern library on this node refuses it.
-    private func compile(_ text: String) -> Matches? {
-        do throws(NamePatternError) { return Matches(pattern: try NamePattern(text)) } catch {
+    private func compile(_ text: ByteString) -> Matches? {
+        do throws(NamePatternError) { return Matches(pattern: try NamePattern(text.description)) } catch {
             catalog.countPatternFailure()
             return nil
         }
@@ -94,7 +96,7 @@ struct SubscribedPatterns {
             guard let name = catalog.name(ofTopic: found.next) else { continue }
             do throws(NamePatternError) {
                 // As in Kafka, patterns do not match internal topics.
-                if !InternalTopics.contains(name), try found.pattern.matches(name) { names.insert(name) }
+                if !InternalTopics.contains(name), try found.pattern.matches(name.description) { names.insert(name) }
             } catch {
                 try failed(error)
             }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 
@@ -17,12 +18,12 @@ struct TopicCatalog {
     var stamp: Stamp { Stamp(directory: broker.directoryVersion, rulesChangedAt: broker.acls.changedAt) }
     var checksRights: Bool { gateway.hub.settings.access.isEnforced }
 
-    func find(_ name: String) -> (number: UInt32, partitions: Int)? {
+    func find(_ name: ByteString) -> (number: UInt32, partitions: Int)? {
         guard let number = broker.topicNumber(named: name) else { return nil }
         return broker.partitionCount(ofTopic: number).map { (number, $0) }
     }
 
-    func name(ofTopic number: UInt32) -> String? { broker.name(ofTopic: number) }
+    func name(ofTopic number: UInt32) -> ByteString? { broker.name(ofTopic: number) }
 
     /// Counts a failed comparison of a topic with a pattern.
     func countPatternFailure() { gateway.metrics.patternFailures += 1 }

@@ -56,7 +56,7 @@ extension KafkaSession {
         request.nameTopics { id in
             guard let number = gateway.broker.topicNumber(id: TopicID(id)) else { return .empty }
             if let cached = topicCache, cached.number == number { return cached.name }
-            let name = ByteSlice(utf8: gateway.broker.name(ofTopic: number) ?? "")
+            let name = ByteSlice(gateway.broker.name(ofTopic: number) ?? "")
             topicCache = (name, number)
             return name
         }
@@ -66,7 +66,8 @@ extension KafkaSession {
         if let cached = topicCache, cached.name == name, gateway.broker.hasTopic(cached.number) {
             return cached.number
         }
-        guard name.count <= QueueName.maximumTopicLength, let number = gateway.broker.topicNumber(named: name.text)
+        guard name.count <= QueueName.maximumTopicLength,
+            let number = gateway.broker.topicNumber(named: ByteString(name))
         else { return nil }
         topicCache = (name.detached(), number)
         return number
@@ -163,7 +164,7 @@ extension KafkaSession: WriteTrackerDelegate {
                 if error != .notEnoughReplicasAfterAppend {
                     return failure(partition.index, recordGap(origin, topic, partition.index, code))
                 }
-                guard let number = gateway.broker.topicNumber(named: topic.name.text),
+                guard let number = gateway.broker.topicNumber(named: ByteString(topic.name)),
                     !writes.hasEnoughCopies(of: condition.lastIndex, topic: number)
                 else { return nil }
                 return failure(partition.index, code)
@@ -186,7 +187,7 @@ extension BrokerError {
 
 extension SequenceGaps.Key {
     fileprivate init(_ origin: BatchOrigin, _ topic: KafkaTopicRange, _ partition: Int32) {
-        self.init(producer: origin.producer, topic: topic.id?.description ?? topic.nameText, partition: partition)
+        self.init(producer: origin.producer, topic: topic.id.map { "\($0)" } ?? topic.nameText, partition: partition)
     }
 }
 

@@ -35,7 +35,7 @@ extension KafkaSession {
             for position in topic.partitions {
                 guard let records = request.partitions[position].records, let number = topicNumber(topic.name),
                     let rules = RecordRules(for: records, topic: number, link.hub), !link.mustLogIn, !link.isForwarded,
-                    rights.allow(.write, .topic, topic.name.text)
+                    rights.allow(.write, .topic, ByteString(topic.name))
                 else { continue }
                 items.append(RecordCheck.Item(position: position, rules: rules))
             }

@@ -85,7 +85,7 @@ struct ProduceTask {
     /// Reason to refuse a partition's batches that is known without reading their records; nil if there is none.
     private func refusal(of partition: ProduceRequest.Partition, _ topic: ByteSlice) -> ProduceResponse.Partition? {
         let rights = session.rights
-        if !rights.areUnlimited, let error = rights.error(.write, unnamedTopic: topic.text) {
+        if !rights.areUnlimited, let error = rights.error(.write, unnamedTopic: ByteString(topic)) {
             return session.failure(partition.index, error.code, message: error.message)
         }
         if InternalTopics.contains(topic) {

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Tracks the gaps that refused batches leave in the sequence numbers of idempotent producers on one connection. A gap
@@ -16,7 +17,7 @@ struct SequenceGaps {
     struct Key: Hashable {
         let producer: Int64
         /// Topic name or id, as in the request. A node that has just started may not know the topic's internal id yet.
-        let topic: String
+        let topic: ByteString
         let partition: Int32
     }
 

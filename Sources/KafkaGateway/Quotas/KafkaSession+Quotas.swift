@@ -71,7 +71,8 @@ extension KafkaSession {
     }
 
     private static func parts(_ entity: QuotaEntity) -> [KafkaQuotaEntity] {
-        [("user", entity.user), ("client-id", entity.client)].compactMap { type, name in
+        let parts: [(ByteString, QuotaEntity.Name?)] = [("user", entity.user), ("client-id", entity.client)]
+        return parts.compactMap { type, name in
             switch name {
             case nil: nil
             case .standard: KafkaQuotaEntity(entityType: type, entityName: nil)

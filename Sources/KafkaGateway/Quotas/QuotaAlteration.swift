@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Changes to the quotas of one entity: a user, a client id, or a client id of a certain user. The rules are Kafka's.
@@ -39,6 +40,7 @@ struct QuotaAlteration {
         var client: QuotaEntity.Name?
         for part in parts {
             if part.entityName?.isEmpty == true { throw ApiError(.invalidRequest, "an entity's name is empty") }
+            try (part.entityType == "user" ? NameKind.principal : .client).check(part.entityName ?? "")
             let name = part.entityName.map { QuotaEntity.Name.named($0) } ?? .standard
             switch part.entityType {
             case "user" where user == nil: user = name
@@ -68,7 +70,7 @@ struct QuotaFilter {
 
     init(_ request: DescribeClientQuotasRequest) throws(ApiError) {
         isStrict = request.strict
-        var types: Set<String> = []
+        var types: Set<ByteString> = []
         for component in request.components {
             if !types.insert(component.entityType).inserted {
                 throw ApiError(.invalidRequest, "the filter has two components of type '\(component.entityType)'")

@@ -35,7 +35,7 @@ private struct RecordDeletion {
         case proposed(Int32, command: Int)
     }
 
-    private var topics: [(name: String, steps: [Step])] = []
+    private var topics: [(name: ByteString, steps: [Step])] = []
     private(set) var commands: [Command] = []
 
     init(_ request: DeleteRecordsRequest, _ gateway: KafkaGateway, _ rights: Rights) {

@@ -65,7 +65,7 @@ final class OffsetLookup {
         }
     }
 
-    private func step(_ requested: ListOffsetsRequest.Partition, of topic: String) -> Step {
+    private func step(_ requested: ListOffsetsRequest.Partition, of topic: ByteString) -> Step {
         let index = requested.partitionIndex
         if let refusal = session.rights.refusal(.describe, .topic, topic) {
             return .result(.init(partitionIndex: index, errorCode: refusal))

@@ -33,7 +33,7 @@ extension KafkaSession {
     }
 
     /// Describes a group. `room` is the size that the response may still grow by, in bytes.
-    private func describe(shareGroup name: String, room: inout Int) throws(ApiError) -> DescribedShareGroup {
+    private func describe(shareGroup name: ByteString, room: inout Int) throws(ApiError) -> DescribedShareGroup {
         try check(.describe, shareGroup: name)
         _ = try shareCoordinator()
         guard let state = gateway.state(ofShareGroup: name) else { throw Self.unknownShareGroup }
@@ -46,7 +46,7 @@ extension KafkaSession {
             group.members.append(
                 DescribedShareMember(
                     memberId: member.id, rackId: member.rack, memberEpoch: member.epoch, clientId: member.client.id,
-                    clientHost: "/" + member.client.host, subscribedTopicNames: member.topics,
+                    clientHost: "/\(member.client.host)", subscribedTopicNames: member.topics,
                     assignment: assignment.map { .init(topicId: $0.id, topicName: $0.name, partitions: $0.partitions) })
             )
             group.groupEpoch = max(group.groupEpoch, member.epoch)
@@ -123,7 +123,7 @@ extension KafkaSession {
 
     /// Checks a request that changes the offsets of `group` in `topics`.
     private func beginChange(
-        _ operation: AclOperation, _ group: String, topics: [String]
+        _ operation: AclOperation, _ group: ByteString, topics: [ByteString]
     ) throws(ApiError) -> SubscriptionManager {
         try check(operation, shareGroup: group)
         let manager = try shareCoordinator()
@@ -134,7 +134,7 @@ extension KafkaSession {
     }
 
     /// Number of a topic that the client may read, or else the error.
-    private func readable(_ name: String) -> (number: UInt32?, error: ApiError?) {
+    private func readable(_ name: ByteString) -> (number: UInt32?, error: ApiError?) {
         if let error = rights.error(.read, unnamedTopic: name) { return (nil, error) }
         guard let number = gateway.broker.topicNumber(named: name) else { return (nil, .unknownTopic) }
         return shareRefusal(ofTopic: number).map { (nil, $0) } ?? (number, nil)
@@ -168,7 +168,7 @@ extension KafkaSession {
     }
 
     private func reset(
-        _ topic: KafkaTopic<ShareStartOffset>, group: String, _ manager: SubscriptionManager,
+        _ topic: KafkaTopic<ShareStartOffset>, group: ByteString, _ manager: SubscriptionManager,
         _ completion: @escaping (NamedShareTopic<AlteredSharePartition>, ApiError?) -> Void
     ) {
         let (number, refusal) = readable(topic.name)

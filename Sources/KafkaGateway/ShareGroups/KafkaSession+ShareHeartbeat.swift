@@ -7,15 +7,15 @@ import HoldfastQueues
 
 extension KafkaSession {
     /// Checks the ids in a request about a share group, and the client's right on the group.
-    func check(_ operation: AclOperation, shareGroup group: String, member: String? = nil) throws(ApiError) {
+    func check(_ operation: AclOperation, shareGroup group: ByteString, member: ByteString? = nil) throws(ApiError) {
         if let error = rights.error(operation, .group, group) { throw error }
-        guard 1...255 ~= group.utf8.count, 1...255 ~= member?.utf8.count ?? 1 else {
+        guard 1...255 ~= group.count, 1...255 ~= member?.count ?? 1 else {
             throw ApiError(.invalidRequest, "the ids of a share group and of its members must have 1 to 255 bytes")
         }
     }
 
     /// Refuses the name of a consumer group that has members. The code is the one that Kafka sends.
-    func checkNoConsumerGroup(_ name: String) throws(ApiError) {
+    func checkNoConsumerGroup(_ name: ByteString) throws(ApiError) {
         guard gateway.coordinator.active(name)?.hasMembers == true else { return }
         throw ApiError(.groupIdNotFound, "group \(name) is not a share group: it has members of a consumer group")
     }
@@ -117,7 +117,7 @@ extension KafkaSession {
         try checkNoConsumerGroup(request.groupId)
         let member = ShareMember(
             group: request.groupId, id: request.memberId,
-            client: GroupClient(id: header.clientId?.text ?? "", host: link.client.host),
+            client: GroupClient(id: header.clientIdText ?? "", host: link.client.host),
             rack: request.rackId ?? old?.rack, topics: topics.uniqued { $0 })
         member.epoch = old?.epoch ?? 0
         try gateway.coordinator.shareGroups.add(member, limit: gateway.settings.groups.maximumMembers)

@@ -9,7 +9,7 @@ import HoldfastQueues
 final class ShareMember {
     struct AssignedTopic: Equatable {
         let id: KafkaUUID
-        let name: String
+        let name: ByteString
         let partitionCount: Int
 
         var partitions: [Int32] { Array(0..<Int32(partitionCount)) }
@@ -18,11 +18,11 @@ final class ShareMember {
     /// Maximum number of topics of a member, and of a share session. Each request visits all of them.
     static let maximumTopics = 1_000
 
-    let group: String
-    let id: String
+    let group: ByteString
+    let id: ByteString
     let client: GroupClient
-    let rack: String?
-    let topics: [String]
+    let rack: ByteString?
+    let topics: [ByteString]
     /// Size in memory, in bytes.
     let size: Int
     /// Number of the assignment. Members are independent of each other, so each counts for itself.
@@ -31,9 +31,9 @@ final class ShareMember {
     var assignment: [AssignedTopic]?
     fileprivate var timer: (number: UInt64, deadline: Instant)?
 
-    init(group: String, id: String, client: GroupClient, rack: String?, topics: [String]) {
+    init(group: ByteString, id: ByteString, client: GroupClient, rack: ByteString?, topics: [ByteString]) {
         (self.group, self.id, self.client, self.rack, self.topics) = (group, id, client, rack, topics)
-        size = (topics + [group, id, client.id, rack ?? ""]).reduce(256) { $0 + $1.utf8.count + 96 }
+        size = (topics + [group, id, client.id, rack ?? ""]).reduce(256) { $0 + $1.count + 96 }
     }
 }
 
@@ -42,20 +42,20 @@ struct ShareGroups {
     /// Maximum size of all members, in bytes. The members of one host get half of it.
     private static let maximumBytes = 64 << 20
 
-    private var groups: [String: [String: ShareMember]] = [:]
+    private var groups: [ByteString: [ByteString: ShareMember]] = [:]
     private var deadlines = TimerList<ShareMember>()
     private var lastTimer: UInt64 = 0
     private var bytes = 0
-    private var bytesOfHost: [String: Int] = [:]
+    private var bytesOfHost: [ByteString: Int] = [:]
     private(set) var memberCount = 0
 
     /// Names of the groups that have members, in no particular order.
-    var names: [String] { Array(groups.keys) }
+    var names: [ByteString] { Array(groups.keys) }
 
-    func memberCount(of group: String) -> Int { groups[group]?.count ?? 0 }
-    func hasMembers(_ group: String) -> Bool { groups[group] != nil }
-    func member(_ id: String, of group: String) -> ShareMember? { groups[group]?[id] }
-    func members(of group: String) -> [ShareMember] { groups[group]?.values.sorted { $0.id < $1.id } ?? [] }
+    func memberCount(of group: ByteString) -> Int { groups[group]?.count ?? 0 }
+    func hasMembers(_ group: ByteString) -> Bool { groups[group] != nil }
+    func member(_ id: ByteString, of group: ByteString) -> ShareMember? { groups[group]?[id] }
+    func members(of group: ByteString) -> [ShareMember] { groups[group]?.values.sorted { $0.id < $1.id } ?? [] }
 
     /// Adds a member, in place of one with the same id.
     mutating func add(_ new: ShareMember, limit: Int) throws(ApiError) {
@@ -69,7 +69,7 @@ struct ShareGroups {
         account(new, 1)
     }
 
-    mutating func remove(_ id: String, from group: String) {
+    mutating func remove(_ id: ByteString, from group: ByteString) {
         guard let old = groups[group]?.removeValue(forKey: id) else { return }
         if memberCount(of: group) == 0 { groups[group] = nil }
         if let timer = old.timer { deadlines.remove(number: timer.number, at: timer.deadline) }
@@ -99,19 +99,19 @@ struct ShareGroups {
 
 extension KafkaGateway {
     /// Kafka's name for the state of a share group; nil if there is none. RocketMQ's subscriptions count, too.
-    func state(ofShareGroup name: String) -> String? {
+    func state(ofShareGroup name: ByteString) -> ByteString? {
         guard coordinator.shareGroups.hasMembers(name) || broker.subscriptions.has(group: name) else { return nil }
         return coordinator.shareGroups.hasMembers(name) || hasForeignMembers(inGroup: name) ? "Stable" : "Empty"
     }
 
-    package var groupsWithUnloggedMembers: [String] { coordinator.shareGroups.names }
+    package var groupsWithUnloggedMembers: [ByteString] { coordinator.shareGroups.names }
 
-    package func report(ofGroup name: String) -> GroupReport? {
+    package func report(ofGroup name: ByteString) -> GroupReport? {
         let count = coordinator.shareGroups.memberCount(of: name)
         return count == 0 ? nil : GroupReport(memberCount: count, retries: 0, deadLetters: 0, deadLetterTopic: nil)
     }
 
-    package func members(ofGroup name: String) -> [MemberReport] {
+    package func members(ofGroup name: ByteString) -> [MemberReport] {
         coordinator.shareGroups.members(of: name).map { member in
             MemberReport(
                 id: member.id, host: member.client.host, mode: "share", subscriptions: member.topics.map { ($0, "*") })

@@ -8,8 +8,8 @@ import HoldfastQueues
 /// Partitions that one member of a share group fetches from this node. The session holds the locks of its records.
 final class ShareSession {
     struct Key: Hashable {
-        let group: String
-        let member: String
+        let group: ByteString
+        let member: ByteString
     }
 
     struct Topic {

@@ -9,8 +9,8 @@ enum InternalTopics {
 
     static let reservationReason = "this name is reserved for an internal topic of Kafka"
 
-    static func contains(_ name: String) -> Bool { name.utf8.first == UInt8(ascii: "_") && names.contains(name) }
+    static func contains(_ name: ByteString) -> Bool { name.first == UInt8(ascii: "_") && names.contains(name) }
     static func contains(_ name: ByteSlice) -> Bool {
-        !name.isEmpty && name[0] == UInt8(ascii: "_") && contains(name.text)
+        !name.isEmpty && name[0] == UInt8(ascii: "_") && contains(ByteString(name))
     }
 }

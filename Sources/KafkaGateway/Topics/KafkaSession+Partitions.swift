@@ -32,7 +32,7 @@ extension KafkaSession {
             return respond(header, DescribeLogDirsResponse(errorCode: refusal, results: []))
         }
         let broker = gateway.broker
-        var seen: Set<String> = []
+        var seen: Set<ByteString> = []
         let topics: [DescribeLogDirsResponse.Topic]
         if let requested = request.topics {
             topics = requested.compactMap { requested in

@@ -33,7 +33,7 @@ extension KafkaSession {
         }
     }
 
-    private static func refused(_ name: String, _ refusal: ApiError) -> CreateTopicsResponse.Topic {
+    private static func refused(_ name: ByteString, _ refusal: ApiError) -> CreateTopicsResponse.Topic {
         .init(name: name, errorCode: refusal.code, errorMessage: refusal.message)
     }
 
@@ -122,7 +122,7 @@ extension KafkaSession {
 private struct TopicReference {
     let number: UInt32
     let id: TopicID
-    let name: String
+    let name: ByteString
 
     init(_ topic: Topic) {
         number = topic.number

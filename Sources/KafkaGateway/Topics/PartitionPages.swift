@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 
@@ -30,7 +31,7 @@ struct PartitionPages {
 
     mutating func page() -> DescribeTopicPartitionsResponse {
         let start = request.cursor?.topicName ?? ""
-        let names: [String]
+        let names: [ByteString]
         if request.topics.isEmpty {
             let limit = rights.areUnlimited ? remaining + 1 : .max
             names = gateway.broker.topicNames(from: start, limit: limit).filter { rights.allow(.describe, .topic, $0) }
@@ -52,7 +53,7 @@ struct PartitionPages {
         return response
     }
 
-    private mutating func add(_ name: String, from first: Int) {
+    private mutating func add(_ name: ByteString, from first: Int) {
         if let refusal = rights.refusal(.describe, .topic, name) {
             response.topics.append(.init(errorCode: refusal, name: name, partitions: []))
             remaining -= 1

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 
 /// Source of a setting's value, with Kafka's codes (KIP-226, KIP-848).
@@ -15,8 +16,8 @@ enum ConfigSource: Int8 {
 struct TopicConfig {
     /// Value from one source, and the setting's name at this source: broker settings can have other names.
     struct Candidate {
-        let name: String
-        let value: String
+        let name: ByteString
+        let value: ByteString
         let source: ConfigSource
     }
 
@@ -24,7 +25,7 @@ struct TopicConfig {
     /// Values from all sources that have one. The first is in force; the last is the built-in default.
     let candidates: [Candidate]
 
-    var value: String { candidates[0].value }
+    var value: ByteString { candidates[0].value }
     var source: ConfigSource { candidates[0].source }
 
     /// All settings, in the order of the catalog. `overrides` are set for the topic, `brokers` for all brokers.

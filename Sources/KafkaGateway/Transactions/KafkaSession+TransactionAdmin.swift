@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNamePatterns
@@ -41,11 +42,11 @@ extension KafkaSession {
     }
 
     private static func transactions(
-        of all: [Transaction], named text: String
+        of all: [Transaction], named text: ByteString
     ) throws(NamePatternError) -> [Transaction] {
-        let pattern = try NamePattern(text)
+        let pattern = try NamePattern(text.description)
         var found: [Transaction] = []
-        for transaction in all where try pattern.matches(transaction.name) { found.append(transaction) }
+        for transaction in all where try pattern.matches(transaction.name.description) { found.append(transaction) }
         return found
     }
 
@@ -103,12 +104,12 @@ extension KafkaSession {
 
 extension Transaction {
     /// States that a client may filter by. Here no transaction is in a "Prepare" state, because one log entry ends it.
-    fileprivate static let kafkaStates = [
+    fileprivate static let kafkaStates: [ByteString] = [
         "Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead",
         "PrepareEpochFence",
     ]
 
-    fileprivate var kafkaState: String {
+    fileprivate var kafkaState: ByteString {
         switch phase {
         case .empty: "Empty"
         case .ongoing: "Ongoing"
@@ -143,7 +144,7 @@ extension KafkaGateway {
 }
 
 extension DescribeTransactionsResponse.State {
-    fileprivate static func failed(_ name: String, _ code: KafkaErrorCode) -> Self {
+    fileprivate static func failed(_ name: ByteString, _ code: KafkaErrorCode) -> Self {
         .init(
             errorCode: code, transactionalId: name, transactionState: "", transactionTimeoutMs: -1,
             transactionStartTimeMs: -1, producerId: -1, producerEpoch: -1, topics: [])

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 
@@ -59,7 +60,7 @@ extension KafkaSession {
 }
 
 private struct TopicPartition: Hashable {
-    let topic: String
+    let topic: ByteString
     let partition: Int32
 }
 
@@ -77,7 +78,7 @@ extension KafkaSession {
                 let named = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
                 if let unauthorized {
                     refused[named] = unauthorized
-                } else if metadata.utf8.count > gateway.settings.groups.maximumMetadataBytes {
+                } else if metadata.count > gateway.settings.groups.maximumMetadataBytes {
                     refused[named] = .offsetMetadataTooLarge
                 } else if let key = gateway.key(number, partition.partitionIndex) {
                     offsets.append(
@@ -94,7 +95,7 @@ extension KafkaSession {
 }
 
 extension TxnOffsetCommitRequest {
-    fileprivate func response(_ code: (String, Int32) -> KafkaErrorCode) -> TxnOffsetCommitResponse {
+    fileprivate func response(_ code: (ByteString, Int32) -> KafkaErrorCode) -> TxnOffsetCommitResponse {
         TxnOffsetCommitResponse(
             topics: topics.map { topic in
                 .init(

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
@@ -7,7 +8,7 @@ import HoldfastNode
 extension KafkaSession {
     /// Fences the previous producer with this transactional id, and aborts the transaction that it left open.
     func initTransactionalProducer(
-        _ header: KafkaRequestHeader, _ request: InitProducerIdRequest, _ name: String, expected: ProducerIdentity?
+        _ header: KafkaRequestHeader, _ request: InitProducerIdRequest, _ name: ByteString, expected: ProducerIdentity?
     ) {
         var refusal = gateway.coordinator.refusal
         if request.transactionTimeoutMs <= 0
@@ -108,7 +109,7 @@ extension KafkaSession {
     }
 
     /// Error code for a request that adds partitions or offsets to a transaction; nil if the request is accepted.
-    private func transactionRefusal(_ name: String, _ producer: ProducerIdentity) -> KafkaErrorCode? {
+    private func transactionRefusal(_ name: ByteString, _ producer: ProducerIdentity) -> KafkaErrorCode? {
         if let refusal = rights.refusal(.write, .transactionalID, name) { return refusal }
         if let refusal = gateway.coordinator.refusal { return refusal }
         if name.isEmpty { return .invalidRequest }
@@ -126,7 +127,7 @@ extension CommandBatch.Outcome {
 }
 
 extension AddPartitionsToTxnRequest {
-    fileprivate func response(_ code: (String, Int32) -> KafkaErrorCode) -> AddPartitionsToTxnResponse {
+    fileprivate func response(_ code: (ByteString, Int32) -> KafkaErrorCode) -> AddPartitionsToTxnResponse {
         AddPartitionsToTxnResponse(
             topics: topics.map { topic in
                 .init(

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
@@ -19,7 +20,7 @@ final class TransactionCoordinator {
     /// Serves InitProducerId: gives the producer its id and epoch for the transactional id `name`. If the previous
     /// producer with this name left a transaction open, one log entry both aborts it and assigns the id and epoch.
     func initialize(
-        _ name: String, timeoutMilliseconds: Int32, expected: ProducerIdentity?,
+        _ name: ByteString, timeoutMilliseconds: Int32, expected: ProducerIdentity?,
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
         let open = gateway.broker.transaction(named: name)
@@ -41,7 +42,7 @@ final class TransactionCoordinator {
     /// response. With `bumps`, the producer gets its next epoch, also if it aborts without having begun a transaction
     /// (KIP-890).
     func end(
-        _ name: String, _ producer: ProducerIdentity, commits: Bool, bumps: Bool,
+        _ name: ByteString, _ producer: ProducerIdentity, commits: Bool, bumps: Bool,
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
         let endIfOpen = { [unowned self] () -> Bool in
@@ -69,7 +70,7 @@ final class TransactionCoordinator {
 
     /// Whether a refused request belongs to a transaction that was aborted, for example by its timeout. In transaction
     /// version 2, the producer can then abort, too, and go on.
-    func isAbortable(_ name: String, _ producer: ProducerIdentity, after code: KafkaErrorCode) -> Bool {
+    func isAbortable(_ name: ByteString, _ producer: ProducerIdentity, after code: KafkaErrorCode) -> Bool {
         guard code == .producerFenced || code == .invalidProducerIdMapping else { return false }
         return gateway.broker.transaction(named: name)?.hasAborted(producer) ?? false
     }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Requests the ACLs that match a filter (KIP-140).
 package struct DescribeAclsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeAcls
@@ -39,12 +41,12 @@ package struct DescribeAclsResponse: KafkaResponseBody {
 
     package struct Resource: KafkaStructure {
         package var resourceType: Int8 = 0
-        package var resourceName = ""
+        package var resourceName: ByteString = ""
         package var patternType: Int8 = 0
         package var acls: [Acl] = []
 
         package init() {}
-        package init(resourceType: Int8, resourceName: String, patternType: Int8, acls: [Acl]) {
+        package init(resourceType: Int8, resourceName: ByteString, patternType: Int8, acls: [Acl]) {
             self.resourceType = resourceType
             self.resourceName = resourceName
             self.patternType = patternType
@@ -60,13 +62,13 @@ package struct DescribeAclsResponse: KafkaResponseBody {
     }
 
     package struct Acl: KafkaStructure {
-        package var principal = ""
-        package var host = ""
+        package var principal: ByteString = ""
+        package var host: ByteString = ""
         package var operation: Int8 = 0
         package var permissionType: Int8 = 0
 
         package init() {}
-        package init(principal: String, host: String, operation: Int8, permissionType: Int8) {
+        package init(principal: ByteString, host: ByteString, operation: Int8, permissionType: Int8) {
             self.principal = principal
             self.host = host
             self.operation = operation

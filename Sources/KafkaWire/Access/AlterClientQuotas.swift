@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Sets and removes quotas (KIP-546).
 package struct AlterClientQuotasRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.alterClientQuotas
@@ -34,14 +36,14 @@ package struct AlterClientQuotasRequest: KafkaRequestBody {
     }
 
     package struct Operation: KafkaStructure {
-        package var key = ""
+        package var key: ByteString = ""
         /// New limit, as the bits of a 64-bit floating-point number (IEEE 754).
         package var valueBits: UInt64 = 0
         /// Whether to remove the quota. The value is then ignored.
         package var remove = false
 
         package init() {}
-        package init(key: String, valueBits: UInt64, remove: Bool = false) {
+        package init(key: ByteString, valueBits: UInt64, remove: Bool = false) {
             self.key = key
             self.valueBits = valueBits
             self.remove = remove

@@ -19,12 +19,12 @@ package struct AlterUserScramCredentialsRequest: KafkaRequestBody {
     }
 
     package struct Deletion: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         /// SCRAM mechanism. 1: SCRAM-SHA-256, 2: SCRAM-SHA-512.
         package var mechanism: Int8 = 0
 
         package init() {}
-        package init(name: String, mechanism: Int8) {
+        package init(name: ByteString, mechanism: Int8) {
             self.name = name
             self.mechanism = mechanism
         }
@@ -36,7 +36,7 @@ package struct AlterUserScramCredentialsRequest: KafkaRequestBody {
     }
 
     package struct Upsertion: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         /// SCRAM mechanism. 1: SCRAM-SHA-256, 2: SCRAM-SHA-512.
         package var mechanism: Int8 = 0
         package var iterations: Int32 = 0
@@ -45,7 +45,7 @@ package struct AlterUserScramCredentialsRequest: KafkaRequestBody {
         package var saltedPassword: ByteSlice = .empty
 
         package init() {}
-        package init(name: String, mechanism: Int8, iterations: Int32, salt: ByteSlice, saltedPassword: ByteSlice) {
+        package init(name: ByteString, mechanism: Int8, iterations: Int32, salt: ByteSlice, saltedPassword: ByteSlice) {
             self.name = name
             self.mechanism = mechanism
             self.iterations = iterations
@@ -82,12 +82,12 @@ package struct AlterUserScramCredentialsResponse: KafkaResponseBody {
     }
 
     package struct Result: KafkaStructure {
-        package var user = ""
+        package var user: ByteString = ""
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
 
         package init() {}
-        package init(user: String, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil) {
+        package init(user: ByteString, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil) {
             self.user = user
             self.errorCode = errorCode
             self.errorMessage = errorMessage

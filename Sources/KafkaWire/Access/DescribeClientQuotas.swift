@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Asks for the quotas of the entities that match every component of the filter (KIP-546).
 package struct DescribeClientQuotasRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeClientQuotas
@@ -18,13 +20,13 @@ package struct DescribeClientQuotasRequest: KafkaRequestBody {
     }
 
     package struct Component: KafkaStructure {
-        package var entityType = ""
+        package var entityType: ByteString = ""
         /// Kind of match. 0: the name in `match`, 1: the default entity, 2: any name.
         package var matchType: Int8 = 0
-        package var match: String?
+        package var match: ByteString?
 
         package init() {}
-        package init(entityType: String, matchType: Int8, match: String? = nil) {
+        package init(entityType: ByteString, matchType: Int8, match: ByteString? = nil) {
             self.entityType = entityType
             self.matchType = matchType
             self.match = match
@@ -81,12 +83,12 @@ package struct DescribeClientQuotasResponse: KafkaResponseBody {
     }
 
     package struct Value: KafkaStructure {
-        package var key = ""
+        package var key: ByteString = ""
         /// Limit, as the bits of a 64-bit floating-point number (IEEE 754).
         package var valueBits: UInt64 = 0
 
         package init() {}
-        package init(key: String, valueBits: UInt64) {
+        package init(key: ByteString, valueBits: UInt64) {
             self.key = key
             self.valueBits = valueBits
         }
@@ -101,12 +103,12 @@ package struct DescribeClientQuotasResponse: KafkaResponseBody {
 /// Part of the entity that a quota applies to: a user, a client id or an IP address (KIP-546).
 package struct KafkaQuotaEntity: KafkaStructure, Hashable {
     /// Type of the entity: "user", "client-id" or "ip".
-    package var entityType = ""
+    package var entityType: ByteString = ""
     /// Name of the entity; nil for the default: every entity of this type without a quota of its own.
-    package var entityName: String?
+    package var entityName: ByteString?
 
     package init() {}
-    package init(entityType: String, entityName: String?) {
+    package init(entityType: ByteString, entityName: ByteString?) {
         self.entityType = entityType
         self.entityName = entityName
     }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Asks for the users with SCRAM credentials (KIP-554).
 package struct DescribeUserScramCredentialsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeUserScramCredentials
@@ -11,10 +13,10 @@ package struct DescribeUserScramCredentialsRequest: KafkaRequestBody {
     package mutating func fields(_ coder: inout some KafkaCoder) { coder.field(&users) }
 
     package struct User: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
 
         package init() {}
-        package init(name: String) { self.name = name }
+        package init(name: ByteString) { self.name = name }
 
         package mutating func fields(_ coder: inout some KafkaCoder) { coder.field(&name) }
     }
@@ -47,14 +49,15 @@ package struct DescribeUserScramCredentialsResponse: KafkaResponseBody {
     }
 
     package struct Result: KafkaStructure {
-        package var user = ""
+        package var user: ByteString = ""
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
         package var credentialInfos: [Credential] = []
 
         package init() {}
         package init(
-            user: String, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, credentialInfos: [Credential]
+            user: ByteString, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil,
+            credentialInfos: [Credential]
         ) {
             self.user = user
             self.errorCode = errorCode

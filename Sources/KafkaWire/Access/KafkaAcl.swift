@@ -1,14 +1,16 @@
+import HoldfastBytes
+
 /// An access rule (KIP-11, KIP-290).
 package struct KafkaAcl: KafkaStructure {
     /// Type of the resource. 2: topic, 3: group, 4: cluster, 5: transactional id.
     package var resourceType: Int8 = 0
-    package var resourceName = ""
+    package var resourceName: ByteString = ""
     /// Type of the name pattern. 3: exactly this name, or "*" for all names; 4: all names with this prefix.
     package var patternType: Int8 = 0
     /// Principal: "User:NAME".
-    package var principal = ""
+    package var principal: ByteString = ""
     /// IP address, or "*" for all.
-    package var host = ""
+    package var host: ByteString = ""
     /// Operation. 2: all, 3: read, 4: write, 5: create, 6: delete, 7: alter, 8: describe, 10: describe configs, 11:
     /// alter configs (others: KIP-140).
     package var operation: Int8 = 0
@@ -17,7 +19,8 @@ package struct KafkaAcl: KafkaStructure {
 
     package init() {}
     package init(
-        resourceType: Int8, resourceName: String, patternType: Int8, principal: String, host: String, operation: Int8,
+        resourceType: Int8, resourceName: ByteString, patternType: Int8, principal: ByteString, host: ByteString,
+        operation: Int8,
         permissionType: Int8
     ) {
         self.resourceType = resourceType
@@ -44,11 +47,11 @@ package struct KafkaAcl: KafkaStructure {
 package struct KafkaAclFilter: KafkaStructure {
     /// Type of the resource. 1: any, 2: topic, 3: group, 4: cluster, 5: transactional id, 6: delegation token, 7: user.
     package var resourceType: Int8 = 0
-    package var resourceName: String?
+    package var resourceName: ByteString?
     /// Type of the name pattern. 1: any, 2: every pattern that covers the name, 3: exact name, 4: prefix.
     package var patternType: Int8 = 0
-    package var principal: String?
-    package var host: String?
+    package var principal: ByteString?
+    package var host: ByteString?
     /// Operation. 1: any. `KafkaAcl.operation` has the other values.
     package var operation: Int8 = 0
     /// Permission. 1: any, 2: deny, 3: allow.
@@ -56,7 +59,7 @@ package struct KafkaAclFilter: KafkaStructure {
 
     package init() {}
     package init(
-        resourceType: Int8, resourceName: String?, patternType: Int8, principal: String?, host: String?,
+        resourceType: Int8, resourceName: ByteString?, patternType: Int8, principal: ByteString?, host: ByteString?,
         operation: Int8, permissionType: Int8
     ) {
         self.resourceType = resourceType

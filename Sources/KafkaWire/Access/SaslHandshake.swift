@@ -1,12 +1,14 @@
+import HoldfastBytes
+
 /// Chooses the mechanism of the login (KIP-43).
 package struct SaslHandshakeRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.saslHandshake
 
     /// SASL mechanism: "PLAIN", "SCRAM-SHA-256", …
-    package var mechanism = ""
+    package var mechanism: ByteString = ""
 
     package init() {}
-    package init(mechanism: String) { self.mechanism = mechanism }
+    package init(mechanism: ByteString) { self.mechanism = mechanism }
 
     package mutating func fields(_ coder: inout some KafkaCoder) { coder.field(&mechanism) }
 }
@@ -16,10 +18,10 @@ package struct SaslHandshakeResponse: KafkaResponseBody {
 
     package var errorCode: KafkaErrorCode = .none
     /// All mechanisms that the broker accepts.
-    package var mechanisms: [String] = []
+    package var mechanisms: [ByteString] = []
 
     package init() {}
-    package init(errorCode: KafkaErrorCode = .none, mechanisms: [String]) {
+    package init(errorCode: KafkaErrorCode = .none, mechanisms: [ByteString]) {
         self.errorCode = errorCode
         self.mechanisms = mechanisms
     }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Moves partitions to another directory of the same broker (KIP-113).
 package struct AlterReplicaLogDirsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.alterReplicaLogDirs
@@ -10,11 +12,11 @@ package struct AlterReplicaLogDirsRequest: KafkaRequestBody {
     package mutating func fields(_ coder: inout some KafkaCoder) { coder.field(&dirs) }
 
     package struct Directory: KafkaStructure {
-        package var path = ""
+        package var path: ByteString = ""
         package var topics: [Topic] = []
 
         package init() {}
-        package init(path: String, topics: [Topic]) {
+        package init(path: ByteString, topics: [Topic]) {
             self.path = path
             self.topics = topics
         }

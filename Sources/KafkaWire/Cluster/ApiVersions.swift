@@ -5,12 +5,12 @@ package struct ApiVersionsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.apiVersions
 
     /// Name of the client library, for metrics.
-    package var clientSoftwareName = ""
+    package var clientSoftwareName: ByteString = ""
     /// Version of the client library, for metrics.
-    package var clientSoftwareVersion = ""
+    package var clientSoftwareVersion: ByteString = ""
 
     package init() {}
-    package init(clientSoftwareName: String = "", clientSoftwareVersion: String = "") {
+    package init(clientSoftwareName: ByteString = "", clientSoftwareVersion: ByteString = "") {
         self.clientSoftwareName = clientSoftwareName
         self.clientSoftwareVersion = clientSoftwareVersion
     }
@@ -94,12 +94,12 @@ package struct ApiVersionsResponse: KafkaResponseBody {
     }
 
     package struct SupportedFeature: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         package var minVersion: Int16 = 0
         package var maxVersion: Int16 = 0
 
         package init() {}
-        package init(name: String, minVersion: Int16, maxVersion: Int16) {
+        package init(name: ByteString, minVersion: Int16, maxVersion: Int16) {
             self.name = name
             self.minVersion = minVersion
             self.maxVersion = maxVersion
@@ -114,12 +114,12 @@ package struct ApiVersionsResponse: KafkaResponseBody {
 
     /// A feature that the whole cluster has turned on.
     package struct FinalizedFeature: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         package var maxVersionLevel: Int16 = 0
         package var minVersionLevel: Int16 = 0
 
         package init() {}
-        package init(name: String, maxVersionLevel: Int16, minVersionLevel: Int16) {
+        package init(name: ByteString, maxVersionLevel: Int16, minVersionLevel: Int16) {
             self.name = name
             self.maxVersionLevel = maxVersionLevel
             self.minVersionLevel = minVersionLevel

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Asks for the brokers and the controller (KIP-700).
 package struct DescribeClusterRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeCluster
@@ -30,7 +32,7 @@ package struct DescribeClusterResponse: KafkaResponseBody {
     package var errorMessage: String?
     /// Type of the endpoints. 1: brokers, 2: controllers (KIP-919).
     package var endpointType: Int8 = 1
-    package var clusterId = ""
+    package var clusterId: ByteString = ""
     /// Id of the controller; -1 if unknown.
     package var controllerId: Int32 = -1
     package var brokers: [Broker] = []
@@ -40,7 +42,7 @@ package struct DescribeClusterResponse: KafkaResponseBody {
     package init() {}
     package init(
         throttleTimeMs: Int32 = 0, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil,
-        endpointType: Int8 = 1, clusterId: String, controllerId: Int32 = -1, brokers: [Broker],
+        endpointType: Int8 = 1, clusterId: ByteString, controllerId: Int32 = -1, brokers: [Broker],
         clusterAuthorizedOperations: Int32 = Int32.min
     ) {
         self.throttleTimeMs = throttleTimeMs
@@ -66,14 +68,14 @@ package struct DescribeClusterResponse: KafkaResponseBody {
 
     package struct Broker: KafkaStructure {
         package var brokerId: Int32 = 0
-        package var host = ""
+        package var host: ByteString = ""
         package var port: Int32 = 0
-        package var rack: String?
+        package var rack: ByteString?
         /// Whether the broker is offline.
         package var isFenced = false
 
         package init() {}
-        package init(brokerId: Int32, host: String, port: Int32, rack: String? = nil, isFenced: Bool = false) {
+        package init(brokerId: Int32, host: ByteString, port: Int32, rack: ByteString? = nil, isFenced: Bool = false) {
             self.brokerId = brokerId
             self.host = host
             self.port = port

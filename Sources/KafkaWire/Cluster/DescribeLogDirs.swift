@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Asks a broker for the sizes of partitions on its disks (KIP-113).
 package struct DescribeLogDirsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeLogDirs
@@ -36,7 +38,7 @@ package struct DescribeLogDirsResponse: KafkaResponseBody {
 
     package struct Directory: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
-        package var logDir = ""
+        package var logDir: ByteString = ""
         package var topics: [Topic] = []
         /// Size of the volume; -1 if unknown (KIP-827).
         package var totalBytes: Int64 = -1
@@ -44,7 +46,7 @@ package struct DescribeLogDirsResponse: KafkaResponseBody {
 
         package init() {}
         package init(
-            errorCode: KafkaErrorCode = .none, logDir: String, topics: [Topic], totalBytes: Int64 = -1,
+            errorCode: KafkaErrorCode = .none, logDir: ByteString, topics: [Topic], totalBytes: Int64 = -1,
             usableBytes: Int64 = -1
         ) {
             self.errorCode = errorCode

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Asks for the progress of the members of a Raft group (KIP-595).
 package struct DescribeQuorumRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeQuorum
@@ -133,12 +135,12 @@ package struct DescribeQuorumResponse: KafkaResponseBody {
     }
 
     package struct Listener: KafkaStructure {
-        package var name = ""
-        package var host = ""
+        package var name: ByteString = ""
+        package var host: ByteString = ""
         package var port: UInt16 = 0
 
         package init() {}
-        package init(name: String, host: String, port: UInt16) {
+        package init(name: ByteString, host: ByteString, port: UInt16) {
             self.name = name
             self.host = host
             self.port = port

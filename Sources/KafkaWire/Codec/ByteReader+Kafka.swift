@@ -31,14 +31,14 @@ extension ByteReader {
         return try bytes(length)
     }
 
-    package mutating func kafkaString(flexible: Bool, nullable: Bool) throws(DecodeError) -> String? {
+    package mutating func kafkaString(flexible: Bool, nullable: Bool) throws(DecodeError) -> ByteString? {
         guard let slice = try kafkaName(flexible: flexible, nullable: nullable) else { return nil }
         let text = slice.withUnsafeBytes { String(validating: $0, as: UTF8.self) }
         guard let text else { throw .badText(position: position - slice.count) }
-        return text
+        return ByteString(text)
     }
 
-    package mutating func kafkaString(flexible: Bool) throws(DecodeError) -> String {
+    package mutating func kafkaString(flexible: Bool) throws(DecodeError) -> ByteString {
         try kafkaString(flexible: flexible, nullable: false) ?? ""
     }
 
@@ -67,8 +67,8 @@ extension ByteReader {
         try kafkaCount(flexible: flexible, nullable: false, minimumSize: minimumSize) ?? 0
     }
 
-    package mutating func kafkaStringArray(flexible: Bool) throws(DecodeError) -> [String] {
-        var strings: [String] = []
+    package mutating func kafkaStringArray(flexible: Bool) throws(DecodeError) -> [ByteString] {
+        var strings: [ByteString] = []
         for _ in 0..<(try kafkaCount(flexible: flexible, minimumSize: flexible ? 1 : 2)) {
             strings.append(try kafkaString(flexible: flexible))
         }

@@ -13,18 +13,13 @@ extension ByteWriter {
 
     /// Writes a string, truncated to Kafka's maximum length. An error message may quote a very long text from a client,
     /// and that must not crash the broker.
-    package mutating func kafkaString(_ string: String, flexible: Bool) {
-        let utf8 = string.utf8
-        guard utf8.count > ByteReader.kafkaMaximumString else {
-            kafkaStringLength(utf8.count, flexible: flexible)
-            return text(string)
-        }
-        var end = utf8.index(utf8.startIndex, offsetBy: ByteReader.kafkaMaximumString)
-        while utf8[end] & 0xc0 == 0x80 { end = utf8.index(before: end) }
-        kafkaString(String(string[..<end]), flexible: flexible)
+    package mutating func kafkaString(_ string: ByteString, flexible: Bool) {
+        let fitting = string.clipped(to: ByteReader.kafkaMaximumString)
+        kafkaStringLength(fitting.count, flexible: flexible)
+        text(fitting)
     }
 
-    package mutating func kafkaNullableString(_ string: String?, flexible: Bool) {
+    package mutating func kafkaNullableString(_ string: ByteString?, flexible: Bool) {
         guard let string else { return kafkaStringLength(nil, flexible: flexible) }
         kafkaString(string, flexible: flexible)
     }
@@ -37,7 +32,7 @@ extension ByteWriter {
         if let name { bytes(name) }
     }
 
-    package mutating func kafkaStringArray(_ strings: [String], flexible: Bool) {
+    package mutating func kafkaStringArray(_ strings: [ByteString], flexible: Bool) {
         kafkaCount(strings.count, flexible: flexible)
         for string in strings { kafkaString(string, flexible: flexible) }
     }

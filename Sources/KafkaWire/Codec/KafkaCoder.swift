@@ -17,7 +17,9 @@ package protocol KafkaCoder {
     mutating func integer(_ value: inout some FixedWidthInteger)
 
     /// Reads or writes a string. If it is not `nullable`, a decoder refuses null, and an encoder writes nil as "".
-    mutating func string(_ value: inout String?, nullable: Bool)
+    mutating func string(_ value: inout ByteString?, nullable: Bool)
+    /// Makes a decoder refuse the message if the name that it has just read is too long for its kind.
+    mutating func limit(_ name: ByteString?, to kind: NameKind)
     mutating func bytes(_ value: inout ByteSlice?, nullable: Bool)
     mutating func array<Element: KafkaElement>(_ elements: inout [Element]?, nullable: Bool)
 
@@ -54,8 +56,26 @@ extension KafkaCoder {
         field(&value, isThere: version >= first && version <= last)
     }
 
+    package mutating func limit(_ name: ByteString?, to kind: NameKind) {}
+
+    /// Reads or writes a name in a request. A decoder refuses one that is too long for its kind.
+    package mutating func field(_ name: inout ByteString, as kind: NameKind, from first: Int16 = 0) {
+        field(&name, from: first)
+        limit(name, to: kind)
+    }
+
+    package mutating func field(_ name: inout ByteString?, as kind: NameKind, from first: Int16 = 0) {
+        field(&name, from: first)
+        limit(name, to: kind)
+    }
+
+    package mutating func field(_ names: inout [ByteString]?, as kind: NameKind) {
+        field(&names)
+        for name in names ?? [] { limit(name, to: kind) }
+    }
+
     /// Reads or writes a string that may be null from version `first` on.
-    package mutating func field(_ value: inout String?, nullableFrom first: Int16) {
+    package mutating func field(_ value: inout ByteString?, nullableFrom first: Int16) {
         string(&value, nullable: version >= first)
     }
 

@@ -44,8 +44,13 @@ package struct KafkaDecoder: KafkaCoder {
         } catch { fail(error) }
     }
 
-    @inline(never) package mutating func string(_ value: inout String?, nullable: Bool) {
+    @inline(never) package mutating func string(_ value: inout ByteString?, nullable: Bool) {
         do { value = try reader.kafkaString(flexible: isFlexible, nullable: nullable) } catch { fail(error) }
+    }
+
+    @inline(never) package mutating func limit(_ name: ByteString?, to kind: NameKind) {
+        guard let name, name.count > kind.maximumBytes else { return }
+        fail(.badValue("the length of the \(kind.rawValue)", Int64(name.count)))
     }
 
     @inline(never) package mutating func name(_ name: inout ByteSlice) {

@@ -28,7 +28,7 @@ package struct KafkaEncoder: KafkaCoder {
         }
     }
 
-    @inline(never) package mutating func string(_ value: inout String?, nullable: Bool) {
+    @inline(never) package mutating func string(_ value: inout ByteString?, nullable: Bool) {
         writer.kafkaNullableString(value ?? (nullable ? nil : ""), flexible: isFlexible)
     }
 

@@ -49,14 +49,29 @@ extension KafkaUUID: KafkaField {
     }
 }
 
+/// A message for people. Names are `ByteString`.
 extension String: KafkaElement, KafkaNullable {
+    package mutating func code(with coder: inout some KafkaCoder) {
+        var bytes = ByteString(self)
+        bytes.code(with: &coder)
+        self = bytes.description
+    }
+
+    package static func code(_ value: inout String?, with coder: inout some KafkaCoder) {
+        var bytes = value.map { ByteString($0) }
+        coder.string(&bytes, nullable: true)
+        value = bytes?.description
+    }
+}
+
+extension ByteString: KafkaElement, KafkaNullable {
     package mutating func code(with coder: inout some KafkaCoder) {
         var value = Optional(self)
         coder.string(&value, nullable: false)
         self = value ?? ""
     }
 
-    package static func code(_ value: inout String?, with coder: inout some KafkaCoder) {
+    package static func code(_ value: inout ByteString?, with coder: inout some KafkaCoder) {
         coder.string(&value, nullable: true)
     }
 }

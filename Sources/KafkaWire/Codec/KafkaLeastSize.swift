@@ -20,7 +20,7 @@ struct KafkaLeastSize: KafkaCoder {
     }
 
     mutating func integer<Value: FixedWidthInteger>(_ value: inout Value) { size += MemoryLayout<Value>.size }
-    mutating func string(_ value: inout String?, nullable: Bool) { size += isFlexible ? 1 : 2 }
+    mutating func string(_ value: inout ByteString?, nullable: Bool) { size += isFlexible ? 1 : 2 }
     mutating func bytes(_ value: inout ByteSlice?, nullable: Bool) { size += isFlexible ? 1 : 4 }
     mutating func array<Element: KafkaElement>(_ elements: inout [Element]?, nullable: Bool) {
         size += isFlexible ? 1 : 4

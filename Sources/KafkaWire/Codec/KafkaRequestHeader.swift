@@ -15,7 +15,7 @@ package struct KafkaRequestHeader: Equatable, Sendable {
         self.clientId = clientId
     }
 
-    package var clientIdText: String? { clientId?.text }
+    package var clientIdText: ByteString? { clientId.map { ByteString($0) } }
 
     /// Reads the header and checks that the version is served. The client id never has a compact length, not even in
     /// header version 2. So the broker can read this id even in requests whose version it does not know.
@@ -34,6 +34,9 @@ package struct KafkaRequestHeader: Equatable, Sendable {
         do {
             clientId = try reader.kafkaName(flexible: false, nullable: true)
         } catch { throw .malformedHeader(error) }
+        if let count = clientId?.count, count > NameKind.client.maximumBytes {
+            throw .malformedHeader(.badValue("the length of the client id", Int64(count)))
+        }
         guard api.serves(apiVersion) else { throw .unsupportedVersion(self) }
         do {
             if api.isFlexible(apiVersion) { try reader.skipKafkaTags() }

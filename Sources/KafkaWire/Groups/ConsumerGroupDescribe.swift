@@ -1,12 +1,14 @@
+import HoldfastBytes
+
 /// Asks for the state and members of groups with the consumer protocol (KIP-848).
 package struct ConsumerGroupDescribeRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.consumerGroupDescribe
 
-    package var groupIds: [String] = []
+    package var groupIds: [ByteString] = []
     package var includeAuthorizedOperations = false
 
     package init() {}
-    package init(groupIds: [String], includeAuthorizedOperations: Bool = false) {
+    package init(groupIds: [ByteString], includeAuthorizedOperations: Bool = false) {
         self.groupIds = groupIds
         self.includeAuthorizedOperations = includeAuthorizedOperations
     }
@@ -37,20 +39,21 @@ package struct ConsumerGroupDescribeResponse: KafkaResponseBody {
     package struct Group: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
-        package var groupId = ""
+        package var groupId: ByteString = ""
         /// State of the group: "Stable", "Empty" and so on; empty on error.
-        package var groupState = ""
+        package var groupState: ByteString = ""
         package var groupEpoch: Int32 = 0
         package var assignmentEpoch: Int32 = 0
-        package var assignorName = ""
+        package var assignorName: ByteString = ""
         package var members: [Member] = []
         /// Allowed operations as a bit field (KIP-430); `Int32.min` if not requested.
         package var authorizedOperations: Int32 = .min
 
         package init() {}
         package init(
-            errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, groupId: String, groupState: String = "",
-            groupEpoch: Int32 = 0, assignmentEpoch: Int32 = 0, assignorName: String = "", members: [Member] = [],
+            errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, groupId: ByteString,
+            groupState: ByteString = "",
+            groupEpoch: Int32 = 0, assignmentEpoch: Int32 = 0, assignorName: ByteString = "", members: [Member] = [],
             authorizedOperations: Int32 = Int32.min
         ) {
             self.errorCode = errorCode

@@ -1,13 +1,15 @@
+import HoldfastBytes
+
 extension ConsumerGroupDescribeResponse {
     package struct Member: KafkaStructure {
-        package var memberId = ""
-        package var instanceId: String?
-        package var rackId: String?
+        package var memberId: ByteString = ""
+        package var instanceId: ByteString?
+        package var rackId: ByteString?
         package var memberEpoch: Int32 = 0
-        package var clientId = ""
-        package var clientHost = ""
-        package var subscribedTopicNames: [String] = []
-        package var subscribedTopicRegex: String?
+        package var clientId: ByteString = ""
+        package var clientHost: ByteString = ""
+        package var subscribedTopicNames: [ByteString] = []
+        package var subscribedTopicRegex: ByteString?
         /// Partitions that the member has now.
         package var assignment: [TopicPartitions] = []
         /// Partitions that the member will have after the rebalance.
@@ -17,8 +19,9 @@ extension ConsumerGroupDescribeResponse {
 
         package init() {}
         package init(
-            memberId: String, instanceId: String? = nil, rackId: String? = nil, memberEpoch: Int32, clientId: String,
-            clientHost: String, subscribedTopicNames: [String], subscribedTopicRegex: String? = nil,
+            memberId: ByteString, instanceId: ByteString? = nil, rackId: ByteString? = nil, memberEpoch: Int32,
+            clientId: ByteString,
+            clientHost: ByteString, subscribedTopicNames: [ByteString], subscribedTopicRegex: ByteString? = nil,
             assignment: [TopicPartitions], targetAssignment: [TopicPartitions], memberType: Int8 = -1
         ) {
             self.memberId = memberId
@@ -53,11 +56,11 @@ extension ConsumerGroupDescribeResponse {
 
     package struct TopicPartitions: KafkaStructure {
         package var topicId: KafkaUUID = .zero
-        package var topicName = ""
+        package var topicName: ByteString = ""
         package var partitions: [Int32] = []
 
         package init() {}
-        package init(topicId: KafkaUUID, topicName: String, partitions: [Int32]) {
+        package init(topicId: KafkaUUID, topicName: ByteString, partitions: [Int32]) {
             self.topicId = topicId
             self.topicName = topicName
             self.partitions = partitions

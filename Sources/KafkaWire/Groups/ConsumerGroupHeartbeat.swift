@@ -1,31 +1,35 @@
+import HoldfastBytes
+
 /// Keeps a member of a consumer-protocol group alive (KIP-848). Fields other than the first three are nil or -1 if they
 /// have not changed since the last heartbeat.
 package struct ConsumerGroupHeartbeatRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.consumerGroupHeartbeat
 
-    package var groupId = ""
+    package var groupId: ByteString = ""
     /// Id that the client has chosen. In version 0 the broker chooses it, so the first heartbeat has an empty id.
-    package var memberId = ""
+    package var memberId: ByteString = ""
     /// Current epoch of the member; 0 to join, -1 to leave, -2 to leave for a while as a static member.
     package var memberEpoch: Int32 = 0
     /// Name of a static member, which stays the same when the client restarts.
-    package var instanceId: String?
-    package var rackId: String?
+    package var instanceId: ByteString?
+    package var rackId: ByteString?
     /// Time that the member may take to give up partitions.
     package var rebalanceTimeoutMs: Int32 = -1
-    package var subscribedTopicNames: [String]?
+    package var subscribedTopicNames: [ByteString]?
     /// Pattern for the names of topics to read; empty to stop using a pattern.
-    package var subscribedTopicRegex: String?
+    package var subscribedTopicRegex: ByteString?
     /// Name of the assignor that the member prefers; nil if it has no preference or keeps the previous one.
-    package var serverAssignor: String?
+    package var serverAssignor: ByteString?
     /// Partitions that the member owns.
     package var topicPartitions: [KafkaTopicPartitions]?
 
     package init() {}
     package init(
-        groupId: String, memberId: String, memberEpoch: Int32, instanceId: String? = nil, rackId: String? = nil,
-        rebalanceTimeoutMs: Int32 = -1, subscribedTopicNames: [String]? = nil, subscribedTopicRegex: String? = nil,
-        serverAssignor: String? = nil, topicPartitions: [KafkaTopicPartitions]? = nil
+        groupId: ByteString, memberId: ByteString, memberEpoch: Int32, instanceId: ByteString? = nil,
+        rackId: ByteString? = nil,
+        rebalanceTimeoutMs: Int32 = -1, subscribedTopicNames: [ByteString]? = nil,
+        subscribedTopicRegex: ByteString? = nil,
+        serverAssignor: ByteString? = nil, topicPartitions: [KafkaTopicPartitions]? = nil
     ) {
         self.groupId = groupId
         self.memberId = memberId
@@ -41,14 +45,14 @@ package struct ConsumerGroupHeartbeatRequest: KafkaRequestBody {
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&groupId)
-        coder.field(&memberId)
+        coder.field(&memberId, as: .member)
         coder.field(&memberEpoch)
-        coder.field(&instanceId)
-        coder.field(&rackId)
+        coder.field(&instanceId, as: .instance)
+        coder.field(&rackId, as: .rack)
         coder.field(&rebalanceTimeoutMs)
-        coder.field(&subscribedTopicNames)
+        coder.field(&subscribedTopicNames, as: .resource)
         coder.field(&subscribedTopicRegex, from: 1)
-        coder.field(&serverAssignor)
+        coder.field(&serverAssignor, as: .groupProtocol)
         coder.field(&topicPartitions)
     }
 }
@@ -60,7 +64,7 @@ package struct ConsumerGroupHeartbeatResponse: KafkaResponseBody {
     package var errorCode: KafkaErrorCode = .none
     package var errorMessage: String?
     /// Id of the member; nil on error.
-    package var memberId: String?
+    package var memberId: ByteString?
     package var memberEpoch: Int32 = 0
     package var heartbeatIntervalMs: Int32 = 0
     /// Partitions that the member should own; nil if the member knows them already.
@@ -69,7 +73,7 @@ package struct ConsumerGroupHeartbeatResponse: KafkaResponseBody {
     package init() {}
     package init(
         throttleTimeMs: Int32 = 0, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil,
-        memberId: String? = nil, memberEpoch: Int32 = 0, heartbeatIntervalMs: Int32 = 0,
+        memberId: ByteString? = nil, memberEpoch: Int32 = 0, heartbeatIntervalMs: Int32 = 0,
         assignment: [KafkaTopicPartitions]? = nil
     ) {
         self.throttleTimeMs = throttleTimeMs

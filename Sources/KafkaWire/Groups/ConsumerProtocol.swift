@@ -4,17 +4,17 @@ import HoldfastBytes
 /// it to assign partitions. If the group also has members of the consumer protocol, the broker does this instead.
 package struct ConsumerProtocolSubscription: KafkaStructure {
     package var version: Int16 = newestVersion
-    package var topics: [String] = []
+    package var topics: [ByteString] = []
     /// Partitions that the consumer reads already. Eager consumers give all of them up before they join.
     package var ownedPartitions: [ConsumerProtocolPartitions] = []
-    package var rackId: String?
+    package var rackId: ByteString?
 
     package static let newestVersion: Int16 = 3
 
     package init() {}
     package init(
-        version: Int16 = newestVersion, topics: [String], ownedPartitions: [ConsumerProtocolPartitions] = [],
-        rackId: String? = nil
+        version: Int16 = newestVersion, topics: [ByteString], ownedPartitions: [ConsumerProtocolPartitions] = [],
+        rackId: ByteString? = nil
     ) {
         self.version = version
         self.topics = topics
@@ -80,11 +80,11 @@ package struct ConsumerProtocolAssignment: KafkaStructure {
 }
 
 package struct ConsumerProtocolPartitions: KafkaStructure {
-    package var topic = ""
+    package var topic: ByteString = ""
     package var partitions: [Int32] = []
 
     package init() {}
-    package init(topic: String, partitions: [Int32]) {
+    package init(topic: ByteString, partitions: [Int32]) {
         self.topic = topic
         self.partitions = partitions
     }

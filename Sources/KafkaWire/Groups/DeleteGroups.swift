@@ -1,11 +1,13 @@
+import HoldfastBytes
+
 /// Deletes groups that have no members.
 package struct DeleteGroupsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.deleteGroups
 
-    package var groupsNames: [String] = []
+    package var groupsNames: [ByteString] = []
 
     package init() {}
-    package init(groupsNames: [String]) { self.groupsNames = groupsNames }
+    package init(groupsNames: [ByteString]) { self.groupsNames = groupsNames }
 
     package mutating func fields(_ coder: inout some KafkaCoder) { coder.field(&groupsNames) }
 }
@@ -28,11 +30,11 @@ package struct DeleteGroupsResponse: KafkaResponseBody {
     }
 
     package struct Group: KafkaStructure {
-        package var groupId = ""
+        package var groupId: ByteString = ""
         package var errorCode: KafkaErrorCode = .none
 
         package init() {}
-        package init(groupId: String, errorCode: KafkaErrorCode = .none) {
+        package init(groupId: ByteString, errorCode: KafkaErrorCode = .none) {
             self.groupId = groupId
             self.errorCode = errorCode
         }

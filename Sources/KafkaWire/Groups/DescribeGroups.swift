@@ -3,11 +3,11 @@ import HoldfastBytes
 package struct DescribeGroupsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeGroups
 
-    package var groups: [String] = []
+    package var groups: [ByteString] = []
     package var includeAuthorizedOperations = false
 
     package init() {}
-    package init(groups: [String], includeAuthorizedOperations: Bool = false) {
+    package init(groups: [ByteString], includeAuthorizedOperations: Bool = false) {
         self.groups = groups
         self.includeAuthorizedOperations = includeAuthorizedOperations
     }
@@ -38,20 +38,21 @@ package struct DescribeGroupsResponse: KafkaResponseBody {
     package struct Group: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
-        package var groupId = ""
+        package var groupId: ByteString = ""
         /// State of the group: "Stable", "Empty" and so on; empty on error.
-        package var groupState = ""
-        package var protocolType = ""
+        package var groupState: ByteString = ""
+        package var protocolType: ByteString = ""
         /// Name of the chosen protocol; empty if none is chosen.
-        package var protocolData = ""
+        package var protocolData: ByteString = ""
         package var members: [Member] = []
         /// Allowed operations as a bit field (KIP-430); `Int32.min` if not requested.
         package var authorizedOperations: Int32 = .min
 
         package init() {}
         package init(
-            errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, groupId: String, groupState: String = "",
-            protocolType: String = "", protocolData: String = "", members: [Member] = [],
+            errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, groupId: ByteString,
+            groupState: ByteString = "",
+            protocolType: ByteString = "", protocolData: ByteString = "", members: [Member] = [],
             authorizedOperations: Int32 = Int32.min
         ) {
             self.errorCode = errorCode
@@ -77,10 +78,10 @@ package struct DescribeGroupsResponse: KafkaResponseBody {
     }
 
     package struct Member: KafkaStructure {
-        package var memberId = ""
-        package var groupInstanceId: String?
-        package var clientId = ""
-        package var clientHost = ""
+        package var memberId: ByteString = ""
+        package var groupInstanceId: ByteString?
+        package var clientId: ByteString = ""
+        package var clientHost: ByteString = ""
         /// Metadata that the member sent for the chosen protocol; empty unless the group is stable.
         package var memberMetadata: ByteSlice = .empty
         /// Assignment of the member; empty unless the group is stable.
@@ -88,7 +89,7 @@ package struct DescribeGroupsResponse: KafkaResponseBody {
 
         package init() {}
         package init(
-            memberId: String, groupInstanceId: String? = nil, clientId: String, clientHost: String,
+            memberId: ByteString, groupInstanceId: ByteString? = nil, clientId: ByteString, clientHost: ByteString,
             memberMetadata: ByteSlice = .empty, memberAssignment: ByteSlice = .empty
         ) {
             self.memberId = memberId

@@ -7,10 +7,10 @@ package struct FindCoordinatorRequest: KafkaRequestBody {
     /// Type of the key. 0: group, 1: transactional id, 2: share partition.
     package var keyType: Int8 = 0
     /// Group ids, transactional ids, or "group:topic id:partition". Versions below 4 have exactly one key.
-    package var coordinatorKeys: [String] = [""]
+    package var coordinatorKeys: [ByteString] = [""]
 
     package init() {}
-    package init(keyType: Int8 = 0, coordinatorKeys: [String]) {
+    package init(keyType: Int8 = 0, coordinatorKeys: [ByteString]) {
         self.keyType = keyType
         self.coordinatorKeys = coordinatorKeys
     }
@@ -46,17 +46,17 @@ package struct FindCoordinatorResponse: KafkaResponseBody {
 
     package struct Coordinator: KafkaStructure {
         /// Key that was asked for; empty below version 4.
-        package var key = ""
+        package var key: ByteString = ""
         /// Id of the coordinator; -1 on error.
         package var nodeId: Int32 = 0
-        package var host = ""
+        package var host: ByteString = ""
         package var port: Int32 = 0
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
 
         package init() {}
         package init(
-            key: String, nodeId: Int32, host: String, port: Int32, errorCode: KafkaErrorCode = .none,
+            key: ByteString, nodeId: Int32, host: ByteString, port: Int32, errorCode: KafkaErrorCode = .none,
             errorMessage: String? = nil
         ) {
             self.key = key

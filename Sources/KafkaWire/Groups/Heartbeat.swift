@@ -1,15 +1,17 @@
+import HoldfastBytes
+
 /// Keeps a member alive and asks if its group rebalances.
 package struct HeartbeatRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.heartbeat
 
-    package var groupId = ""
+    package var groupId: ByteString = ""
     package var generationId: Int32 = 0
-    package var memberId = ""
+    package var memberId: ByteString = ""
     /// Name of a static member, which stays the same when the client restarts; nil for a dynamic member (KIP-345).
-    package var groupInstanceId: String?
+    package var groupInstanceId: ByteString?
 
     package init() {}
-    package init(groupId: String, generationId: Int32, memberId: String, groupInstanceId: String? = nil) {
+    package init(groupId: ByteString, generationId: Int32, memberId: ByteString, groupInstanceId: ByteString? = nil) {
         self.groupId = groupId
         self.generationId = generationId
         self.memberId = memberId
@@ -19,8 +21,8 @@ package struct HeartbeatRequest: KafkaRequestBody {
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&groupId)
         coder.field(&generationId)
-        coder.field(&memberId)
-        coder.field(&groupInstanceId, from: 3)
+        coder.field(&memberId, as: .member)
+        coder.field(&groupInstanceId, as: .instance, from: 3)
     }
 }
 

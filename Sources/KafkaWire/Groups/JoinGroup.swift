@@ -4,17 +4,17 @@ import HoldfastBytes
 package struct JoinGroupRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.joinGroup
 
-    package var groupId = ""
+    package var groupId: ByteString = ""
     /// Time without a heartbeat after which the member is removed.
     package var sessionTimeoutMs: Int32 = 0
     /// Time that a rebalance waits for the member to join again; -1 to use `sessionTimeoutMs` for this, too.
     package var rebalanceTimeoutMs: Int32 = -1
     /// Id of the member; empty if the member has no id yet.
-    package var memberId = ""
+    package var memberId: ByteString = ""
     /// Name of a static member, which stays the same when the client restarts; nil for a dynamic member (KIP-345).
-    package var groupInstanceId: String?
+    package var groupInstanceId: ByteString?
     /// Protocol type of the group: "consumer" for consumers, "connect" for Kafka Connect.
-    package var protocolType = ""
+    package var protocolType: ByteString = ""
     /// Protocols that the member supports, the preferred one first.
     package var protocols: [GroupProtocol] = []
     /// Reason for joining, for the broker's log (KIP-800).
@@ -22,8 +22,8 @@ package struct JoinGroupRequest: KafkaRequestBody {
 
     package init() {}
     package init(
-        groupId: String, sessionTimeoutMs: Int32, rebalanceTimeoutMs: Int32 = -1, memberId: String,
-        groupInstanceId: String? = nil, protocolType: String, protocols: [GroupProtocol], reason: String? = nil
+        groupId: ByteString, sessionTimeoutMs: Int32, rebalanceTimeoutMs: Int32 = -1, memberId: ByteString,
+        groupInstanceId: ByteString? = nil, protocolType: ByteString, protocols: [GroupProtocol], reason: String? = nil
     ) {
         self.groupId = groupId
         self.sessionTimeoutMs = sessionTimeoutMs
@@ -39,27 +39,27 @@ package struct JoinGroupRequest: KafkaRequestBody {
         coder.field(&groupId)
         coder.field(&sessionTimeoutMs)
         coder.field(&rebalanceTimeoutMs, from: 1)
-        coder.field(&memberId)
-        coder.field(&groupInstanceId, from: 5)
-        coder.field(&protocolType)
+        coder.field(&memberId, as: .member)
+        coder.field(&groupInstanceId, as: .instance, from: 5)
+        coder.field(&protocolType, as: .groupProtocol)
         coder.field(&protocols)
         coder.field(&reason, from: 8)
     }
 
     /// An assignment strategy. The group chooses one that all its members support.
     package struct GroupProtocol: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         /// Subscription in a format that depends on `protocolType`; for consumers, `ConsumerProtocolSubscription`.
         package var metadata: ByteSlice = .empty
 
         package init() {}
-        package init(name: String, metadata: ByteSlice) {
+        package init(name: ByteString, metadata: ByteSlice) {
             self.name = name
             self.metadata = metadata
         }
 
         package mutating func fields(_ coder: inout some KafkaCoder) {
-            coder.field(&name)
+            coder.field(&name, as: .groupProtocol)
             coder.field(&metadata)
         }
     }
@@ -73,23 +73,23 @@ package struct JoinGroupResponse: KafkaResponseBody {
     package var errorCode: KafkaErrorCode = .none
     /// Generation of the group; -1 on error.
     package var generationId: Int32 = -1
-    package var protocolType: String?
+    package var protocolType: ByteString?
     /// Chosen protocol; nil if none is chosen, which versions below 7 write as the empty string.
-    package var protocolName: String?
+    package var protocolName: ByteString?
     /// Id of the group's leader, the member that assigns the partitions.
-    package var leader = ""
+    package var leader: ByteString = ""
     /// Whether the group's leader need not assign partitions, because the old assignment stays (KIP-814).
     package var skipAssignment = false
     /// Id of the member that sent the request. A new member gets it even with the error MEMBER_ID_REQUIRED (KIP-394).
-    package var memberId = ""
+    package var memberId: ByteString = ""
     /// Members of the group; empty unless the response goes to the group's leader.
     package var members: [Member] = []
 
     package init() {}
     package init(
         throttleTimeMs: Int32 = 0, errorCode: KafkaErrorCode = .none, generationId: Int32 = -1,
-        protocolType: String? = nil, protocolName: String?, leader: String, skipAssignment: Bool = false,
-        memberId: String, members: [Member]
+        protocolType: ByteString? = nil, protocolName: ByteString?, leader: ByteString, skipAssignment: Bool = false,
+        memberId: ByteString, members: [Member]
     ) {
         self.throttleTimeMs = throttleTimeMs
         self.errorCode = errorCode
@@ -115,13 +115,13 @@ package struct JoinGroupResponse: KafkaResponseBody {
     }
 
     package struct Member: KafkaStructure {
-        package var memberId = ""
-        package var groupInstanceId: String?
+        package var memberId: ByteString = ""
+        package var groupInstanceId: ByteString?
         /// Metadata that the member sent for the chosen protocol.
         package var metadata: ByteSlice = .empty
 
         package init() {}
-        package init(memberId: String, groupInstanceId: String? = nil, metadata: ByteSlice) {
+        package init(memberId: ByteString, groupInstanceId: ByteString? = nil, metadata: ByteSlice) {
             self.memberId = memberId
             self.groupInstanceId = groupInstanceId
             self.metadata = metadata

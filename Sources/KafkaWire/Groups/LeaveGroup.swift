@@ -1,11 +1,13 @@
+import HoldfastBytes
+
 package struct LeaveGroupRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.leaveGroup
 
-    package var groupId = ""
+    package var groupId: ByteString = ""
     package var members: [Member] = [Member()]
 
     package init() {}
-    package init(groupId: String, members: [Member]) {
+    package init(groupId: ByteString, members: [Member]) {
         self.groupId = groupId
         self.members = members
     }
@@ -18,21 +20,21 @@ package struct LeaveGroupRequest: KafkaRequestBody {
 
     package struct Member: KafkaStructure {
         /// Id of the member; empty if the member is given by its instance id.
-        package var memberId = ""
-        package var groupInstanceId: String?
+        package var memberId: ByteString = ""
+        package var groupInstanceId: ByteString?
         /// Reason for leaving, for the broker's log (KIP-800).
         package var reason: String?
 
         package init() {}
-        package init(memberId: String, groupInstanceId: String? = nil, reason: String? = nil) {
+        package init(memberId: ByteString, groupInstanceId: ByteString? = nil, reason: String? = nil) {
             self.memberId = memberId
             self.groupInstanceId = groupInstanceId
             self.reason = reason
         }
 
         package mutating func fields(_ coder: inout some KafkaCoder) {
-            coder.field(&memberId)
-            coder.field(&groupInstanceId)
+            coder.field(&memberId, as: .member)
+            coder.field(&groupInstanceId, as: .instance)
             coder.field(&reason, from: 5)
         }
     }
@@ -60,12 +62,12 @@ package struct LeaveGroupResponse: KafkaResponseBody {
     }
 
     package struct Member: KafkaStructure {
-        package var memberId = ""
-        package var groupInstanceId: String?
+        package var memberId: ByteString = ""
+        package var groupInstanceId: ByteString?
         package var errorCode: KafkaErrorCode = .none
 
         package init() {}
-        package init(memberId: String, groupInstanceId: String?, errorCode: KafkaErrorCode = .none) {
+        package init(memberId: ByteString, groupInstanceId: ByteString?, errorCode: KafkaErrorCode = .none) {
             self.memberId = memberId
             self.groupInstanceId = groupInstanceId
             self.errorCode = errorCode

@@ -1,14 +1,16 @@
+import HoldfastBytes
+
 /// Asks for the ids of all groups that match the filters.
 package struct ListGroupsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.listGroups
 
     /// States to list; empty for all (KIP-518).
-    package var statesFilter: [String] = []
+    package var statesFilter: [ByteString] = []
     /// Types to list; empty for all (KIP-848).
-    package var typesFilter: [String] = []
+    package var typesFilter: [ByteString] = []
 
     package init() {}
-    package init(statesFilter: [String] = [], typesFilter: [String] = []) {
+    package init(statesFilter: [ByteString] = [], typesFilter: [ByteString] = []) {
         self.statesFilter = statesFilter
         self.typesFilter = typesFilter
     }
@@ -40,16 +42,18 @@ package struct ListGroupsResponse: KafkaResponseBody {
     }
 
     package struct Group: KafkaStructure {
-        package var groupId = ""
+        package var groupId: ByteString = ""
         /// Protocol type of the group; empty for a group that only stores offsets.
-        package var protocolType = ""
+        package var protocolType: ByteString = ""
         /// State of the group: "Stable", "Empty" and so on.
-        package var groupState = ""
+        package var groupState: ByteString = ""
         /// Type of the group: "classic" or "consumer".
-        package var groupType = ""
+        package var groupType: ByteString = ""
 
         package init() {}
-        package init(groupId: String, protocolType: String, groupState: String = "", groupType: String = "") {
+        package init(
+            groupId: ByteString, protocolType: ByteString, groupState: ByteString = "", groupType: ByteString = ""
+        ) {
             self.groupId = groupId
             self.protocolType = protocolType
             self.groupState = groupState

@@ -1,22 +1,25 @@
+import HoldfastBytes
+
 /// Stores the offsets up to which a group has read.
 package struct OffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
     package static let apiKey = ApiKey.offsetCommit
     package static let firstLeaderEpoch: Int16 = 6
 
-    package var groupId = ""
+    package var groupId: ByteString = ""
     /// Generation, or epoch under the consumer protocol (KIP-848); -1 if the client assigns its partitions itself.
     package var generationIdOrMemberEpoch: Int32 = -1
     /// Id of the member; empty for a client that assigns its partitions itself.
-    package var memberId = ""
+    package var memberId: ByteString = ""
     /// Name of a static member, which stays the same when the client restarts; nil for a dynamic member (KIP-345).
-    package var groupInstanceId: String?
+    package var groupInstanceId: ByteString?
     /// Time to keep the offsets; -1 for the broker's setting.
     package var retentionTimeMs: Int64 = -1
     package var topics: [Topic] = []
 
     package init() {}
     package init(
-        groupId: String, generationIdOrMemberEpoch: Int32 = -1, memberId: String = "", groupInstanceId: String? = nil,
+        groupId: ByteString, generationIdOrMemberEpoch: Int32 = -1, memberId: ByteString = "",
+        groupInstanceId: ByteString? = nil,
         retentionTimeMs: Int64 = -1, topics: [Topic]
     ) {
         self.groupId = groupId
@@ -34,8 +37,8 @@ package struct OffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&groupId)
         coder.field(&generationIdOrMemberEpoch)
-        coder.field(&memberId)
-        coder.field(&groupInstanceId, from: 7)
+        coder.field(&memberId, as: .member)
+        coder.field(&groupInstanceId, as: .instance, from: 7)
         coder.field(&retentionTimeMs, to: 4)
         coder.field(&topics)
     }
@@ -58,12 +61,12 @@ package struct KafkaOffsetCommitPartition<Kind: KafkaOffsetCommitKind>: KafkaStr
     /// Leader epoch of the last record read; -1 if unknown (KIP-320).
     package var committedLeaderEpoch: Int32 = -1
     /// Any text that the client wants to store with the offset.
-    package var committedMetadata: String?
+    package var committedMetadata: ByteString?
 
     package init() {}
     package init(
         partitionIndex: Int32, committedOffset: Int64, committedLeaderEpoch: Int32 = -1,
-        committedMetadata: String? = nil
+        committedMetadata: ByteString? = nil
     ) {
         self.partitionIndex = partitionIndex
         self.committedOffset = committedOffset

@@ -1,12 +1,14 @@
+import HoldfastBytes
+
 /// Deletes the offsets that a group has stored for partitions (KIP-496).
 package struct OffsetDeleteRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.offsetDelete
 
-    package var groupId = ""
+    package var groupId: ByteString = ""
     package var topics: [Topic] = []
 
     package init() {}
-    package init(groupId: String, topics: [Topic]) {
+    package init(groupId: ByteString, topics: [Topic]) {
         self.groupId = groupId
         self.topics = topics
     }

@@ -31,16 +31,16 @@ package struct OffsetFetchRequest: KafkaRequestBody {
     }
 
     package struct Group: KafkaStructure {
-        package var groupId = ""
+        package var groupId: ByteString = ""
         /// Id of a consumer-protocol member (KIP-848); nil for other clients.
-        package var memberId: String?
+        package var memberId: ByteString?
         /// Epoch of a consumer-protocol member; -1 for other clients.
         package var memberEpoch: Int32 = -1
         /// Requested topics; nil for all topics that have offsets.
         package var topics: [Topic]?
 
         package init() {}
-        package init(groupId: String, memberId: String? = nil, memberEpoch: Int32 = -1, topics: [Topic]?) {
+        package init(groupId: ByteString, memberId: ByteString? = nil, memberEpoch: Int32 = -1, topics: [Topic]?) {
             self.groupId = groupId
             self.memberId = memberId
             self.memberEpoch = memberEpoch
@@ -49,7 +49,7 @@ package struct OffsetFetchRequest: KafkaRequestBody {
 
         package mutating func fields(_ coder: inout some KafkaCoder) {
             coder.field(&groupId)
-            coder.field(&memberId, from: 9)
+            coder.field(&memberId, as: .member, from: 9)
             coder.field(&memberEpoch, from: 9)
             coder.field(&topics)
         }
@@ -81,13 +81,13 @@ package struct OffsetFetchResponse: KafkaResponseBody {
 
     package struct Group: KafkaStructure {
         /// Id of the group; empty below version 8.
-        package var groupId = ""
+        package var groupId: ByteString = ""
         package var topics: [Topic] = []
         /// Error of the whole group. Version 1 lacks this field, so each partition must carry the error.
         package var errorCode: KafkaErrorCode = .none
 
         package init() {}
-        package init(groupId: String, topics: [Topic], errorCode: KafkaErrorCode = .none) {
+        package init(groupId: ByteString, topics: [Topic], errorCode: KafkaErrorCode = .none) {
             self.groupId = groupId
             self.topics = topics
             self.errorCode = errorCode
@@ -109,13 +109,13 @@ package struct OffsetFetchResponse: KafkaResponseBody {
         /// Leader epoch of the last record read; -1 if unknown (KIP-320).
         package var committedLeaderEpoch: Int32 = -1
         /// Any text that the client has stored with the offset.
-        package var metadata: String?
+        package var metadata: ByteString?
         package var errorCode: KafkaErrorCode = .none
 
         package init() {}
         package init(
             partitionIndex: Int32, committedOffset: Int64 = -1, committedLeaderEpoch: Int32 = -1,
-            metadata: String? = nil, errorCode: KafkaErrorCode = .none
+            metadata: ByteString? = nil, errorCode: KafkaErrorCode = .none
         ) {
             self.partitionIndex = partitionIndex
             self.committedOffset = committedOffset

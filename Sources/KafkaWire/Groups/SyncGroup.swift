@@ -4,22 +4,22 @@ import HoldfastBytes
 package struct SyncGroupRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.syncGroup
 
-    package var groupId = ""
+    package var groupId: ByteString = ""
     package var generationId: Int32 = 0
-    package var memberId = ""
+    package var memberId: ByteString = ""
     /// Name of a static member, which stays the same when the client restarts; nil for a dynamic member (KIP-345).
-    package var groupInstanceId: String?
+    package var groupInstanceId: ByteString?
     /// Protocol type that the member expects; nil for any. The request fails if the group's type differs (KIP-559).
-    package var protocolType: String?
+    package var protocolType: ByteString?
     /// Protocol name that the member expects; nil for any.
-    package var protocolName: String?
+    package var protocolName: ByteString?
     /// Assignments of all members; empty unless the member is the leader.
     package var assignments: [Assignment] = []
 
     package init() {}
     package init(
-        groupId: String, generationId: Int32, memberId: String, groupInstanceId: String? = nil,
-        protocolType: String? = nil, protocolName: String? = nil, assignments: [Assignment]
+        groupId: ByteString, generationId: Int32, memberId: ByteString, groupInstanceId: ByteString? = nil,
+        protocolType: ByteString? = nil, protocolName: ByteString? = nil, assignments: [Assignment]
     ) {
         self.groupId = groupId
         self.generationId = generationId
@@ -33,26 +33,26 @@ package struct SyncGroupRequest: KafkaRequestBody {
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&groupId)
         coder.field(&generationId)
-        coder.field(&memberId)
-        coder.field(&groupInstanceId, from: 3)
-        coder.field(&protocolType, from: 5)
-        coder.field(&protocolName, from: 5)
+        coder.field(&memberId, as: .member)
+        coder.field(&groupInstanceId, as: .instance, from: 3)
+        coder.field(&protocolType, as: .groupProtocol, from: 5)
+        coder.field(&protocolName, as: .groupProtocol, from: 5)
         coder.field(&assignments)
     }
 
     package struct Assignment: KafkaStructure {
-        package var memberId = ""
+        package var memberId: ByteString = ""
         /// Partitions in a format that depends on the protocol type; for consumers, `ConsumerProtocolAssignment`.
         package var assignment: ByteSlice = .empty
 
         package init() {}
-        package init(memberId: String, assignment: ByteSlice) {
+        package init(memberId: ByteString, assignment: ByteSlice) {
             self.memberId = memberId
             self.assignment = assignment
         }
 
         package mutating func fields(_ coder: inout some KafkaCoder) {
-            coder.field(&memberId)
+            coder.field(&memberId, as: .member)
             coder.field(&assignment)
         }
     }
@@ -63,15 +63,15 @@ package struct SyncGroupResponse: KafkaResponseBody {
 
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
-    package var protocolType: String?
-    package var protocolName: String?
+    package var protocolType: ByteString?
+    package var protocolName: ByteString?
     /// Assignment that the leader sent for this member; empty on error.
     package var assignment: ByteSlice = .empty
 
     package init() {}
     package init(
-        throttleTimeMs: Int32 = 0, errorCode: KafkaErrorCode = .none, protocolType: String? = nil,
-        protocolName: String? = nil, assignment: ByteSlice = .empty
+        throttleTimeMs: Int32 = 0, errorCode: KafkaErrorCode = .none, protocolType: ByteString? = nil,
+        protocolName: ByteString? = nil, assignment: ByteSlice = .empty
     ) {
         self.throttleTimeMs = throttleTimeMs
         self.errorCode = errorCode

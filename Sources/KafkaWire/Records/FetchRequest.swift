@@ -26,15 +26,15 @@ package struct FetchRequest: KafkaRequestBody {
     package private(set) var partitions: [Partition] = []
     /// Partitions to remove from the session.
     package var forgottenTopics: [ForgottenTopic] = []
-    package var rackId = ""
+    package var rackId: ByteString = ""
     /// Id of the cluster; nil for a consumer.
-    package var clusterId: String?
+    package var clusterId: ByteString?
 
     package init() {}
     package init(
         replicaId: Int32 = -1, replicaEpoch: Int64 = -1, maxWaitMs: Int32, minBytes: Int32, maxBytes: Int32 = Int32.max,
         isolationLevel: Int8 = 0, sessionId: Int32 = 0, sessionEpoch: Int32 = -1,
-        forgottenTopics: [ForgottenTopic] = [], rackId: String = "", clusterId: String? = nil
+        forgottenTopics: [ForgottenTopic] = [], rackId: ByteString = "", clusterId: ByteString? = nil
     ) {
         self.replicaId = replicaId
         self.replicaEpoch = replicaEpoch
@@ -73,7 +73,7 @@ package struct FetchRequest: KafkaRequestBody {
         coder.field(&sessionEpoch, from: 7)
         coder.topics(&topics, &partitions, byID: coder.version >= Self.firstWithIDs)
         coder.field(&forgottenTopics, from: 7)
-        coder.field(&rackId, from: 11)
+        coder.field(&rackId, as: .rack, from: 11)
         coder.field(&clusterId, tag: 0, default: nil)
         var replica = Replica(id: replicaId, epoch: replicaEpoch)
         coder.field(&replica, tag: 1, default: Replica(), from: 15)

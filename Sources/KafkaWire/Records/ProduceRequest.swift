@@ -9,7 +9,7 @@ package struct ProduceRequest: KafkaRequestBody {
     package static let firstWithIDs: Int16 = 13
 
     /// Transactional id; nil unless the batches belong to a transaction.
-    package var transactionalId: String?
+    package var transactionalId: ByteString?
     /// When to respond. 0: never, 1: after the leader's write, -1: after the write of all in-sync replicas.
     package var acks: Int16 = 0
     package var timeoutMs: Int32 = 0
@@ -18,7 +18,7 @@ package struct ProduceRequest: KafkaRequestBody {
     package private(set) var partitions: [Partition] = []
 
     package init() {}
-    package init(transactionalId: String? = nil, acks: Int16, timeoutMs: Int32) {
+    package init(transactionalId: ByteString? = nil, acks: Int16, timeoutMs: Int32) {
         self.transactionalId = transactionalId
         self.acks = acks
         self.timeoutMs = timeoutMs

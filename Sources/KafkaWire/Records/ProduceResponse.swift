@@ -57,7 +57,7 @@ package struct ProduceResponse: KafkaResponseBody {
         if version >= 5 { writer.int64(partition.logStartOffset) }
         if version >= 8 {
             writer.kafkaCount(0, flexible: isFlexible)
-            writer.kafkaNullableString(partition.errorMessage, flexible: isFlexible)
+            writer.kafkaNullableString(partition.errorMessage.map { ByteString($0) }, flexible: isFlexible)
         }
         // No tagged fields, neither in the partition nor in the topic.
         if isFlexible { writer.int16(0) }

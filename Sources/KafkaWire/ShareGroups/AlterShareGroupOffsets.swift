@@ -1,12 +1,14 @@
+import HoldfastBytes
+
 /// Resets a share group without members.
 package struct AlterShareGroupOffsetsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.alterShareGroupOffsets
 
-    package var groupId = ""
+    package var groupId: ByteString = ""
     package var topics: [KafkaTopic<ShareStartOffset>] = []
 
     package init() {}
-    package init(groupId: String, topics: [KafkaTopic<ShareStartOffset>] = []) {
+    package init(groupId: ByteString, topics: [KafkaTopic<ShareStartOffset>] = []) {
         self.groupId = groupId
         self.topics = topics
     }

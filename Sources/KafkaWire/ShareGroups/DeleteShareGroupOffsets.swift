@@ -1,12 +1,14 @@
+import HoldfastBytes
+
 /// Deletes the state that a share group without members has for some topics.
 package struct DeleteShareGroupOffsetsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.deleteShareGroupOffsets
 
-    package var groupId = ""
+    package var groupId: ByteString = ""
     package var topics: [ShareTopicName] = []
 
     package init() {}
-    package init(groupId: String, topics: [ShareTopicName] = []) {
+    package init(groupId: ByteString, topics: [ShareTopicName] = []) {
         self.groupId = groupId
         self.topics = topics
     }
@@ -18,10 +20,10 @@ package struct DeleteShareGroupOffsetsRequest: KafkaRequestBody {
 }
 
 package struct ShareTopicName: KafkaStructure {
-    package var name = ""
+    package var name: ByteString = ""
 
     package init() {}
-    package init(name: String) {
+    package init(name: ByteString) {
         self.name = name
     }
 
@@ -58,14 +60,14 @@ package struct DeleteShareGroupOffsetsResponse: KafkaResponseBody {
 }
 
 package struct DeletedShareTopic: KafkaStructure {
-    package var name = ""
+    package var name: ByteString = ""
     package var topicId: KafkaUUID = .zero
     package var errorCode: KafkaErrorCode = .none
     package var errorMessage: String?
 
     package init() {}
     package init(
-        name: String, topicId: KafkaUUID = .zero, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil
+        name: ByteString, topicId: KafkaUUID = .zero, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil
     ) {
         self.name = name
         self.topicId = topicId

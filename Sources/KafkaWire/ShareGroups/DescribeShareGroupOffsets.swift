@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Asks for the first unacknowledged offset and the lag of share groups.
 package struct DescribeShareGroupOffsetsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeShareGroupOffsets
@@ -15,12 +17,12 @@ package struct DescribeShareGroupOffsetsRequest: KafkaRequestBody {
 }
 
 package struct ShareOffsetsQuery: KafkaStructure {
-    package var groupId = ""
+    package var groupId: ByteString = ""
     /// Partitions to describe; nil for all that the group reads.
     package var topics: [KafkaTopicIndexes]?
 
     package init() {}
-    package init(groupId: String, topics: [KafkaTopicIndexes]? = nil) {
+    package init(groupId: ByteString, topics: [KafkaTopicIndexes]? = nil) {
         self.groupId = groupId
         self.topics = topics
     }
@@ -50,14 +52,14 @@ package struct DescribeShareGroupOffsetsResponse: KafkaResponseBody {
 }
 
 package struct ShareGroupOffsets: KafkaStructure {
-    package var groupId = ""
+    package var groupId: ByteString = ""
     package var topics: [NamedShareTopic<SharePartitionOffset>] = []
     package var errorCode: KafkaErrorCode = .none
     package var errorMessage: String?
 
     package init() {}
     package init(
-        groupId: String, topics: [NamedShareTopic<SharePartitionOffset>] = [], errorCode: KafkaErrorCode = .none,
+        groupId: ByteString, topics: [NamedShareTopic<SharePartitionOffset>] = [], errorCode: KafkaErrorCode = .none,
         errorMessage: String? = nil
     ) {
         self.groupId = groupId

@@ -1,9 +1,11 @@
+import HoldfastBytes
+
 /// Acknowledges records of a share session (KIP-932).
 package struct ShareAcknowledgeRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.shareAcknowledge
 
-    package var groupId: String?
-    package var memberId: String?
+    package var groupId: ByteString?
+    package var memberId: ByteString?
     /// Number of the request in its session; -1 closes the session.
     package var shareSessionEpoch: Int32 = 0
     package var isRenewAck = false
@@ -11,7 +13,7 @@ package struct ShareAcknowledgeRequest: KafkaRequestBody {
 
     package init() {}
     package init(
-        groupId: String?, memberId: String?, shareSessionEpoch: Int32 = 0, isRenewAck: Bool = false,
+        groupId: ByteString?, memberId: ByteString?, shareSessionEpoch: Int32 = 0, isRenewAck: Bool = false,
         topics: [ShareTopic<SharePartitionAcknowledgements>] = []
     ) {
         self.groupId = groupId
@@ -23,7 +25,7 @@ package struct ShareAcknowledgeRequest: KafkaRequestBody {
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&groupId)
-        coder.field(&memberId)
+        coder.field(&memberId, as: .member)
         coder.field(&shareSessionEpoch)
         coder.field(&isRenewAck, from: 2)
         coder.field(&topics)

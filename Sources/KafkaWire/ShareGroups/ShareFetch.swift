@@ -4,8 +4,8 @@ import HoldfastBytes
 package struct ShareFetchRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.shareFetch
 
-    package var groupId: String?
-    package var memberId: String?
+    package var groupId: ByteString?
+    package var memberId: ByteString?
     /// Number of the request in its session; 0 opens a session, -1 closes it.
     package var shareSessionEpoch: Int32 = 0
     package var maxWaitMs: Int32 = 0
@@ -25,7 +25,8 @@ package struct ShareFetchRequest: KafkaRequestBody {
 
     package init() {}
     package init(
-        groupId: String?, memberId: String?, shareSessionEpoch: Int32 = 0, maxWaitMs: Int32 = 0, minBytes: Int32 = 0,
+        groupId: ByteString?, memberId: ByteString?, shareSessionEpoch: Int32 = 0, maxWaitMs: Int32 = 0,
+        minBytes: Int32 = 0,
         maxBytes: Int32 = .max, maxRecords: Int32 = 0, batchSize: Int32 = 0, shareAcquireMode: Int8 = 0,
         isRenewAck: Bool = false, topics: [ShareTopic<SharePartitionAcknowledgements>] = [],
         forgottenTopics: [KafkaTopicPartitions] = []
@@ -46,7 +47,7 @@ package struct ShareFetchRequest: KafkaRequestBody {
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&groupId)
-        coder.field(&memberId)
+        coder.field(&memberId, as: .member)
         coder.field(&shareSessionEpoch)
         coder.field(&maxWaitMs)
         coder.field(&minBytes)

@@ -1,12 +1,14 @@
+import HoldfastBytes
+
 /// Asks for the state and members of share groups.
 package struct ShareGroupDescribeRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.shareGroupDescribe
 
-    package var groupIds: [String] = []
+    package var groupIds: [ByteString] = []
     package var includeAuthorizedOperations = false
 
     package init() {}
-    package init(groupIds: [String], includeAuthorizedOperations: Bool = false) {
+    package init(groupIds: [ByteString], includeAuthorizedOperations: Bool = false) {
         self.groupIds = groupIds
         self.includeAuthorizedOperations = includeAuthorizedOperations
     }
@@ -38,19 +40,20 @@ package struct ShareGroupDescribeResponse: KafkaResponseBody {
 package struct DescribedShareGroup: KafkaStructure {
     package var errorCode: KafkaErrorCode = .none
     package var errorMessage: String?
-    package var groupId = ""
-    package var groupState = ""
+    package var groupId: ByteString = ""
+    package var groupState: ByteString = ""
     package var groupEpoch: Int32 = 0
     package var assignmentEpoch: Int32 = 0
-    package var assignorName = ""
+    package var assignorName: ByteString = ""
     package var members: [DescribedShareMember] = []
     /// Allowed operations as a bit field (KIP-430); `Int32.min` if not requested.
     package var authorizedOperations: Int32 = .min
 
     package init() {}
     package init(
-        errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, groupId: String, groupState: String = "",
-        groupEpoch: Int32 = 0, assignmentEpoch: Int32 = 0, assignorName: String = "",
+        errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, groupId: ByteString,
+        groupState: ByteString = "",
+        groupEpoch: Int32 = 0, assignmentEpoch: Int32 = 0, assignorName: ByteString = "",
         members: [DescribedShareMember] = [], authorizedOperations: Int32 = .min
     ) {
         self.errorCode = errorCode
@@ -78,18 +81,18 @@ package struct DescribedShareGroup: KafkaStructure {
 }
 
 package struct DescribedShareMember: KafkaStructure {
-    package var memberId = ""
-    package var rackId: String?
+    package var memberId: ByteString = ""
+    package var rackId: ByteString?
     package var memberEpoch: Int32 = 0
-    package var clientId = ""
-    package var clientHost = ""
-    package var subscribedTopicNames: [String] = []
+    package var clientId: ByteString = ""
+    package var clientHost: ByteString = ""
+    package var subscribedTopicNames: [ByteString] = []
     package var assignment: [ConsumerGroupDescribeResponse.TopicPartitions] = []
 
     package init() {}
     package init(
-        memberId: String, rackId: String? = nil, memberEpoch: Int32 = 0, clientId: String = "",
-        clientHost: String = "", subscribedTopicNames: [String] = [],
+        memberId: ByteString, rackId: ByteString? = nil, memberEpoch: Int32 = 0, clientId: ByteString = "",
+        clientHost: ByteString = "", subscribedTopicNames: [ByteString] = [],
         assignment: [ConsumerGroupDescribeResponse.TopicPartitions] = []
     ) {
         self.memberId = memberId

@@ -1,20 +1,22 @@
+import HoldfastBytes
+
 /// Joins, stays in or leaves a share group (KIP-932).
 package struct ShareGroupHeartbeatRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.shareGroupHeartbeat
 
-    package var groupId = ""
+    package var groupId: ByteString = ""
     /// Id that the client has chosen.
-    package var memberId = ""
+    package var memberId: ByteString = ""
     /// Current epoch of the member; 0 to join, -1 to leave.
     package var memberEpoch: Int32 = 0
-    package var rackId: String?
+    package var rackId: ByteString?
     /// Topics of the member; nil if they have not changed.
-    package var subscribedTopicNames: [String]?
+    package var subscribedTopicNames: [ByteString]?
 
     package init() {}
     package init(
-        groupId: String, memberId: String, memberEpoch: Int32 = 0, rackId: String? = nil,
-        subscribedTopicNames: [String]? = nil
+        groupId: ByteString, memberId: ByteString, memberEpoch: Int32 = 0, rackId: ByteString? = nil,
+        subscribedTopicNames: [ByteString]? = nil
     ) {
         self.groupId = groupId
         self.memberId = memberId
@@ -25,10 +27,10 @@ package struct ShareGroupHeartbeatRequest: KafkaRequestBody {
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&groupId)
-        coder.field(&memberId)
+        coder.field(&memberId, as: .member)
         coder.field(&memberEpoch)
-        coder.field(&rackId)
-        coder.field(&subscribedTopicNames)
+        coder.field(&rackId, as: .rack)
+        coder.field(&subscribedTopicNames, as: .resource)
     }
 }
 

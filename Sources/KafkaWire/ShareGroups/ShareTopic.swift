@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// A topic by its id, with a structure for each partition.
 package struct ShareTopic<Partition: KafkaStructure>: KafkaStructure {
     package var topicId: KafkaUUID = .zero
@@ -17,12 +19,12 @@ package struct ShareTopic<Partition: KafkaStructure>: KafkaStructure {
 
 /// A topic by its name and id, with a structure for each partition.
 package struct NamedShareTopic<Partition: KafkaStructure>: KafkaStructure {
-    package var name = ""
+    package var name: ByteString = ""
     package var topicId: KafkaUUID = .zero
     package var partitions: [Partition] = []
 
     package init() {}
-    package init(name: String, topicId: KafkaUUID = .zero, partitions: [Partition]) {
+    package init(name: ByteString, topicId: KafkaUUID = .zero, partitions: [Partition]) {
         self.name = name
         self.topicId = topicId
         self.partitions = partitions

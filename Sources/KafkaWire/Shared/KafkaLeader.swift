@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Leader of a partition. Responses with an error can include it, which saves the client a Metadata request (KIP-951).
 package struct KafkaLeader: KafkaStructure {
     package var leaderId: Int32 = -1
@@ -17,12 +19,12 @@ package struct KafkaLeader: KafkaStructure {
 
 package struct KafkaNodeEndpoint: KafkaStructure {
     package var nodeId: Int32 = 0
-    package var host = ""
+    package var host: ByteString = ""
     package var port: Int32 = 0
-    package var rack: String?
+    package var rack: ByteString?
 
     package init() {}
-    package init(nodeId: Int32, host: String, port: Int32, rack: String? = nil) {
+    package init(nodeId: Int32, host: ByteString, port: Int32, rack: ByteString? = nil) {
         self.nodeId = nodeId
         self.host = host
         self.port = port

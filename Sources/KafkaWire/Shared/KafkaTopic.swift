@@ -2,11 +2,11 @@ import HoldfastBytes
 
 /// A topic by its name, with a structure for each partition.
 package struct KafkaTopic<Partition: KafkaStructure>: KafkaStructure {
-    package var name = ""
+    package var name: ByteString = ""
     package var partitions: [Partition] = []
 
     package init() {}
-    package init(name: String, partitions: [Partition]) {
+    package init(name: ByteString, partitions: [Partition]) {
         self.name = name
         self.partitions = partitions
     }
@@ -21,13 +21,13 @@ package struct KafkaTopic<Partition: KafkaStructure>: KafkaStructure {
 package struct KafkaOffsetTopic<Partition: KafkaElement & Equatable & Sendable>: KafkaStructure {
     package static var firstWithID: Int16 { 10 }
 
-    package var name = ""
+    package var name: ByteString = ""
     /// Id of the topic; nil in the versions that have the name.
     package var topicId: KafkaUUID?
     package var partitions: [Partition] = []
 
     package init() {}
-    package init(name: String, topicId: KafkaUUID? = nil, partitions: [Partition]) {
+    package init(name: ByteString, topicId: KafkaUUID? = nil, partitions: [Partition]) {
         self.name = name
         self.topicId = topicId
         self.partitions = partitions
@@ -47,11 +47,11 @@ package struct KafkaOffsetTopic<Partition: KafkaElement & Equatable & Sendable>:
 
 /// A topic by its name, with partition indexes.
 package struct KafkaTopicIndexes: KafkaStructure {
-    package var name = ""
+    package var name: ByteString = ""
     package var partitions: [Int32] = []
 
     package init() {}
-    package init(name: String, partitions: [Int32]) {
+    package init(name: ByteString, partitions: [Int32]) {
         self.name = name
         self.partitions = partitions
     }
@@ -78,7 +78,7 @@ package struct KafkaTopicRange: Equatable, Sendable {
         self.partitions = partitions
     }
 
-    package var nameText: String { name.text }
+    package var nameText: ByteString { ByteString(name) }
 }
 
 package struct KafkaPartitionCode: KafkaStructure {
@@ -98,12 +98,12 @@ package struct KafkaPartitionCode: KafkaStructure {
 }
 
 package struct KafkaConfigSetting: KafkaStructure {
-    package var name = ""
+    package var name: ByteString = ""
     /// Value of the setting; nil for the default.
-    package var value: String?
+    package var value: ByteString?
 
     package init() {}
-    package init(name: String, value: String?) {
+    package init(name: ByteString, value: ByteString?) {
         self.name = name
         self.value = value
     }

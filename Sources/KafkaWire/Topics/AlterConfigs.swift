@@ -29,11 +29,11 @@ package struct ConfigAlterationRequest<Kind: ConfigAlterationKind>: KafkaRequest
     package struct Resource: KafkaStructure {
         /// Type of the resource. 2: topic, 4: broker, 32: group (others: KIP-133).
         package var resourceType: Int8 = 0
-        package var resourceName = ""
+        package var resourceName: ByteString = ""
         package var configs: [Kind.Setting] = []
 
         package init() {}
-        package init(resourceType: Int8, resourceName: String, configs: [Kind.Setting]) {
+        package init(resourceType: Int8, resourceName: ByteString, configs: [Kind.Setting]) {
             self.resourceType = resourceType
             self.resourceName = resourceName
             self.configs = configs
@@ -69,11 +69,11 @@ package struct ConfigAlterationResponse<Kind: ConfigAlterationKind>: KafkaRespon
         package var errorMessage: String?
         /// Type of the resource. 2: topic, 4: broker, 32: group (others: KIP-133).
         package var resourceType: Int8 = 0
-        package var resourceName = ""
+        package var resourceName: ByteString = ""
 
         package init() {}
         package init(
-            errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, resourceType: Int8, resourceName: String
+            errorCode: KafkaErrorCode = .none, errorMessage: String? = nil, resourceType: Int8, resourceName: ByteString
         ) {
             self.errorCode = errorCode
             self.errorMessage = errorMessage
@@ -106,14 +106,14 @@ package enum IncrementalAlteration: ConfigAlterationKind {
     package static let apiKey = ApiKey.incrementalAlterConfigs
 
     package struct Setting: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         /// Operation. 0: set, 1: return to the default, 2: append to a list, 3: remove from a list.
         package var operation: Int8 = 0
         /// Value of the setting; nil if the operation needs no value.
-        package var value: String?
+        package var value: ByteString?
 
         package init() {}
-        package init(name: String, operation: Int8, value: String?) {
+        package init(name: ByteString, operation: Int8, value: ByteString?) {
             self.name = name
             self.operation = operation
             self.value = value

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 package struct CreatePartitionsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.createPartitions
 
@@ -20,14 +22,14 @@ package struct CreatePartitionsRequest: KafkaRequestBody {
     }
 
     package struct Topic: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         /// New total number of partitions.
         package var count: Int32 = 0
         /// Replicas of each added partition; nil if the broker should choose them.
         package var assignments: [Assignment]?
 
         package init() {}
-        package init(name: String, count: Int32, assignments: [Assignment]?) {
+        package init(name: ByteString, count: Int32, assignments: [Assignment]?) {
             self.name = name
             self.count = count
             self.assignments = assignments
@@ -68,12 +70,12 @@ package struct CreatePartitionsResponse: KafkaResponseBody {
     }
 
     package struct Topic: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
 
         package init() {}
-        package init(name: String, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil) {
+        package init(name: ByteString, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil) {
             self.name = name
             self.errorCode = errorCode
             self.errorMessage = errorMessage

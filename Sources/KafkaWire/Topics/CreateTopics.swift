@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 package struct CreateTopicsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.createTopics
 
@@ -20,7 +22,7 @@ package struct CreateTopicsRequest: KafkaRequestBody {
     }
 
     package struct Topic: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         /// Number of partitions; -1 for the broker's default (KIP-464), or if `assignments` decides.
         package var numPartitions: Int32 = 0
         /// Replication factor; -1 for the broker's default, or if `assignments` decides.
@@ -31,7 +33,8 @@ package struct CreateTopicsRequest: KafkaRequestBody {
 
         package init() {}
         package init(
-            name: String, numPartitions: Int32, replicationFactor: Int16, assignments: [Assignment], configs: [Config]
+            name: ByteString, numPartitions: Int32, replicationFactor: Int16, assignments: [Assignment],
+            configs: [Config]
         ) {
             self.name = name
             self.numPartitions = numPartitions
@@ -87,7 +90,7 @@ package struct CreateTopicsResponse: KafkaResponseBody {
     }
 
     package struct Topic: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         /// Id of the topic; zero if unknown.
         package var topicId: KafkaUUID = .zero
         package var errorCode: KafkaErrorCode = .none
@@ -103,7 +106,7 @@ package struct CreateTopicsResponse: KafkaResponseBody {
 
         package init() {}
         package init(
-            name: String, topicId: KafkaUUID = .zero, errorCode: KafkaErrorCode = .none, errorMessage: String?,
+            name: ByteString, topicId: KafkaUUID = .zero, errorCode: KafkaErrorCode = .none, errorMessage: String?,
             topicConfigErrorCode: KafkaErrorCode = .none, numPartitions: Int32 = -1, replicationFactor: Int16 = -1,
             configs: [Config]? = []
         ) {
@@ -130,15 +133,15 @@ package struct CreateTopicsResponse: KafkaResponseBody {
     }
 
     package struct Config: KafkaStructure {
-        package var name = ""
-        package var value: String?
+        package var name: ByteString = ""
+        package var value: ByteString?
         package var readOnly = false
         /// Origin of the value. 1: topic, 4: static broker file, 5: default (others: KIP-226), -1: unknown.
         package var configSource: Int8 = -1
         package var isSensitive = false
 
         package init() {}
-        package init(name: String, value: String?, readOnly: Bool, configSource: Int8 = -1, isSensitive: Bool) {
+        package init(name: ByteString, value: ByteString?, readOnly: Bool, configSource: Int8 = -1, isSensitive: Bool) {
             self.name = name
             self.value = value
             self.readOnly = readOnly

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Deletes topics, which are given by name or by id.
 package struct DeleteTopicsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.deleteTopics
@@ -24,12 +26,12 @@ package struct DeleteTopicsRequest: KafkaRequestBody {
 
     package struct Topic: KafkaStructure {
         /// Name of the topic; nil if the topic is given by its id.
-        package var name: String?
+        package var name: ByteString?
         /// Id of the topic; zero if the topic is given by its name.
         package var topicId: KafkaUUID = .zero
 
         package init() {}
-        package init(name: String?, topicId: KafkaUUID = .zero) {
+        package init(name: ByteString?, topicId: KafkaUUID = .zero) {
             self.name = name
             self.topicId = topicId
         }
@@ -60,7 +62,7 @@ package struct DeleteTopicsResponse: KafkaResponseBody {
 
     package struct Topic: KafkaStructure {
         /// Name of the topic; nil if the request had an id that is unknown.
-        package var name: String?
+        package var name: ByteString?
         /// Id of the topic; zero if unknown.
         package var topicId: KafkaUUID = .zero
         package var errorCode: KafkaErrorCode = .none
@@ -68,7 +70,8 @@ package struct DeleteTopicsResponse: KafkaResponseBody {
 
         package init() {}
         package init(
-            name: String?, topicId: KafkaUUID = .zero, errorCode: KafkaErrorCode = .none, errorMessage: String? = nil
+            name: ByteString?, topicId: KafkaUUID = .zero, errorCode: KafkaErrorCode = .none,
+            errorMessage: String? = nil
         ) {
             self.name = name
             self.topicId = topicId

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 package struct DescribeConfigsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeConfigs
 
@@ -21,12 +23,12 @@ package struct DescribeConfigsRequest: KafkaRequestBody {
     package struct Resource: KafkaStructure {
         /// Type of the resource. 2: topic, 4: broker, 32: group (others: KIP-133).
         package var resourceType: Int8 = 0
-        package var resourceName = ""
+        package var resourceName: ByteString = ""
         /// Names of the settings to describe; nil for all settings.
-        package var configurationKeys: [String]?
+        package var configurationKeys: [ByteString]?
 
         package init() {}
-        package init(resourceType: Int8, resourceName: String, configurationKeys: [String]?) {
+        package init(resourceType: Int8, resourceName: ByteString, configurationKeys: [ByteString]?) {
             self.resourceType = resourceType
             self.resourceName = resourceName
             self.configurationKeys = configurationKeys
@@ -62,12 +64,12 @@ package struct DescribeConfigsResponse: KafkaResponseBody {
         package var errorMessage: String?
         /// Type of the resource. 2: topic, 4: broker, 32: group (others: KIP-133).
         package var resourceType: Int8 = 0
-        package var resourceName = ""
+        package var resourceName: ByteString = ""
         package var configs: [Config] = []
 
         package init() {}
         package init(
-            errorCode: KafkaErrorCode = .none, errorMessage: String?, resourceType: Int8, resourceName: String,
+            errorCode: KafkaErrorCode = .none, errorMessage: String?, resourceType: Int8, resourceName: ByteString,
             configs: [Config]
         ) {
             self.errorCode = errorCode
@@ -87,9 +89,9 @@ package struct DescribeConfigsResponse: KafkaResponseBody {
     }
 
     package struct Config: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         /// Value of the setting; nil if the value is secret or not set.
-        package var value: String?
+        package var value: ByteString?
         package var readOnly = false
         /// Origin of the value. 1: topic, 2: broker, 4: static broker file, 5: default (others: KIP-226), -1: unknown.
         package var configSource: Int8 = -1
@@ -102,7 +104,7 @@ package struct DescribeConfigsResponse: KafkaResponseBody {
 
         package init() {}
         package init(
-            name: String, value: String?, readOnly: Bool, configSource: Int8 = -1, isSensitive: Bool,
+            name: ByteString, value: ByteString?, readOnly: Bool, configSource: Int8 = -1, isSensitive: Bool,
             synonyms: [Synonym], configType: Int8 = 0, documentation: String? = nil
         ) {
             self.name = name
@@ -129,14 +131,14 @@ package struct DescribeConfigsResponse: KafkaResponseBody {
 
     /// Value of a setting from one source, such as the topic or the broker. The first entry of `synonyms` is in force.
     package struct Synonym: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
         /// Value of the setting; nil if the value is secret or not set.
-        package var value: String?
+        package var value: ByteString?
         /// See `Config.configSource`.
         package var source: Int8 = 0
 
         package init() {}
-        package init(name: String, value: String?, source: Int8) {
+        package init(name: ByteString, value: ByteString?, source: Int8) {
             self.name = name
             self.value = value
             self.source = source

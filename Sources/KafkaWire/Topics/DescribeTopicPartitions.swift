@@ -24,10 +24,10 @@ package struct DescribeTopicPartitionsRequest: KafkaRequestBody {
     }
 
     package struct Topic: KafkaStructure {
-        package var name = ""
+        package var name: ByteString = ""
 
         package init() {}
-        package init(name: String) { self.name = name }
+        package init(name: ByteString) { self.name = name }
 
         package mutating func fields(_ coder: inout some KafkaCoder) { coder.field(&name) }
     }
@@ -56,7 +56,7 @@ package struct DescribeTopicPartitionsResponse: KafkaResponseBody {
 
     package struct Topic: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
-        package var name: String?
+        package var name: ByteString?
         package var topicId: KafkaUUID = .zero
         package var isInternal = false
         package var partitions: [Partition] = []
@@ -65,7 +65,7 @@ package struct DescribeTopicPartitionsResponse: KafkaResponseBody {
 
         package init() {}
         package init(
-            errorCode: KafkaErrorCode = .none, name: String?, topicId: KafkaUUID = .zero, isInternal: Bool = false,
+            errorCode: KafkaErrorCode = .none, name: ByteString?, topicId: KafkaUUID = .zero, isInternal: Bool = false,
             partitions: [Partition], topicAuthorizedOperations: Int32 = Int32.min
         ) {
             self.errorCode = errorCode
@@ -133,11 +133,11 @@ package struct DescribeTopicPartitionsResponse: KafkaResponseBody {
 
 /// Partition at which a page of the response begins (KIP-966). Partitions are sorted by topic name and partition index.
 package struct KafkaPartitionCursor: KafkaStructure {
-    package var topicName = ""
+    package var topicName: ByteString = ""
     package var partitionIndex: Int32 = 0
 
     package init() {}
-    package init(topicName: String, partitionIndex: Int32) {
+    package init(topicName: ByteString, partitionIndex: Int32) {
         self.topicName = topicName
         self.partitionIndex = partitionIndex
     }

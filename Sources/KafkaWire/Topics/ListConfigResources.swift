@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Asks for the resources that have settings of their own (KIP-1142). Version 0 asks for client metrics only.
 package struct ListConfigResourcesRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.listConfigResources
@@ -32,11 +34,11 @@ package struct ListConfigResourcesResponse: KafkaResponseBody {
     }
 
     package struct Resource: KafkaStructure {
-        package var resourceName = ""
+        package var resourceName: ByteString = ""
         package var resourceType: Int8 = 16
 
         package init() {}
-        package init(resourceName: String, resourceType: Int8 = 16) {
+        package init(resourceName: ByteString, resourceType: Int8 = 16) {
             self.resourceName = resourceName
             self.resourceType = resourceType
         }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Asks for the brokers, and for the partitions of topics.
 package struct MetadataRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.metadata
@@ -37,13 +39,13 @@ package struct MetadataRequest: KafkaRequestBody {
         package var topicId: KafkaUUID = .zero
         /// Name of the topic. If the topic is given by its id, some clients send null here, and others the empty
         /// string.
-        package var name: String?
+        package var name: ByteString?
 
         /// Name by which the topic is to be found; nil if it is to be found by its id.
-        package var wantedName: String? { topicId == .zero ? name : nil }
+        package var wantedName: ByteString? { topicId == .zero ? name : nil }
 
         package init() {}
-        package init(topicId: KafkaUUID = .zero, name: String?) {
+        package init(topicId: KafkaUUID = .zero, name: ByteString?) {
             self.topicId = topicId
             self.name = name
         }

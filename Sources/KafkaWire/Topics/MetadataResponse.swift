@@ -1,9 +1,11 @@
+import HoldfastBytes
+
 package struct MetadataResponse: KafkaResponseBody {
     package static let apiKey = ApiKey.metadata
 
     package var throttleTimeMs: Int32 = 0
     package var brokers: [Broker] = []
-    package var clusterId: String?
+    package var clusterId: ByteString?
     /// Id of the controller; -1 if unknown.
     package var controllerId: Int32 = -1
     package var topics: [Topic] = []
@@ -14,7 +16,7 @@ package struct MetadataResponse: KafkaResponseBody {
 
     package init() {}
     package init(
-        throttleTimeMs: Int32 = 0, brokers: [Broker], clusterId: String? = nil, controllerId: Int32 = -1,
+        throttleTimeMs: Int32 = 0, brokers: [Broker], clusterId: ByteString? = nil, controllerId: Int32 = -1,
         topics: [Topic], clusterAuthorizedOperations: Int32 = Int32.min, errorCode: KafkaErrorCode = .none
     ) {
         self.throttleTimeMs = throttleTimeMs
@@ -38,12 +40,12 @@ package struct MetadataResponse: KafkaResponseBody {
 
     package struct Broker: KafkaStructure {
         package var nodeId: Int32 = 0
-        package var host = ""
+        package var host: ByteString = ""
         package var port: Int32 = 0
-        package var rack: String?
+        package var rack: ByteString?
 
         package init() {}
-        package init(nodeId: Int32, host: String, port: Int32, rack: String? = nil) {
+        package init(nodeId: Int32, host: ByteString, port: Int32, rack: ByteString? = nil) {
             self.nodeId = nodeId
             self.host = host
             self.port = port
@@ -61,7 +63,7 @@ package struct MetadataResponse: KafkaResponseBody {
     package struct Topic: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
         /// Name of the topic; nil if the request had an id that is unknown.
-        package var name: String?
+        package var name: ByteString?
         /// Id of the topic; zero if unknown.
         package var topicId: KafkaUUID = .zero
         package var isInternal = false
@@ -71,7 +73,7 @@ package struct MetadataResponse: KafkaResponseBody {
 
         package init() {}
         package init(
-            errorCode: KafkaErrorCode = .none, name: String?, topicId: KafkaUUID = .zero, isInternal: Bool = false,
+            errorCode: KafkaErrorCode = .none, name: ByteString?, topicId: KafkaUUID = .zero, isInternal: Bool = false,
             partitions: [Partition], topicAuthorizedOperations: Int32 = Int32.min
         ) {
             self.errorCode = errorCode

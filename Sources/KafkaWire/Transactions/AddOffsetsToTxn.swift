@@ -1,14 +1,16 @@
+import HoldfastBytes
+
 /// Announces that a transaction will commit offsets of a group (KIP-98).
 package struct AddOffsetsToTxnRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.addOffsetsToTxn
 
-    package var transactionalId = ""
+    package var transactionalId: ByteString = ""
     package var producerId: Int64 = 0
     package var producerEpoch: Int16 = 0
-    package var groupId = ""
+    package var groupId: ByteString = ""
 
     package init() {}
-    package init(transactionalId: String, producerId: Int64, producerEpoch: Int16, groupId: String) {
+    package init(transactionalId: ByteString, producerId: Int64, producerEpoch: Int16, groupId: ByteString) {
         self.transactionalId = transactionalId
         self.producerId = producerId
         self.producerEpoch = producerEpoch

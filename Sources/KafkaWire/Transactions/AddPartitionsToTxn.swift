@@ -1,15 +1,17 @@
+import HoldfastBytes
+
 /// Adds partitions to a producer's transaction, and begins the transaction if none is open (KIP-98). Clients use
 /// versions 0 to 3. Later versions are for requests between brokers.
 package struct AddPartitionsToTxnRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.addPartitionsToTxn
 
-    package var transactionalId = ""
+    package var transactionalId: ByteString = ""
     package var producerId: Int64 = 0
     package var producerEpoch: Int16 = 0
     package var topics: [Topic] = []
 
     package init() {}
-    package init(transactionalId: String, producerId: Int64, producerEpoch: Int16, topics: [Topic]) {
+    package init(transactionalId: ByteString, producerId: Int64, producerEpoch: Int16, topics: [Topic]) {
         self.transactionalId = transactionalId
         self.producerId = producerId
         self.producerEpoch = producerEpoch

@@ -1,11 +1,13 @@
+import HoldfastBytes
+
 /// Asks for the state of transactional ids (KIP-664).
 package struct DescribeTransactionsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeTransactions
 
-    package var transactionalIds: [String] = []
+    package var transactionalIds: [ByteString] = []
 
     package init() {}
-    package init(transactionalIds: [String]) { self.transactionalIds = transactionalIds }
+    package init(transactionalIds: [ByteString]) { self.transactionalIds = transactionalIds }
 
     package mutating func fields(_ coder: inout some KafkaCoder) { coder.field(&transactionalIds) }
 }
@@ -29,9 +31,9 @@ package struct DescribeTransactionsResponse: KafkaResponseBody {
 
     package struct State: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
-        package var transactionalId = ""
+        package var transactionalId: ByteString = ""
         /// State of the transaction: "Ongoing", "CompleteCommit" and so on.
-        package var transactionState = ""
+        package var transactionState: ByteString = ""
         package var transactionTimeoutMs: Int32 = 0
         /// Start time of the open transaction; -1 if no transaction is open.
         package var transactionStartTimeMs: Int64 = 0
@@ -41,7 +43,7 @@ package struct DescribeTransactionsResponse: KafkaResponseBody {
 
         package init() {}
         package init(
-            errorCode: KafkaErrorCode = .none, transactionalId: String, transactionState: String,
+            errorCode: KafkaErrorCode = .none, transactionalId: ByteString, transactionState: ByteString,
             transactionTimeoutMs: Int32, transactionStartTimeMs: Int64, producerId: Int64, producerEpoch: Int16,
             topics: [Topic]
         ) {

@@ -1,16 +1,18 @@
+import HoldfastBytes
+
 /// Commits or aborts a transaction (KIP-98).
 package struct EndTxnRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.endTxn
     /// First version in which ending a transaction increments the producer's epoch (transaction version 2, KIP-890).
     package static let firstBumping: Int16 = 5
 
-    package var transactionalId = ""
+    package var transactionalId: ByteString = ""
     package var producerId: Int64 = 0
     package var producerEpoch: Int16 = 0
     package var committed = false
 
     package init() {}
-    package init(transactionalId: String, producerId: Int64, producerEpoch: Int16, committed: Bool) {
+    package init(transactionalId: ByteString, producerId: Int64, producerEpoch: Int16, committed: Bool) {
         self.transactionalId = transactionalId
         self.producerId = producerId
         self.producerEpoch = producerEpoch

@@ -1,9 +1,11 @@
+import HoldfastBytes
+
 /// Asks for a producer id, for idempotent or transactional writes (KIP-98, KIP-360).
 package struct InitProducerIdRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.initProducerId
 
     /// Transactional id; nil for a producer that is only idempotent.
-    package var transactionalId: String?
+    package var transactionalId: ByteString?
     /// Time after which the broker aborts an open transaction. Ignored without a transactional id.
     package var transactionTimeoutMs: Int32 = 0
     /// Current id of a producer that requests its next epoch; -1 for a new producer.
@@ -13,7 +15,7 @@ package struct InitProducerIdRequest: KafkaRequestBody {
 
     package init() {}
     package init(
-        transactionalId: String?, transactionTimeoutMs: Int32, producerId: Int64 = -1, producerEpoch: Int16 = -1
+        transactionalId: ByteString?, transactionTimeoutMs: Int32, producerId: Int64 = -1, producerEpoch: Int16 = -1
     ) {
         self.transactionalId = transactionalId
         self.transactionTimeoutMs = transactionTimeoutMs

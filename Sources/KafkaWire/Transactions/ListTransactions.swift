@@ -1,20 +1,22 @@
+import HoldfastBytes
+
 /// Asks for the transactional ids that match the filters (KIP-664).
 package struct ListTransactionsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.listTransactions
 
     /// States to list; empty for all.
-    package var stateFilters: [String] = []
+    package var stateFilters: [ByteString] = []
     /// Producers to list; empty for all.
     package var producerIdFilters: [Int64] = []
     /// Lists only transactions that have been open for at least this many milliseconds; -1 for all (KIP-994).
     package var durationFilter: Int64 = -1
     /// Regular expression that the transactional ids must match; nil or empty for all ids (KIP-1152).
-    package var transactionalIdPattern: String?
+    package var transactionalIdPattern: ByteString?
 
     package init() {}
     package init(
-        stateFilters: [String], producerIdFilters: [Int64], durationFilter: Int64 = -1,
-        transactionalIdPattern: String? = nil
+        stateFilters: [ByteString], producerIdFilters: [Int64], durationFilter: Int64 = -1,
+        transactionalIdPattern: ByteString? = nil
     ) {
         self.stateFilters = stateFilters
         self.producerIdFilters = producerIdFilters
@@ -36,12 +38,12 @@ package struct ListTransactionsResponse: KafkaResponseBody {
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
     /// Requested states that do not exist.
-    package var unknownStateFilters: [String] = []
+    package var unknownStateFilters: [ByteString] = []
     package var transactionStates: [State] = []
 
     package init() {}
     package init(
-        throttleTimeMs: Int32 = 0, errorCode: KafkaErrorCode = .none, unknownStateFilters: [String] = [],
+        throttleTimeMs: Int32 = 0, errorCode: KafkaErrorCode = .none, unknownStateFilters: [ByteString] = [],
         transactionStates: [State] = []
     ) {
         self.throttleTimeMs = throttleTimeMs
@@ -58,13 +60,13 @@ package struct ListTransactionsResponse: KafkaResponseBody {
     }
 
     package struct State: KafkaStructure {
-        package var transactionalId = ""
+        package var transactionalId: ByteString = ""
         package var producerId: Int64 = 0
         /// State of the transaction: "Ongoing", "CompleteCommit" and so on.
-        package var transactionState = ""
+        package var transactionState: ByteString = ""
 
         package init() {}
-        package init(transactionalId: String, producerId: Int64, transactionState: String) {
+        package init(transactionalId: ByteString, producerId: Int64, transactionState: ByteString) {
             self.transactionalId = transactionalId
             self.producerId = producerId
             self.transactionState = transactionState

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Stores the offsets up to which a group has read, if the transaction commits (KIP-98, KIP-447).
 package struct TxnOffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
     package static let apiKey = ApiKey.txnOffsetCommit
@@ -5,20 +7,21 @@ package struct TxnOffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
     /// First version that also adds the group to the transaction (transaction version 2, KIP-890).
     package static let firstJoining: Int16 = 5
 
-    package var transactionalId = ""
-    package var groupId = ""
+    package var transactionalId: ByteString = ""
+    package var groupId: ByteString = ""
     package var producerId: Int64 = 0
     package var producerEpoch: Int16 = 0
     /// Generation of the group; -1 for a client that assigns its partitions itself.
     package var generationId: Int32 = -1
-    package var memberId = ""
-    package var groupInstanceId: String?
+    package var memberId: ByteString = ""
+    package var groupInstanceId: ByteString?
     package var topics: [Topic] = []
 
     package init() {}
     package init(
-        transactionalId: String, groupId: String, producerId: Int64, producerEpoch: Int16, generationId: Int32 = -1,
-        memberId: String = "", groupInstanceId: String? = nil, topics: [Topic]
+        transactionalId: ByteString, groupId: ByteString, producerId: Int64, producerEpoch: Int16,
+        generationId: Int32 = -1,
+        memberId: ByteString = "", groupInstanceId: ByteString? = nil, topics: [Topic]
     ) {
         self.transactionalId = transactionalId
         self.groupId = groupId
@@ -40,8 +43,8 @@ package struct TxnOffsetCommitRequest: KafkaRequestBody, KafkaOffsetCommitKind {
         coder.field(&producerId)
         coder.field(&producerEpoch)
         coder.field(&generationId, from: 3)
-        coder.field(&memberId, from: 3)
-        coder.field(&groupInstanceId, from: 3)
+        coder.field(&memberId, as: .member, from: 3)
+        coder.field(&groupInstanceId, as: .instance, from: 3)
         coder.field(&topics)
     }
 

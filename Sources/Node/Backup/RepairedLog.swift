@@ -150,7 +150,7 @@ struct RepairedLog {
         for gap in lostRecords[index] ?? [] { state.forgetProducers(of: gap.key) }
     }
 
-    private func name(ofUnnamed number: Int) -> String { "recovered-\(unnamedTopics[number])-\(number + 1)" }
+    private func name(ofUnnamed number: Int) -> ByteString { "recovered-\(unnamedTopics[number])-\(number + 1)" }
 
     /// Redoes the changes of damaged entries that `entry` depends on: a higher cluster level, or added partitions.
     /// Returns the rows of `entry`, which describe its record batches.

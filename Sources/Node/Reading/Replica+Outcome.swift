@@ -1,10 +1,11 @@
 import HoldfastBroker
+import HoldfastBytes
 
 extension Replica {
     /// Tells whether a record is committed. The result is linearizable: the leader confirms its leadership first. If
     /// the broker's state does not tell, up to `searchBytes` of the partition are searched, from the newest batch on.
     package func outcome(
-        topic: String, partition: UInt32, producer: ProducerIdentity, sequence: Int32, searchBytes: Int,
+        topic: ByteString, partition: UInt32, producer: ProducerIdentity, sequence: Int32, searchBytes: Int,
         _ respond: @escaping (OutcomeResponse) -> Void
     ) {
         context.metrics.outcomeQueries += 1

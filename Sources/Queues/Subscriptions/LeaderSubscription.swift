@@ -7,7 +7,7 @@ final class LeaderSubscription {
     typealias Waiter = (take: WaitingTake, partitions: Set<UInt32>?)
 
     let id: UInt64
-    let group: String
+    let group: ByteString
     let topic: UInt32
     let kind: Subscription.Kind
     var settings: SubscriptionSettings

@@ -6,16 +6,16 @@ import HoldfastRecords
 
 /// Names of the headers that a subscription adds to a dead letter. All values are texts. See KIP-1191.
 package enum DeadLetterHeader {
-    package static let topic = "__dlq.errors.topic"
-    package static let partition = "__dlq.errors.partition"
-    package static let offset = "__dlq.errors.offset"
-    package static let group = "__dlq.errors.group"
-    package static let deliveryCount = "__dlq.errors.delivery.count"
-    package static let reason = "__dlq.errors.message"
+    package static let topic: ByteString = "__dlq.errors.topic"
+    package static let partition: ByteString = "__dlq.errors.partition"
+    package static let offset: ByteString = "__dlq.errors.offset"
+    package static let group: ByteString = "__dlq.errors.group"
+    package static let deliveryCount: ByteString = "__dlq.errors.delivery.count"
+    package static let reason: ByteString = "__dlq.errors.message"
     /// Timestamp of the original, in milliseconds since 1970.
-    package static let timestamp = "__dlq.errors.timestamp"
+    package static let timestamp: ByteString = "__dlq.errors.timestamp"
     /// Number of the original's topic. A later topic with the same name has another number.
-    package static let topicNumber = "hf.topic"
+    package static let topicNumber: ByteString = "hf.topic"
 }
 
 /// Moves dead messages to `.DLQ.<group>`. One log entry both stores the copy and settles the original. A message that
@@ -36,7 +36,7 @@ final class SubscriptionDeadLetters {
     private let ledger: AttemptLedger
     private let cache: BatchCache
     /// Topics whose creation is in the log and not applied yet.
-    private var creating: Set<String> = []
+    private var creating: Set<ByteString> = []
 
     init(
         _ context: QueueContext, _ log: QueueLog, _ writer: MessageWriter, _ agenda: SubscriptionAgenda,
@@ -155,16 +155,16 @@ final class SubscriptionDeadLetters {
             ?? Record(
                 offset: offset, timestamp: batch.header.maxTimestamp, key: nil,
                 value: compressed ?? batch.excerpt([position..<position + 1]), headers: [.unreadableBatch])
-        let cause = offset < partition.expiring.upperBound ? "retention after a redrive" : "delivery limit"
-        let added = [
+        let cause: ByteString = offset < partition.expiring.upperBound ? "retention after a redrive" : "delivery limit"
+        let added: [(ByteString, ByteString)] = [
             (DeadLetterHeader.topic, context.broker.name(ofTopic: key.topic) ?? ""),
-            (DeadLetterHeader.partition, String(key.partition)), (DeadLetterHeader.offset, String(offset)),
-            (DeadLetterHeader.group, partition.owner.group), (DeadLetterHeader.deliveryCount, String(attempt.count)),
+            (DeadLetterHeader.partition, "\(key.partition)"), (DeadLetterHeader.offset, "\(offset)"),
+            (DeadLetterHeader.group, partition.owner.group), (DeadLetterHeader.deliveryCount, "\(attempt.count)"),
             (DeadLetterHeader.reason, attempt.mark == .rejected ? "rejected" : cause),
-            (DeadLetterHeader.timestamp, String(record.timestamp)), (DeadLetterHeader.topicNumber, String(key.topic)),
+            (DeadLetterHeader.timestamp, "\(record.timestamp)"), (DeadLetterHeader.topicNumber, "\(key.topic)"),
         ]
         record.headers.removeAll { header in added.contains { $0.0 == header.name } }
-        record.headers += added.map { RecordHeader(name: $0, value: ByteSlice(utf8: $1)) }
+        record.headers += added.map { RecordHeader(name: $0, value: ByteSlice($1)) }
         record.timestamp = writer.arrivalTime
         return record
     }

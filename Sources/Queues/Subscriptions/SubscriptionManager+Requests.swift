@@ -9,7 +9,7 @@ extension SubscriptionManager {
     /// `release` and `renew`. The reply tells for each receipt whether it was valid. Accepting or rejecting a settled
     /// message succeeds, so the call can be repeated.
     package func settle(
-        _ receipts: [TakeReceipt], group: String, topic: UInt32, _ type: AckType, milliseconds: Int64,
+        _ receipts: [TakeReceipt], group: ByteString, topic: UInt32, _ type: AckType, milliseconds: Int64,
         _ reply: @escaping SubscriptionReply<[Bool]>
     ) {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
@@ -62,7 +62,7 @@ extension SubscriptionManager {
     /// Applies a session's words to records that it has locked: all, or none if it does not hold all. Returns whether
     /// it has done so. The ranges must ascend. The client may learn of success only after `QueueManager.whenStored`.
     package func acknowledge(
-        _ ranges: [(offsets: Range<Int64>, type: AckType)], group: String, at key: PartitionKey,
+        _ ranges: [(offsets: Range<Int64>, type: AckType)], group: ByteString, at key: PartitionKey,
         token: UInt64
     ) -> Bool {
         context.charge(Steps.request + ranges.count)
@@ -98,7 +98,7 @@ extension SubscriptionManager {
 
     /// Makes a subscription unless it exists. If `start` is nil, the group's settings decide.
     package func subscribe(
-        group: String, topic: UInt32, _ kind: Subscription.Kind, at start: SubscriptionStart? = nil,
+        group: ByteString, topic: UInt32, _ kind: Subscription.Kind, at start: SubscriptionStart? = nil,
         _ reply: @escaping SubscriptionReply<Void>
     ) {
         guard context.isOpen, context.broker.subscriptions.id(group: group, topic: topic) == nil else {
@@ -109,7 +109,7 @@ extension SubscriptionManager {
 
     /// Lets a subscription begin again at `start`, or makes it. All its receipts and locks become invalid.
     package func reset(
-        group: String, topic: UInt32, _ kind: Subscription.Kind, to start: SubscriptionStart,
+        group: ByteString, topic: UInt32, _ kind: Subscription.Kind, to start: SubscriptionStart,
         _ reply: @escaping SubscriptionReply<Void>
     ) {
         starter.start(group: group, topic: topic, kind, at: start, resets: true, reply)
@@ -118,7 +118,7 @@ extension SubscriptionManager {
     /// Delivers settled messages to the group again, with a new delivery count. The error is `offsetOutOfRange` if a
     /// message is deleted, and `entryFull` if the partition has too many unsettled messages. Nothing is changed then.
     package func redeliver(
-        _ offsets: [Int64], group: String, at key: PartitionKey, _ reply: @escaping SubscriptionReply<Void>
+        _ offsets: [Int64], group: ByteString, at key: PartitionKey, _ reply: @escaping SubscriptionReply<Void>
     ) {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
         guard let owner = find(group: group, topic: key.topic), let state = context.broker.partition(key),

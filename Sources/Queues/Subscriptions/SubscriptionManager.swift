@@ -95,15 +95,15 @@ package final class SubscriptionManager {
         return true
     }
 
-    func find(group: String, topic: UInt32) -> LeaderSubscription? {
+    func find(group: ByteString, topic: UInt32) -> LeaderSubscription? {
         context.broker.subscriptions.id(group: group, topic: topic).flatMap(agenda.subscription)
     }
 
     /// Ends a waiting take with an empty answer.
-    package func cancel(group: String, token: UInt64) { dispatcher.cancel(group: group, token: token) }
+    package func cancel(group: ByteString, token: UInt64) { dispatcher.cancel(group: group, token: token) }
 
     /// Ends the waiting take of a session, and releases its locks. The token must not be used again.
-    package func endSession(group: String, token: UInt64) {
+    package func endSession(group: ByteString, token: UInt64) {
         cancel(group: group, token: token)
         if context.isOpen { endedSessions.append(token) }
     }

@@ -5,7 +5,7 @@ import HoldfastNode
 /// Finds the offsets at which subscriptions begin, and proposes their commands.
 final class SubscriptionStarter {
     private struct Key: Hashable {
-        let group: String
+        let group: ByteString
         let topic: UInt32
     }
 
@@ -48,7 +48,7 @@ final class SubscriptionStarter {
 
     /// Makes or resets a subscription. If `start` is nil, the group's committed offsets decide, or its settings.
     func start(
-        group: String, topic: UInt32, _ kind: Subscription.Kind, at start: SubscriptionStart?, resets: Bool,
+        group: ByteString, topic: UInt32, _ kind: Subscription.Kind, at start: SubscriptionStart?, resets: Bool,
         _ reply: @escaping SubscriptionReply<Void>
     ) {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
@@ -74,7 +74,7 @@ final class SubscriptionStarter {
         let (broker, limits) = (context.broker, context.environment.subscriptionLimits)
         guard let count = broker.partitionCount(ofTopic: key.topic) else { return .unknownTopic }
         if broker.isQueue(topic: key.topic) == true { return .topicIsQueue }
-        if key.group.utf8.count > Self.maximumGroupBytes {
+        if key.group.count > Self.maximumGroupBytes {
             return .tooMany("bytes in the name of a group", limit: Self.maximumGroupBytes)
         }
         if pending.replies >= Self.maximumReplies || isNew && pending.partitions > limits.partitions {

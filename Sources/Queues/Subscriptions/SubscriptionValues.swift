@@ -28,7 +28,7 @@ package struct TakeRequest: Sendable {
     package static let maximumHeld = 16_384
     package static let maximumAnswerBytes = 1 << 20
 
-    package let group: String
+    package let group: ByteString
     /// Topics to take from. One answer has the messages of one topic. Missing subscriptions are made.
     package let sources: [Source]
     /// Number of the request if it has an invisible time, or else of the consumer's session. It is not 0.
@@ -43,7 +43,7 @@ package struct TakeRequest: Sendable {
     /// Filter for messages that were never delivered. The whole group skips those that do not match.
     package var filter: MessageFilter?
 
-    package init(group: String, sources: [Source], token: UInt64, invisibleTime: Int64?) {
+    package init(group: ByteString, sources: [Source], token: UInt64, invisibleTime: Int64?) {
         (self.group, self.sources, self.token, self.invisibleTime) = (group, sources, token, invisibleTime)
     }
 

@@ -15,7 +15,7 @@ final class TakeDispatcher {
     }
 
     private struct Key: Hashable {
-        let group: String
+        let group: ByteString
         let token: UInt64
     }
 
@@ -60,7 +60,7 @@ final class TakeDispatcher {
         return take
     }
 
-    func cancel(group: String, token: UInt64) {
+    func cancel(group: ByteString, token: UInt64) {
         while let take = takes[Key(group: group, token: token)] { end(take) }
     }
 

@@ -55,7 +55,9 @@ final class PolicyMatcher {
         context.charge(2 * policies.count)
         return policies.map { policy in
             let key = ByteString(policy.pattern)
-            if patterns[key] == nil, case .success(let new) = Result(catching: { try SearchPattern(policy.pattern) }) {
+            if patterns[key] == nil,
+                case .success(let new) = Result(catching: { try SearchPattern(policy.pattern.description) })
+            {
                 context.charge(Steps.request + key.count)
                 patterns[key] = new
             }

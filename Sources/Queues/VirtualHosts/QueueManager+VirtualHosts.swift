@@ -106,6 +106,8 @@ extension Policy {
         let resource = QueueResource.policy(QueueName(host: host, name: name))
         if try definition.validated(for: resource).isEmpty { throw .invalidPolicy(resource, "its definition is empty") }
         if let error = invalidKey { throw .invalidPolicy(resource, "'\(error.argument)': expected \(error.expected)") }
-        do { _ = try SearchPattern(pattern) } catch { throw .invalidPolicy(resource, "wrong pattern: \(error)") }
+        do { _ = try SearchPattern(pattern.description) } catch {
+            throw .invalidPolicy(resource, "wrong pattern: \(error)")
+        }
     }
 }

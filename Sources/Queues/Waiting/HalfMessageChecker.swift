@@ -14,7 +14,7 @@ final class HalfMessageChecker {
         var due: Int64
         let offset: Int64
         /// The message's producer group; nil until the message is read.
-        var group: String?
+        var group: ByteString?
         /// Node at which the search for a producer begins.
         var sender: UInt32 = 0
         var checks: UInt32 = 0
@@ -44,7 +44,7 @@ final class HalfMessageChecker {
     /// End of the queue one and two ticks ago. Newer messages get no timer yet, because most end at once.
     private var recentEnds: (last: Int64, earlier: Int64) = (0, 0)
     /// Names of producer groups, so that the timers share their memory.
-    private var groupNames: Set<String> = []
+    private var groupNames: Set<ByteString> = []
     private var unsentBytes = 0
     /// Whether the topic for parked messages is being created, and the time before which that is not tried again.
     private var creation: (isPending: Bool, retryAt: Instant) = (false, .zero)
@@ -205,12 +205,12 @@ final class HalfMessageChecker {
         context.environment.waitingEvents.parked += 1
         var copy = message.record
         let target = message.envelope.target
-        let fields = [
+        let fields: [(ByteString, ByteString)] = [
             ("hf.target.topic", context.broker.name(ofTopic: target.topic) ?? ""),
             ("hf.target.partition", "\(target.partition)"), ("hf.producer.group", origin.producerGroup),
         ]
         copy.headers.removeAll { header in fields.contains { $0.0 == header.name } }
-        copy.headers += fields.map { RecordHeader(name: $0.0, value: ByteSlice(utf8: $0.1)) }
+        copy.headers += fields.map { RecordHeader(name: $0.0, value: ByteSlice($0.1)) }
         if let topic, context.broker.refusal(of: copy, at: topic) == nil {
             mover.append(copy, to: topic, timestamp: mover.plausibleTime)
         }
@@ -224,7 +224,9 @@ final class HalfMessageChecker {
         guard !creation.isPending, context.now >= creation.retryAt else { return nil }
         creation.isPending = true
         let entropy = context.environment.entropy
-        let configs = [("max.message.bytes", "\(16 << 20)"), ("retention.bytes", "-1"), ("retention.ms", "-1")]
+        let configs: [(ByteString, ByteString)] = [
+            ("max.message.bytes", "\(16 << 20)"), ("retention.bytes", "-1"), ("retention.ms", "-1"),
+        ]
         let command = TopicCommand.create(
             name: name, id: TopicID(high: entropy.next() | 1, low: entropy.next()), partitionCount: 1,
             configs: ([("cleanup.policy", "delete")] + configs).map { ConfigEntry(name: $0.0, value: $0.1) })

@@ -27,7 +27,7 @@ package final class HalfMessageStore {
     private var queues: [ByteString: InternalQueue] = [:]
     private var requests = Deque<Request>()
     /// Number of open messages by owner. The messages of earlier leaders count once the checker has read them.
-    private var usage = SharedUsage<String>()
+    private var usage = SharedUsage<ByteString>()
     /// Offsets of the messages that count in `usage`.
     private var counted = OffsetRanges()
     /// Whether a request may be able to go on.
@@ -83,7 +83,7 @@ package final class HalfMessageStore {
     // MARK: Shares
 
     /// Owners of the records in a node's batch for the partition `key`; empty unless they are half messages.
-    package func owners(in batch: ByteSlice, for key: PartitionKey) -> [String] {
+    package func owners(in batch: ByteSlice, for key: PartitionKey) -> [ByteString] {
         guard queue(named: InternalQueueName.open)?.key == key else { return [] }
         do {
             return try RecordBatch.allRecords(of: batch).map { WaitingEnvelope.owner(in: $0.headers) ?? "" }
@@ -95,11 +95,11 @@ package final class HalfMessageStore {
 
     /// Finds the first owner whose share a batch would exceed. The rule is that of `SharedUsage`, so another owner
     /// always finds room.
-    package func firstWithoutRoom(of owners: [String]) -> String? {
+    package func firstWithoutRoom(of owners: [ByteString]) -> ByteString? {
         guard !owners.isEmpty, let open = queue(named: InternalQueueName.open) else { return nil }
         let proposed = (context.proposedEndOffset(of: open.key) ?? open.end) - open.end
         let room = context.environment.halfMessages.maximumOpen - Int(open.ready.count + proposed)
-        var added = SharedUsage<String>()
+        var added = SharedUsage<ByteString>()
         for owner in owners {
             if usage[owner] + added[owner] >= room - added.total { return owner }
             added.add(1, to: owner)
@@ -108,7 +108,7 @@ package final class HalfMessageStore {
     }
 
     /// Counts the messages of a batch that the leader has accepted at `offset`.
-    package func count(_ owners: [String], from offset: Int64) {
+    package func count(_ owners: [ByteString], from offset: Int64) {
         guard !owners.isEmpty else { return }
         counted.insert(offset..<offset + Int64(owners.count))
         for owner in owners { usage.add(1, to: owner) }

@@ -6,20 +6,19 @@ import HoldfastRecords
 package enum InternalQueueName {
     package static let open: ByteString = "half"
     static let parked: ByteString = "parked"
-    private static let delayPrefix = "delay-"
+    private static let delayPrefix: ByteString = "delay-"
 
     /// Name of the delay queue with the longest wait that does not exceed `milliseconds`, rounded up to seconds. The
     /// waits are 1 to 59 seconds, 1 to 59 minutes, and 1 to 24 hours.
     static func delay(within milliseconds: Int64) -> ByteString {
         let seconds = 1 + min(Duration.milliseconds(max(milliseconds, 1) - 1), .days(1) - .seconds(1)).wholeSeconds
         let unit: Int64 = seconds < 60 ? 1 : seconds < 3_600 ? 60 : 3_600
-        return ByteString(Array("\(delayPrefix)\(seconds - seconds % unit)".utf8))
+        return "\(delayPrefix)\(seconds - seconds % unit)"
     }
 
     /// Wait of the delay queue `name`, in milliseconds; nil for another queue.
     static func wait(of name: ByteString) -> Int64? {
-        let text = name.description
-        guard text.hasPrefix(delayPrefix), let seconds = UInt32(text.dropFirst(delayPrefix.count)) else { return nil }
+        guard name.hasPrefix(delayPrefix), let seconds = UInt32(name.dropFirst(delayPrefix.count)) else { return nil }
         return Duration.seconds(seconds).wholeMilliseconds
     }
 }
@@ -29,16 +28,18 @@ package enum InternalQueueName {
 package struct WaitingEnvelope: Equatable, Sendable {
     /// The producer of a half message.
     package struct Origin: Equatable, Sendable {
-        let producerGroup: String
-        let transactionID: String
+        let producerGroup: ByteString
+        let transactionID: ByteString
         /// Node that has received the message. Its producers get the checks first.
         let node: UInt32
         /// Age at which the message is first checked, in milliseconds; nil for the default.
         let firstCheck: Int64?
         /// Name of the share of `HalfMessageSettings.maximumOpen` in which the message counts.
-        let owner: String
+        let owner: ByteString
 
-        package init(producerGroup: String, transactionID: String, node: UInt32, firstCheck: Int64?, owner: String) {
+        package init(
+            producerGroup: ByteString, transactionID: ByteString, node: UInt32, firstCheck: Int64?, owner: ByteString
+        ) {
             (self.producerGroup, self.transactionID) = (producerGroup, transactionID)
             (self.node, self.firstCheck, self.owner) = (node, firstCheck, owner)
         }
@@ -53,7 +54,7 @@ package struct WaitingEnvelope: Equatable, Sendable {
         case end(Origin)
     }
 
-    private static let headerName = "hf.wait"
+    private static let headerName: ByteString = "hf.wait"
 
     /// Partition that gets the record. With `exchange`, it is the record's first delay queue, which is never deleted.
     let target: PartitionKey
@@ -77,7 +78,7 @@ package struct WaitingEnvelope: Equatable, Sendable {
     }
 
     /// Finds the owner of a half message in its stored headers; nil for any other record.
-    package static func owner(in headers: [RecordHeader]) -> String? {
+    package static func owner(in headers: [RecordHeader]) -> ByteString? {
         guard headers.last?.name == headerName else { return nil }
         var last = Array(headers.suffix(1))
         guard case .end(let origin) = WaitingEnvelope(removingFrom: &last)?.event else { return nil }
@@ -140,7 +141,7 @@ extension Record {
     /// Upper bound of the record's size in a batch, in bytes.
     var sizeInBatch: Int {
         headers.reduce(36 + (key?.count ?? 0) + (value?.count ?? 0)) {
-            $0 + 10 + $1.name.utf8.count + ($1.value?.count ?? 0)
+            $0 + 10 + $1.name.count + ($1.value?.count ?? 0)
         }
     }
 }

@@ -22,7 +22,7 @@ package struct HalfMessageSettings: Sendable {
     /// Maximum number of open messages. One owner may have at most as many as there is still room for.
     package var maximumOpen = 200_000
     /// Topic that gets a copy of each parked message, so that clients can read it; nil for no copies.
-    package var parkedTopic: String?
+    package var parkedTopic: ByteString?
 
     package init() {}
 }
@@ -53,9 +53,9 @@ package struct HalfMessageEnd: Sendable {
     /// Whether `offset` is that of a parked message.
     package var isParked = false
     /// Producer group that the message must have; nil for any.
-    package var producerGroup: String?
+    package var producerGroup: ByteString?
     /// Transaction id that the message must have; nil for any.
-    package var transactionID: String?
+    package var transactionID: ByteString?
     /// Numbers of the topics that the client is known to have the right for; nil for all topics.
     package var allowedTopics: [UInt32]?
 
@@ -66,15 +66,16 @@ package struct HalfMessageEnd: Sendable {
 package struct HalfMessageCheck: Sendable {
     package let position: WaitingPosition
     package let target: PartitionKey
-    package let producerGroup: String
-    package let transactionID: String
+    package let producerGroup: ByteString
+    package let transactionID: ByteString
     /// Number of checks of the message so far, including this one.
     package let count: UInt32
     /// The message. Its timestamp is the time at which the leader stored it.
     package let record: Record
 
     package init(
-        position: WaitingPosition, target: PartitionKey, producerGroup: String, transactionID: String, count: UInt32,
+        position: WaitingPosition, target: PartitionKey, producerGroup: ByteString, transactionID: ByteString,
+        count: UInt32,
         record: Record
     ) {
         (self.position, self.target, self.count, self.record) = (position, target, count, record)
@@ -86,8 +87,8 @@ package struct HalfMessageCheck: Sendable {
 package struct HalfMessageSummary: Equatable, Sendable {
     package let offset: Int64
     package let target: PartitionKey
-    package let producerGroup: String
-    package let transactionID: String
+    package let producerGroup: ByteString
+    package let transactionID: ByteString
     /// Time at which the message was stored or parked, in milliseconds since 1970.
     package let timestamp: Int64
     /// Number of checks so far; 0 for a parked message.

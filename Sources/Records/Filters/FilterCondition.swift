@@ -83,7 +83,7 @@ extension FilterCondition.Operand {
     /// As in Java, each text but "true" is false.
     fileprivate func boolean(_ values: [ByteSlice?]) -> Bool? {
         if case .boolean(let flag) = self { return flag }
-        return text(values).map { $0.count == 4 && $0.text.lowercased() == "true" }
+        return text(values).map { $0.count == 4 && ByteString($0).lowercased() == "true" }
     }
 }
 

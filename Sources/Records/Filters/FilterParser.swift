@@ -6,7 +6,7 @@ struct FilterParser {
 
     private enum Token: Equatable {
         /// A keyword in upper case, an operator or a punctuation mark.
-        case symbol(String)
+        case symbol(ByteString)
         case operand(Operand)
         case end
     }
@@ -14,18 +14,18 @@ struct FilterParser {
     private static let maximumDepth = 32
     /// Maximum number of conditions that read a whole property. The cost of the others is bounded by their own size.
     private static let maximumScans = 24
-    private static let keywords: Set<String> = [
+    private static let keywords: Set<ByteString> = [
         "AND", "OR", "NOT", "BETWEEN", "IN", "IS", "NULL", "CONTAINS", "STARTSWITH", "ENDSWITH",
     ]
 
     /// The properties that the filter names, numbered from 0.
-    private(set) var properties: [String: Int] = [:]
+    private(set) var properties: [ByteString: Int] = [:]
     private var rest: ArraySlice<UInt8>
     private var token = Token.end
     private var tokenStart = 0
     private var scans = 0
 
-    init(_ expression: String) { rest = ArraySlice(expression.utf8) }
+    init(_ expression: ByteString) { rest = ArraySlice(expression.bytes) }
 
     mutating func parse() throws(FilterError) -> FilterCondition {
         try advance()
@@ -139,13 +139,13 @@ struct FilterParser {
         return text
     }
 
-    private mutating func accept(_ symbol: String) throws(FilterError) -> Bool {
+    private mutating func accept(_ symbol: ByteString) throws(FilterError) -> Bool {
         guard token == .symbol(symbol) else { return false }
         try advance()
         return true
     }
 
-    private mutating func require(_ symbol: String) throws(FilterError) {
+    private mutating func require(_ symbol: ByteString) throws(FilterError) {
         guard try accept(symbol) else { throw expected("'\(symbol)'") }
     }
 
@@ -172,9 +172,9 @@ struct FilterParser {
             }
             _ = skip("L") || skip("l")
             token = .operand(.number(number))
-        case "<", ">", "=": token = .symbol(take { ("<"...">").contains($0) }.text)
-        case let letter where Self.isInName(letter): token = word(take(Self.isInName).text)
-        default: token = .symbol(String(Unicode.Scalar(rest.removeFirst())))
+        case "<", ">", "=": token = .symbol(ByteString(take { ("<"...">").contains($0) }))
+        case let letter where Self.isInName(letter): token = word(ByteString(take(Self.isInName)))
+        default: token = .symbol(ByteString([rest.removeFirst()]))
         }
     }
 
@@ -185,7 +185,7 @@ struct FilterParser {
         }
     }
 
-    private mutating func word(_ name: String) -> Token {
+    private mutating func word(_ name: ByteString) -> Token {
         let keyword = name.uppercased()
         if Self.keywords.contains(keyword) { return .symbol(keyword) }
         if keyword == "TRUE" || keyword == "FALSE" { return .operand(.boolean(keyword == "TRUE")) }

@@ -23,18 +23,18 @@ package struct MessageFilter: Equatable, Sendable {
     static let stepCost = 16
 
     package private(set) var language = Language.tags
-    package private(set) var expression = "*"
+    package private(set) var expression: ByteString = "*"
     /// The tags that pass; empty for an SQL filter, and if all messages pass.
-    package private(set) var tags: Set<String> = []
+    package private(set) var tags: Set<ByteString> = []
     private var condition: FilterCondition?
     /// Position of each property of `condition` among the values that it is given.
-    private var properties: [String: Int] = [:]
+    private var properties: [ByteString: Int] = [:]
 
     private init() {}
 
     /// Parses a filter. `*` and a list without any tag pass all messages, as in the clients' own filters.
-    package init(_ language: Language, _ expression: String) throws(FilterError) {
-        let (size, limit) = (expression.utf8.count, language == .tags ? Self.maximumTagBytes : Self.maximumSQLBytes)
+    package init(_ language: Language, _ expression: ByteString) throws(FilterError) {
+        let (size, limit) = (expression.count, language == .tags ? Self.maximumTagBytes : Self.maximumSQLBytes)
         guard size <= limit else { throw FilterError("the filter has \(size) bytes; the limit is \(limit)") }
         (self.language, self.expression) = (language, expression)
         if language == .sql92 {
@@ -42,7 +42,7 @@ package struct MessageFilter: Equatable, Sendable {
             condition = try parser.parse()
             properties = parser.properties
         } else if expression != "*" {
-            addTags(Array(expression.utf8))
+            addTags(expression.bytes)
         }
     }
 
@@ -55,7 +55,7 @@ package struct MessageFilter: Equatable, Sendable {
             }
             var tag = bytes[start..<position].drop { $0 <= UInt8(ascii: " ") }
             while let last = tag.last, last <= UInt8(ascii: " ") { tag.removeLast() }
-            if !tag.isEmpty { tags.insert(String(decoding: tag, as: UTF8.self)) }
+            if !tag.isEmpty { tags.insert(ByteString(tag)) }
             position += 2
             start = position
         }
@@ -66,7 +66,7 @@ package struct MessageFilter: Equatable, Sendable {
     }
 
     /// Upper estimate of the memory of the parsed filter, in bytes.
-    package var memoryBytes: Int { 48 * expression.utf8.count }
+    package var memoryBytes: Int { 48 * expression.count }
 
     package var matchesAll: Bool { tags.isEmpty && condition == nil }
 
@@ -76,15 +76,15 @@ package struct MessageFilter: Equatable, Sendable {
         if matchesAll { return true }
         cost += Self.stepCost * (1 + record.headers.count + properties.count)
         guard let condition else {
-            guard let tag = record.headers.last(where: { $0.name == "TAGS" })?.value, tag.count <= expression.utf8.count
+            guard let tag = record.headers.last(where: { $0.name == "TAGS" })?.value, tag.count <= expression.count
             else { return false }
             cost += tag.count
-            return tags.contains(tag.text)
+            return tags.contains(ByteString(tag))
         }
         var values = [ByteSlice?](repeating: nil, count: properties.count)
-        func set(_ name: String, _ value: ByteSlice) {
-            guard name.utf8.count <= expression.utf8.count else { return }
-            cost += name.utf8.count
+        func set(_ name: ByteString, _ value: ByteSlice) {
+            guard name.count <= expression.count else { return }
+            cost += name.count
             if let position = properties[name], value.count <= Self.maximumValueBytes { values[position] = value }
         }
         for header in record.headers { set(header.name, header.value ?? .empty) }

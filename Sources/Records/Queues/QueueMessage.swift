@@ -9,8 +9,8 @@ import HoldfastBytes
 /// | header `hf.amqp` | exchange and routing key, each with its length (u8), then the properties |
 /// | header `hf.history` | `MessageHistory`, if the broker has recorded one |
 package struct QueueMessage: Equatable, Sendable {
-    package static let envelopeHeader = "hf.amqp"
-    package static let historyHeader = "hf.history"
+    package static let envelopeHeader: ByteString = "hf.amqp"
+    package static let historyHeader: ByteString = "hf.history"
     /// Maximum size of the properties, in bytes. They must fit into one AMQP frame of 128 KiB.
     package static let maximumPropertyBytes = (128 << 10) - 20
     /// Maximum `RecordIterator.headerBytes` of a Kafka client's record. It leaves 64 bytes for the other AMQP
@@ -41,9 +41,9 @@ package struct QueueMessage: Equatable, Sendable {
     package var envelope: ByteSlice {
         var writer = ByteWriter(capacity: 2 + exchange.count + routingKey.count + properties.count)
         writer.uint8(UInt8(exchange.count))
-        writer.bytes(exchange.bytes)
+        writer.text(exchange)
         writer.uint8(UInt8(routingKey.count))
-        writer.bytes(routingKey.bytes)
+        writer.text(routingKey)
         writer.bytes(properties)
         return writer.finish()
     }
@@ -92,7 +92,7 @@ package struct QueueMessage: Equatable, Sendable {
     private static func convert(_ record: Record, of queue: ByteString) -> (QueueMessage, MessageProperties) {
         var headers = FieldTable()
         for header in record.headers {
-            let name = ByteString(Array(header.name.utf8.prefix(255)))
+            let name = ByteString(Array(header.name.prefix(255)))
             headers.fields.append(.init(name: name, value: header.value.map { .text(ByteString($0)) } ?? .void))
         }
         if let key = record.key { headers[keyHeader] = .text(ByteString(key)) }
@@ -159,7 +159,7 @@ extension MessageProperties {
     /// Key of the message's record.
     package var recordKey: ByteSlice? {
         switch headers?[QueueMessage.keyHeader] {
-        case .text(let key), .bytes(let key): ByteSlice(key.bytes)
+        case .text(let key), .bytes(let key): ByteSlice(key)
         default: nil
         }
     }

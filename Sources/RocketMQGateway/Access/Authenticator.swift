@@ -10,8 +10,8 @@ import HoldfastRocketMQWire
 final class Authenticator {
     /// A host and the user name that it signs with.
     private struct Attempt: Hashable {
-        let host: String
-        let user: String
+        let host: ByteString
+        let user: ByteString
     }
 
     /// Time after a wrong signature in which the same attempt is not checked again, on any connection.
@@ -23,7 +23,7 @@ final class Authenticator {
 
     private unowned let gateway: RocketMQGateway
     /// Sessions that have shown a valid signature, by their numbers, with the secret of each user who has signed.
-    private var signers: [UInt64: (link: ClientLink, secrets: [String: ByteSlice])] = [:]
+    private var signers: [UInt64: (link: ClientLink, secrets: [ByteString: ByteSlice])] = [:]
     /// Attempts in a pause, with the links that wait for its end.
     private var paused: [Attempt: Deque<ClientLink>] = [:]
     /// The keys of `paused` with the ends of their pauses, earliest first.
@@ -54,10 +54,11 @@ final class Authenticator {
         guard headers == nil || link.client.listener.usesTLS || link.client.isOnLoopback else {
             return refuse(request, "gRPC clients of other hosts must use TLS to log in")
         }
-        guard !link.isLoginRefused, let name = credential?.user ?? fields["AccessKey"], (1...255).contains(name.count),
+        guard !link.isLoginRefused, let name = credential?.user ?? fields["AccessKey"],
+            (1...NameKind.user.maximumBytes).contains(name.count),
             let signature = credential?.signature ?? fields["Signature"]
         else { return refuse(request, "this port needs requests that are signed with a valid access key") }
-        let attempt = Attempt(host: link.client.host, user: name.text)
+        let attempt = Attempt(host: link.client.host, user: ByteString(name))
         let isProven = signers[session.number]?.secrets[attempt.user] != nil
         if !isProven, paused[attempt] != nil { return wait(request, attempt) }
         let secret = gateway.hub.broker.accessKey(of: attempt.user)
@@ -66,7 +67,7 @@ final class Authenticator {
                 paused[attempt] = []
                 pauseEnds.append((attempt, gateway.hub.now + Self.pause))
             }
-            let kind = headers?[.path] ?? "\(request.command.code) from \(request.command.language.name)"
+            let kind = headers?[.path].description ?? "\(request.command.code) from \(request.command.language.name)"
             return refuse(request, "the access key or the signature is wrong", of: attempt.user, kind: kind)
         }
         if let headers, isNew, !isCurrent(headers) {
@@ -91,7 +92,7 @@ final class Authenticator {
         _ signature: ByteSlice, of command: RemotingCommand, _ headers: CallHeaders?, secret: ByteSlice
     ) -> Bool {
         if let headers {
-            let expected = Digest.sha1.authenticate(ByteSlice(utf8: headers[.date]), key: secret)
+            let expected = Digest.sha1.authenticate(ByteSlice(headers[.date]), key: secret)
             return expected.upperHex.isEqualInConstantTime(to: signature)
         }
         let matches = { (omitted: [ByteString]) in
@@ -113,7 +114,7 @@ final class Authenticator {
         }
     }
 
-    private func refuse(_ request: Request, _ remark: String, of user: String? = nil, kind: String? = nil) -> Bool {
+    private func refuse(_ request: Request, _ remark: String, of user: ByteString? = nil, kind: String? = nil) -> Bool {
         let link = request.session.link
         if !link.isLoginRefused {
             gateway.metrics.refusedSignatures += 1

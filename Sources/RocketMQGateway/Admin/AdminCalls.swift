@@ -18,7 +18,7 @@ struct AdminChangeCall: LeaderCall {
 
     let kind: Kind
     /// Name of the group, or stored name of the topic.
-    let name: String
+    let name: ByteString
     /// Number of the topic, so that a repeated call does not change a newer topic of the same name.
     var topic: UInt32 = 0
     var partitionCount: UInt32 = 0
@@ -64,7 +64,7 @@ struct ListConnectionsCall: LeaderCall {
     typealias Response = ByteSlice?
     static let id: CallID = 141
 
-    let group: String
+    let group: ByteString
     let isProducerGroup: Bool
 }
 
@@ -81,11 +81,11 @@ struct OffsetReset: LeaderCall, LeaderNotice {
     typealias Response = EmptyResponse
     static let id: CallID = 142
 
-    let group: String
+    let group: ByteString
     /// The time that the operator has given, in milliseconds since 1970.
     let timestamp: Int64
     /// Stored name of the topic.
-    let topic: String
+    let topic: ByteString
     var offsets: [CommittedOffset] = []
 }
 

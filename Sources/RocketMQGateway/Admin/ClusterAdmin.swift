@@ -36,14 +36,16 @@ final class ClusterAdmin {
         }
         if let own = gateway.routes.ownAddress(of: listener) { endpoints.append((replica.node, own.endpoint)) }
         let master = endpoints.first { $0.node == replica.leaderID }?.node ?? endpoints.last?.node
-        let addresses = endpoints.map { ($0.node == master ? "0" : "\($0.node)", JSONValue.string("\($0.endpoint)")) }
+        let addresses: [(ByteString, JSONValue)] = endpoints.map {
+            ($0.node == master ? "0" : "\($0.node)", JSONValue.string("\($0.endpoint)"))
+        }
         let broker = JSONValue.object([
-            ("brokerAddrs", .object(addresses)), ("brokerName", .string(Routes.brokerName)),
-            ("cluster", .string(Routes.clusterName)),
+            ("brokerAddrs", .object(addresses)), ("brokerName", .name(Routes.brokerName)),
+            ("cluster", .name(Routes.clusterName)),
         ])
         let json = JSONValue.object([
             ("brokerAddrTable", .object([(Routes.brokerName, broker)])),
-            ("clusterAddrTable", .object([(Routes.clusterName, .array([.string(Routes.brokerName)]))])),
+            ("clusterAddrTable", .object([(Routes.clusterName, .array([.name(Routes.brokerName)]))])),
         ])
         request.respond(body: json.body)
     }
@@ -52,10 +54,10 @@ final class ClusterAdmin {
     func describeNode(_ request: Request) throws(RocketMQError) {
         try request.requireDescribingCluster()
         let (status, traffic) = (hub.node.status, gateway.totalTraffic)
-        var values: [(String, String)] = [
+        var values: [(ByteString, ByteString)] = [
             ("brokerVersionDesc", "Holdfast"), ("brokerVersion", "\(RemotingCommand.ownVersion)"),
             ("brokerActive", "\(status.leader != nil)"), ("nodeId", "\(status.node)"),
-            ("leaderId", status.leader?.description ?? "none"), ("term", "\(status.term)"),
+            ("leaderId", status.leader.map { "\($0)" } ?? "none"), ("term", "\(status.term)"),
             ("commitIndex", "\(status.commitIndex)"), ("appliedIndex", "\(status.appliedIndex)"),
             ("putMessageTimesTotal", "\(traffic.recordsIn)"), ("putMessageSizeTotal", "\(traffic.bytesIn)"),
             ("putTps", "\(rates.stored)"), ("getTransferredTps", "\(rates.pulled)"),
@@ -70,7 +72,7 @@ final class ClusterAdmin {
             values += [("\(pool)ThreadPoolQueueSize", "-"), ("\(pool)ThreadPoolQueueHeadWaitTimeMills", "-")]
         }
         values.append(("pageCacheLockTimeMills", "-"))
-        request.respond(body: JSONValue.object([("table", .object(values.map { ($0, .string($1)) }))]).body)
+        request.respond(body: JSONValue.object([("table", .object(values.map { ($0, .name($1)) }))]).body)
     }
 
     func tick(now: Instant) {

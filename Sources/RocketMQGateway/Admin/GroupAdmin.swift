@@ -6,7 +6,7 @@ import HoldfastRocketMQWire
 /// Creates, deletes and describes groups. A group has no settings: it exists as soon as a consumer names it.
 final class GroupAdmin {
     /// The settings of RocketMQ's groups, each with the value that holds for every group.
-    private static let fixedSettings: [(String, JSONValue)] = [
+    private static let fixedSettings: [(ByteString, JSONValue)] = [
         ("attributes", .object([])), ("brokerId", .integer(0)), ("consumeEnable", .bool(true)),
         ("consumeMessageOrderly", .bool(false)), ("groupRetryPolicy", .object([("type", .string("CUSTOMIZED"))])),
         ("groupSysFlag", .integer(0)), ("notifyConsumerIdsChangedEnable", .bool(true)),
@@ -35,7 +35,7 @@ final class GroupAdmin {
         let json = try JSONValue(body: request.command.body)
         let group = try GroupName.parse(try json.requiredText("groupName"))
         try request.require(.read, group: group)
-        for (name, fixed) in Self.fixedSettings where json[name] ?? fixed != fixed {
+        for (name, fixed) in Self.fixedSettings where json.member(named: name) ?? fixed != fixed {
             throw .unsupported("changing \(name)", "every group has \(fixed.encoded)")
         }
         try queue.run(request) { [unowned gateway] job in
@@ -62,14 +62,14 @@ final class GroupAdmin {
     /// Handles the request for the settings of all groups (201). It lists the groups that have a retry topic.
     func listConfigs(_ request: Request) throws(RocketMQError) {
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
-            let groups = hub.broker.topicNumbers.compactMap { number -> String? in
+            let groups = hub.broker.topicNumbers.compactMap { number -> ByteString? in
                 guard let topic = hub.broker.name(ofTopic: number).flatMap(RocketMQTopic.init(storedName:)),
                     topic.holdsRetries, let group = topic.group, job.rights.allow(.describe, .group, group)
                 else { return nil }
                 return group
             }
             try AdminJob.checkRows(groups.count)
-            let table = groups.map { ($0, JSONValue.object([("groupName", .string($0))] + Self.fixedSettings)) }
+            let table = groups.map { ($0, JSONValue.object([("groupName", .name($0))] + Self.fixedSettings)) }
             job.respond(.object([("subscriptionGroupTable", .object(table))]))
         }
     }
@@ -79,10 +79,10 @@ final class GroupAdmin {
         let fields = request.command.fields
         let group = try GroupName.parse(try GroupRequest(fields).group)
         try request.require(.describe, group: group)
-        let list: String = try fields.optional("topicList") ?? ""
+        let list: ByteString = try fields.optional("topicList") ?? ""
         let names = try (list.isEmpty ? fields.optional("topic") ?? "" : list).split(separator: ";")
         try AdminJob.checkRows(names.count)
-        let wanted = try names.map { name throws(RocketMQError) in try RocketMQTopic(String(name)) }
+        let wanted = try names.map { name throws(RocketMQError) in try RocketMQTopic(name) }
         for topic in wanted { try request.require(.describe, topic) }
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
             let offsets = hub.broker.offsets(ofGroup: group)
@@ -130,7 +130,7 @@ final class GroupAdmin {
     /// Handles the request for the producers of a group, on all nodes (204). No access rule names a producer group.
     func listProducers(_ request: Request) throws(RocketMQError) {
         try request.requireDescribingCluster()
-        let group: String = try request.command.fields.required("producerGroup")
+        let group: ByteString = try request.command.fields.required("producerGroup")
         try list(ListConnectionsCall(group: group, isProducerGroup: true), request)
     }
 
@@ -146,7 +146,7 @@ final class GroupAdmin {
         }
     }
 
-    private func consumers(of group: String) -> JSONValue? {
+    private func consumers(of group: ByteString) -> JSONValue? {
         let members = gateway.consumers.members.members(of: group)
         guard let consumer = members.first?.consumer else { return nil }
         return .object([
@@ -157,9 +157,9 @@ final class GroupAdmin {
         ])
     }
 
-    private func producers(of group: String) -> JSONValue? {
+    private func producers(of group: ByteString) -> JSONValue? {
         // A client has a connection for each broker name.
-        var seen: Set<String> = []
+        var seen: Set<ByteString> = []
         let clients = gateway.consumers.members.clients { $0.heartbeat.producerGroups.contains(group) }
             .filter { seen.insert($0.heartbeat.clientID).inserted }
         return clients.isEmpty ? nil : .object([("connectionSet", Self.connections(clients))])
@@ -169,7 +169,7 @@ final class GroupAdmin {
         .array(
             clients.map { client in
                 .object([
-                    ("clientAddr", .string(client.host)), ("clientId", .string(client.heartbeat.clientID)),
+                    ("clientAddr", .name(client.host)), ("clientId", .name(client.heartbeat.clientID)),
                     ("language", .string(client.language.name)), ("version", .integer(Int64(max(client.version, 0)))),
                 ])
             })

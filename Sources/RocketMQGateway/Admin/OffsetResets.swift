@@ -157,7 +157,7 @@ final class OffsetResets {
             if session.send(oneway: .resetConsumerClientOffset, fields: fields, body: body) { continue }
             gateway.onWarning?(
                 "a RocketMQ consumer does not read, and was not told of the reset of its offsets",
-                [("host", session.link.client.host), ("group", reset.group)])
+                [("host", session.link.client.host.description), ("group", reset.group.description)])
         }
     }
 

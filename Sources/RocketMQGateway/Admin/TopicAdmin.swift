@@ -6,8 +6,8 @@ import HoldfastRocketMQWire
 /// Creates, deletes, lists and describes topics. The topics of queues are left to AMQP and the admin API.
 final class TopicAdmin {
     /// Attributes that need no setting, because every topic takes messages of all types.
-    private static let fulfilledAttributes: Set<Substring> = Set(
-        ["NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED", "UNSPECIFIED"].map { "+message.type=\($0)"[...] }
+    private static let fulfilledAttributes: Set<ByteString> = Set(
+        ["NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED", "UNSPECIFIED"].map { ByteString("+message.type=" + $0) }
             + ["+queue.type=SimpleCQ"])
 
     private unowned let gateway: RocketMQGateway
@@ -59,7 +59,7 @@ final class TopicAdmin {
         if try fields.optional("order") ?? false {
             throw .unsupported("the flag 'order'", "each queue keeps its order without it")
         }
-        let attributes: String = try fields.optional("attributes") ?? ""
+        let attributes: ByteString = try fields.optional("attributes") ?? ""
         if let other = attributes.split(separator: ",").first(where: { !fulfilledAttributes.contains($0) }) {
             throw .unsupported("the attribute \(other)", "change the topic's settings with `holdfast topic`")
         }
@@ -88,7 +88,7 @@ final class TopicAdmin {
     /// Handles the request for the names of all topics (206).
     func list(_ request: Request) throws(RocketMQError) {
         try queue.run(request) { [unowned self] job in
-            job.respond(.object([("topicList", .array(visibleTopics(job).map { .string($0.topic.name) }))]))
+            job.respond(.object([("topicList", .array(visibleTopics(job).map { .name($0.topic.name) }))]))
         }
     }
 
@@ -137,7 +137,7 @@ final class TopicAdmin {
                 return first.key.topic == number && first.metadata == CommittedOffset.permanentMetadata
                     && job.rights.allow(.describe, .group, group)
             }
-            job.respond(.object([("groupList", .array(groups.sorted().map { .string($0) }))]))
+            job.respond(.object([("groupList", .array(groups.sorted().map { .name($0) }))]))
         }
     }
 
@@ -164,7 +164,7 @@ final class TopicAdmin {
     private static func config(of topic: RocketMQTopic, partitions: Int) -> JSONValue {
         let count = JSONValue.integer(Int64(partitions))
         return .object([
-            ("perm", .integer(6)), ("readQueueNums", count), ("topicName", .string(topic.name)),
+            ("perm", .integer(6)), ("readQueueNums", count), ("topicName", .name(topic.name)),
             ("writeQueueNums", count),
         ])
     }

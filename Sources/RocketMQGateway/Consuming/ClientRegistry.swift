@@ -9,11 +9,11 @@ struct Registration {
     struct Group {
         let consumer: Heartbeat.Consumer
         /// Filter of each topic, by the name that clients use.
-        let filters: [String: (parsed: Result<MessageFilter, RocketMQError>, version: Int64)]
+        let filters: [ByteString: (parsed: Result<MessageFilter, RocketMQError>, version: Int64)]
     }
 
     let client: ClientDescription
-    let groups: [String: Group]
+    let groups: [ByteString: Group]
     /// Size of the heartbeat, in bytes.
     let bytes: Int
     fileprivate var expiry: Instant
@@ -32,7 +32,7 @@ final class ClientRegistry {
     private static let guaranteedBytes = 16 << 10
     /// Size of heartbeats from which a report takes no more connections, in bytes.
     private static let reportBytes = 256 << 10
-    private static let maximumClientIDBytes = 512
+    private static let maximumClientIDBytes = NameKind.rocketMQClient.maximumBytes
 
     private unowned let gateway: RocketMQGateway
     private unowned let hub: GatewayHub
@@ -40,7 +40,7 @@ final class ClientRegistry {
     /// Registered sessions by their numbers.
     private var sessions: [UInt64: RocketMQSession] = [:]
     /// Numbers of the sessions in each consumer group.
-    private var consumers: [String: Set<UInt64>] = [:]
+    private var consumers: [ByteString: Set<UInt64>] = [:]
     private var bytes = 0
     private var nextExpiry = Instant.zero
     /// Numbers of the sessions whose changes the leader does not know yet.
@@ -50,7 +50,7 @@ final class ClientRegistry {
     private var beginsFullReport = false
     private var isReporting = false
     /// Groups whose consumers are told to rebalance at the end of this turn.
-    private var changedGroups: Set<String> = []
+    private var changedGroups: Set<ByteString> = []
     /// Sessions that are told to rebalance all their groups at the end of this turn.
     private var reportedSessions: [UInt64] = []
 
@@ -64,14 +64,14 @@ final class ClientRegistry {
     }
 
     /// Sessions whose heartbeats name the consumer group, oldest first.
-    func sessions(ofConsumerGroup group: String) -> [RocketMQSession] { sessions(consumers[group]) }
+    func sessions(ofConsumerGroup group: ByteString) -> [RocketMQSession] { sessions(consumers[group]) }
 
     private func sessions(_ numbers: Set<UInt64>?) -> [RocketMQSession] {
         numbers?.sorted().compactMap { sessions[$0] } ?? []
     }
 
-    static func check(clientID: String) throws(RocketMQError) {
-        guard (1...maximumClientIDBytes).contains(clientID.utf8.count) else {
+    static func check(clientID: ByteString) throws(RocketMQError) {
+        guard (1...maximumClientIDBytes).contains(clientID.count) else {
             throw .malformed("the client id must have 1 to \(maximumClientIDBytes) bytes")
         }
     }
@@ -82,7 +82,7 @@ final class ClientRegistry {
     func heartbeat(_ request: Request) throws(RocketMQError) {
         var heartbeat = try Heartbeat(body: request.command.body)
         try Self.check(clientID: heartbeat.clientID)
-        request.session.link.summary.setName(Array(heartbeat.clientID.utf8))
+        request.session.link.summary.setName(heartbeat.clientID)
         var refusal: RocketMQError?
         heartbeat.consumers.removeAll { consumer in
             do throws(RocketMQError) {
@@ -139,10 +139,10 @@ final class ClientRegistry {
 
     func register(_ heartbeat: Heartbeat, _ request: Request) throws(RocketMQError) {
         let session = request.session
-        var groups: [String: Registration.Group] = [:]
+        var groups: [ByteString: Registration.Group] = [:]
         for var consumer in heartbeat.consumers {
             // Only the last subscription of a topic counts. The leader would compare each one with another member's.
-            var topics: Set<String> = []
+            var topics: Set<ByteString> = []
             consumer.subscriptions = consumer.subscriptions.reversed().filter { topics.insert($0.topic).inserted }
             let filters = consumer.subscriptions.map { ($0.topic, (parsed: $0.parseFilter(), version: $0.version)) }
             groups[consumer.group] = .init(consumer: consumer, filters: Dictionary(filters) { _, last in last })
@@ -164,7 +164,7 @@ final class ClientRegistry {
         let sql = reported.flatMap(\.subscriptions).filter { $0.expressionType == "SQL92" }
         let size =
             old.flatMap { $0.client == client ? $0.bytes : nil }
-            ?? sql.reduce(client.heartbeat.body.count) { $0 + 4 * $1.expression.utf8.count }
+            ?? sql.reduce(client.heartbeat.body.count) { $0 + 4 * $1.expression.count }
         let growth = size - (old?.bytes ?? 0)
         guard size <= JSONValue.maximumBodyBytes,
             size <= Self.guaranteedBytes || growth <= 0 || bytes + growth <= settings.maximumHeartbeatBytes
@@ -185,7 +185,7 @@ final class ClientRegistry {
     }
 
     private static func move(
-        _ number: UInt64, in index: inout [String: Set<UInt64>], from old: [String]?, to new: [String]?
+        _ number: UInt64, in index: inout [ByteString: Set<UInt64>], from old: [ByteString]?, to new: [ByteString]?
     ) {
         for group in old ?? [] {
             index[group]?.remove(number)
@@ -250,7 +250,7 @@ final class ClientRegistry {
     }
 
     /// Tells a consumer to request the member list again (40). Broadcasting consumers do not use the list.
-    private func notify(_ session: RocketMQSession, group: String) {
+    private func notify(_ session: RocketMQSession, group: ByteString) {
         guard session.registration?.groups[group]?.consumer.model == .clustering else { return }
         session.send(oneway: .notifyConsumerIDsChanged, fields: GroupRequest(group: group).fields)
     }

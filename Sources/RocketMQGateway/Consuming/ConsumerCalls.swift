@@ -5,7 +5,7 @@ import HoldfastRocketMQWire
 
 /// A client's connection, as its node reports it to the leader.
 package struct ClientDescription: Equatable, Sendable {
-    package let host: String
+    package let host: ByteString
     package let language: Language
     /// The client's version, in RocketMQ's numbering.
     package let version: Int32
@@ -54,10 +54,10 @@ extension ReportClientsCall {
 
 /// Call for the ids of a group's members, in ascending order.
 struct ListMembersCall: LeaderCall {
-    typealias Response = [String]
+    typealias Response = [ByteString]
     static let id: CallID = 121
 
-    let group: String
+    let group: ByteString
 }
 
 extension ListMembersCall {
@@ -69,7 +69,7 @@ extension ListMembersCall {
 struct MembersChangedNotice: LeaderNotice {
     static let id: CallID = 122
 
-    let group: String
+    let group: ByteString
 }
 
 extension MembersChangedNotice {
@@ -89,7 +89,7 @@ struct CommitOffsetsCall: LeaderCall {
         let mayDecrease: Bool
     }
 
-    let group: String
+    let group: ByteString
     var offsets: [Offset] = []
 }
 
@@ -129,9 +129,9 @@ struct FindOffsetCall: LeaderCall {
 
     let kind: Kind
     /// Stored name of the topic.
-    let topic: String
+    let topic: ByteString
     let partition: UInt32
-    var group = ""
+    var group: ByteString = ""
 }
 
 extension FindOffsetCall {

@@ -10,12 +10,12 @@ struct LockCall: LeaderCall {
     typealias Response = [PartitionKey]
     static let id: CallID = 125
 
-    let group: String
-    let client: String
+    let group: ByteString
+    let client: ByteString
     let keys: [PartitionKey]
     let releases: Bool
     /// The user in whose share the locks count; the group if the client has not logged in.
-    let owner: String
+    let owner: Principal
 }
 
 extension LockCall {
@@ -33,18 +33,18 @@ final class LockKeeper {
     private typealias Respond = (Result<[PartitionKey], OperationError>) -> Void
 
     private struct Key: Hashable {
-        let group: String
+        let group: ByteString
         let partition: PartitionKey
     }
 
     private struct Lease {
         /// The holder; nil after it has released the lock.
-        let client: String?
+        let client: ByteString?
         let end: Instant
         /// The node that has passed on the last renewal; nil if there was none in this term.
         var node: NodeID?
         /// `LockCall.owner` of the last call.
-        var owner = ""
+        var owner = Principal.anonymous
     }
 
     /// Number of locks from which a tick looks at no further group.
@@ -56,7 +56,7 @@ final class LockKeeper {
     /// Decisions of this term, also those that are not applied yet. They count before the replicated state.
     private var leases: [Key: Lease] = [:]
     /// Number of `leases` by owner.
-    private var usage = SharedUsage<String>()
+    private var usage = SharedUsage<Principal>()
     /// End of the locks that were not renewed in this term.
     private var inheritedEnd = Instant.zero
     private var nextSweep = Instant.zero
@@ -133,7 +133,7 @@ final class LockKeeper {
     }
 
     private func free(
-        _ keys: [PartitionKey], group: String, client: String, _ completion: @escaping (OperationError?) -> Void
+        _ keys: [PartitionKey], group: ByteString, client: ByteString, _ completion: @escaping (OperationError?) -> Void
     ) {
         hub.propose([.groups(.lock(group: group, client: client, taken: [], released: keys))]) { [members] in
             // A Java consumer that was refused would try again only after 20 s.

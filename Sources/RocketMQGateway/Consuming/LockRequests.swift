@@ -6,8 +6,8 @@ import HoldfastRocketMQWire
 /// Handles the requests that lock (41) and unlock (42) partitions for orderly consumers.
 final class LockRequests {
     private struct Holder: Hashable {
-        let group: String
-        let client: String
+        let group: ByteString
+        let client: ByteString
     }
 
     private unowned let gateway: RocketMQGateway
@@ -63,7 +63,7 @@ final class LockRequests {
         let client = responder.rights.client
         return LockCall(
             group: holder.group, client: holder.client, keys: keys, releases: releases,
-            owner: client.isAnonymous ? "Group:\(holder.group)" : client.principal)
+            owner: client.isAnonymous ? Principal(.group, holder.group) : client.principal)
     }
 
     /// Reads a request. It leaves out the partitions that this node does not know, or that the client may not read.

@@ -10,7 +10,7 @@ import HoldfastRocketMQWire
 final class MemberDirectory {
     /// A client in a group. It usually has two connections, one for each broker name.
     struct Member {
-        let id: String
+        let id: ByteString
         /// The connection that has reported last, which may have ended since.
         fileprivate(set) var client: ClientDescription
         fileprivate(set) var consumer: Heartbeat.Consumer
@@ -31,9 +31,9 @@ final class MemberDirectory {
     private let warn: (GroupConflict, String) -> Void
     private var reports: [NodeID: Report] = [:]
     /// Members of each group, sorted by id.
-    private var groups: [String: [Member]] = [:]
+    private var groups: [ByteString: [Member]] = [:]
     /// Groups whose members have changed since the last notice.
-    private var changed: Set<String> = []
+    private var changed: Set<ByteString> = []
     /// Time until which this leader waits for the first reports; nil if it no longer waits.
     private var waitsUntil: Instant?
     /// Calls that wait for these reports.
@@ -56,10 +56,10 @@ final class MemberDirectory {
     }
 
     /// Members of a group, sorted by id. The list may be incomplete outside of `whenComplete`.
-    func members(of group: String) -> [Member] { groups[group] ?? [] }
+    func members(of group: ByteString) -> [Member] { groups[group] ?? [] }
 
     /// Names of the groups with members, in any order.
-    var groupNames: [String] { Array(groups.keys) }
+    var groupNames: [ByteString] { Array(groups.keys) }
 
     /// Connections of all nodes for which `isWanted` is true, by node and age. A client may have several.
     func clients(where isWanted: (ClientDescription) -> Bool) -> [ClientDescription] {
@@ -69,7 +69,7 @@ final class MemberDirectory {
     }
 
     /// Whether the group has members. While reports are missing, a group with RocketMQ's offsets may have some.
-    func hasMembers(inGroup name: String) -> Bool {
+    func hasMembers(inGroup name: ByteString) -> Bool {
         if groups[name] != nil { return true }
         guard waitsUntil != nil else { return false }
         return hub.broker.offsets(ofGroup: name).contains { $0.metadata == CommittedOffset.permanentMetadata }
@@ -83,7 +83,7 @@ final class MemberDirectory {
     }
 
     /// Tells the group's consumers to divide the partitions again.
-    func requestRebalance(of group: String) { changed.insert(group) }
+    func requestRebalance(of group: ByteString) { changed.insert(group) }
 
     // MARK: Reports
 
@@ -129,7 +129,7 @@ final class MemberDirectory {
         groups[consumer.group] = members
     }
 
-    private func leave(_ id: String, _ group: String) {
+    private func leave(_ id: ByteString, _ group: ByteString) {
         guard var members = groups.removeValue(forKey: group) else { return }
         let position = members.lowerBound { $0.id < id }
         members[position].connections -= 1
@@ -142,7 +142,7 @@ final class MemberDirectory {
 
     /// Warns of a member that may make its group miss messages. Each member was compared when it came, so one other
     /// member stands for all.
-    private func checkConflicts(of consumer: Heartbeat.Consumer, id: String, with other: Member?) {
+    private func checkConflicts(of consumer: Heartbeat.Consumer, id: ByteString, with other: Member?) {
         let group = consumer.group
         if hub.broker.group(named: group)?.memberCount ?? 0 > 0 {
             warn(.protocols, "group \(group) has Kafka and RocketMQ members; they overwrite each other's offsets")
@@ -153,7 +153,7 @@ final class MemberDirectory {
             guard let known = filters[subscription.topic], case let filter = known.expression,
                 filter != subscription.expression, known.parseFilter() != subscription.parseFilter()
             else { continue }
-            let quote = { (text: String) in String(text.prefix(200)).debugDescription }
+            let quote = { (text: ByteString) in text.clipped(to: 200).debugDescription }
             return warn(
                 .filters,
                 "members of group \(group) have different filters for topic \(quote(subscription.topic)): "

@@ -1,9 +1,10 @@
+import HoldfastBytes
 import HoldfastRecords
 import HoldfastRocketMQWire
 
 extension MessageFilter {
     /// Parses a filter whose language has the name that remoting clients use.
-    init(type: String, _ expression: String) throws(RocketMQError) {
+    init(type: ByteString, _ expression: ByteString) throws(RocketMQError) {
         guard type == "TAG" || type == "SQL92" || type.isEmpty else { throw .unsupportedFilter }
         do { try self.init(type == "SQL92" ? .sql92 : .tags, expression) } catch {
             throw RocketMQError(.subscriptionParseFailed, error.description)
@@ -17,7 +18,7 @@ extension HoldfastRocketMQWire.Subscription {
     }
 
     /// The tags that pass, sorted; empty for any other filter.
-    var tags: [String] { if case .success(let filter) = parseFilter() { filter.tags.sorted() } else { [] } }
+    var tags: [ByteString] { if case .success(let filter) = parseFilter() { filter.tags.sorted() } else { [] } }
 }
 
 extension RocketMQError {

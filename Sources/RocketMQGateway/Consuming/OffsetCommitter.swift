@@ -26,20 +26,20 @@ final class OffsetCommitter {
     }
 
     private final class Group {
-        let name: String
+        let name: ByteString
         var open = Batch()
         /// The batch whose call is under way, or that waits for its holds.
         var sealed: Batch?
         /// Whether `open` is sent as soon as possible. Otherwise it waits for the next interval.
         var isUrgent = false
 
-        init(_ name: String) { self.name = name }
+        init(_ name: ByteString) { self.name = name }
     }
 
     private unowned let gateway: RocketMQGateway
     private unowned let hub: GatewayHub
     private let settings: ConsumerSettings
-    private var groups: [String: Group] = [:]
+    private var groups: [ByteString: Group] = [:]
     /// Groups that have become urgent in this turn of the event loop.
     private var due: [Group] = []
     /// Number of offsets and waiters in all batches.
@@ -53,7 +53,7 @@ final class OffsetCommitter {
     /// Takes an offset. One that a client commits by its own request goes at once, and may decrease the group's offset.
     /// Returns false if too many offsets wait.
     @discardableResult
-    func commit(_ offset: Int64, of key: PartitionKey, group name: String, isExplicit: Bool) -> Bool {
+    func commit(_ offset: Int64, of key: PartitionKey, group name: ByteString, isExplicit: Bool) -> Bool {
         let earlier = groups[name]?.open.offsets[key]?.value
         if let earlier, earlier.offset > offset, !isExplicit { return true }
         if earlier == nil {
@@ -72,7 +72,7 @@ final class OffsetCommitter {
     }
 
     /// Calls `completion` when the group's offsets that this node has taken so far are stored or dropped.
-    func whenStored(group name: String, _ completion: @escaping Completion) {
+    func whenStored(group name: ByteString, _ completion: @escaping Completion) {
         guard let group = groups[name], group.sealed != nil || !group.open.offsets.isEmpty else {
             return completion(nil)
         }
@@ -88,7 +88,7 @@ final class OffsetCommitter {
 
     /// Holds back the group's offsets from now on, from all connections, until the result is called. Later holds do
     /// not delay a sealed batch, so offsets get through although send-backs never cease.
-    func hold(group name: String) -> () -> Void {
+    func hold(group name: ByteString) -> () -> Void {
         let group = group(named: name)
         let batch = group.open
         batch.holds += 1
@@ -99,7 +99,7 @@ final class OffsetCommitter {
     }
 
     /// Lowers the waiting offsets of a partition that are beyond `ceiling`.
-    func lower(_ key: PartitionKey, group name: String, to ceiling: Int64) {
+    func lower(_ key: PartitionKey, group name: ByteString, to ceiling: Int64) {
         for case let batch? in [groups[name]?.open, groups[name]?.sealed] {
             guard let offset = batch.offsets[key]?.value.offset, offset > ceiling else { continue }
             batch.offsets[key]?.value = .init(key: key, offset: ceiling, mayDecrease: false)
@@ -112,7 +112,7 @@ final class OffsetCommitter {
 
     /// Sends the group's offsets now, unless a call is under way. A later call of this node then finds them.
     /// Returns false if offsets still wait for that call.
-    func flush(group name: String) -> Bool {
+    func flush(group name: ByteString) -> Bool {
         guard let group = groups[name] else { return true }
         send(group)
         return group.open.offsets.isEmpty
@@ -126,7 +126,7 @@ final class OffsetCommitter {
         }
     }
 
-    private func group(named name: String) -> Group {
+    private func group(named name: ByteString) -> Group {
         if let group = groups[name] { return group }
         let group = Group(name)
         groups[name] = group

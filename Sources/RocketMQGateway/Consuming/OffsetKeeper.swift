@@ -8,7 +8,7 @@ final class OffsetKeeper {
     private typealias Respond<Value> = (Result<Value, OperationError>) -> Void
 
     private struct Key: Hashable {
-        let group: String
+        let group: ByteString
         let partition: PartitionKey
     }
 
@@ -57,7 +57,7 @@ final class OffsetKeeper {
     }
 
     private func propose(
-        _ offsets: [(key: PartitionKey, offset: Int64)], group: String,
+        _ offsets: [(key: PartitionKey, offset: Int64)], group: ByteString,
         _ completion: @escaping (OperationError?) -> Void
     ) {
         proposals += 1

@@ -129,7 +129,7 @@ final class OffsetRequests {
     }
 
     private func makeCall(
-        _ kind: FindOffsetCall.Kind, _ name: String, _ partition: Int32, _ request: Request
+        _ kind: FindOffsetCall.Kind, _ name: ByteString, _ partition: Int32, _ request: Request
     ) throws(RocketMQError) -> FindOffsetCall {
         let topic = try RocketMQTopic(name)
         try request.require(.describe, topic)

@@ -20,7 +20,7 @@ final class Pops {
     private unowned let gateway: RocketMQGateway
     private unowned let hub: GatewayHub
     /// Groups of the waiting requests, by session and token.
-    private var waiting: [UInt64: [UInt64: String]] = [:]
+    private var waiting: [UInt64: [UInt64: ByteString]] = [:]
 
     init(_ gateway: RocketMQGateway) {
         (self.gateway, hub) = (gateway, gateway.hub)
@@ -44,7 +44,7 @@ final class Pops {
 
     /// Checks the client's rights, and finds the partition.
     private func open(
-        _ topic: RocketMQTopic, _ partition: Int32 = 0, for group: String, _ responder: Responder
+        _ topic: RocketMQTopic, _ partition: Int32 = 0, for group: ByteString, _ responder: Responder
     ) throws(RocketMQError) -> PartitionKey {
         try responder.require(.read, group: try GroupName.parse(group))
         try responder.require(.read, topic)
@@ -63,11 +63,11 @@ final class Pops {
         let body = try JSONValue(body: request.command.body)
         let (topic, group) = (try RocketMQTopic(body.requiredText("topic")), try body.requiredText("consumerGroup"))
         let (client, key) = (try body.requiredText("clientId"), try open(topic, for: group, request.responder))
-        let responder = try request.responder.holding(512 + client.utf8.count)
-        let respond = { (mode: String, partitions: Range<Int>) in
+        let responder = try request.responder.holding(512 + client.count)
+        let respond = { (mode: ByteString, partitions: Range<Int>) in
             let assignments = partitions.map { partition -> JSONValue in
                 let queue = MessageQueue(topic: topic.name, brokerName: Routes.brokerName, partition: Int32(partition))
-                return .object([("messageQueue", queue.json), ("mode", .string(mode))])
+                return .object([("messageQueue", queue.json), ("mode", .name(mode))])
             }
             responder.respond(body: JSONValue.object([("messageQueueAssignments", .array(assignments))]).body)
         }
@@ -84,7 +84,7 @@ final class Pops {
 
     /// Handles `mqadmin setConsumeMode` (401). The mode is always POP.
     func setMode(_ request: Request) throws(RocketMQError) {
-        guard try JSONValue(body: request.command.body)["mode"]?.text == "POP" else {
+        guard try JSONValue(body: request.command.body)["mode"]?.name == "POP" else {
             throw .malformed("consumers with clientRebalance=false always use POP; set it to true for PULL")
         }
         request.respond()
@@ -228,7 +228,7 @@ private struct PopResponse: Sendable {
     }
 
     static func receipt(_ header: PopAckRequest, at key: PartitionKey) -> TakeReceipt? {
-        let parts = header.receipt.count <= 256 ? header.receipt.text.split(separator: " ") : []
+        let parts = header.receipt.count <= 256 ? ByteString(header.receipt).split(separator: " ") : []
         guard parts.count == 9, let token = UInt64(parts[0]), let id = UInt64(parts[8]) else { return nil }
         return TakeReceipt(subscription: id, partition: key.partition, offset: header.offset, token: token)
     }
@@ -239,10 +239,10 @@ private struct SubscribeAtOldestCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 60
 
-    let group: String
+    let group: ByteString
     let topic: UInt32
 
-    init(group: String, topic: UInt32) { (self.group, self.topic) = (group, topic) }
+    init(group: ByteString, topic: UInt32) { (self.group, self.topic) = (group, topic) }
     init(from reader: inout ByteReader) throws(DecodeError) { (group, topic) = (try reader.read(), try reader.read()) }
     func encode(into writer: inout ByteWriter) { writer.write(group, topic) }
 }

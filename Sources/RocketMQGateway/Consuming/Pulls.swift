@@ -93,7 +93,7 @@ private final class Pull: LongPollRequest {
     private let responder: Responder
     /// Rights of the pull's signer. A later request on the connection may have another signer.
     private let rights: Rights
-    private let group: String
+    private let group: ByteString
     private let topic: RocketMQTopic
     private let key: PartitionKey
     private let ownFilter: MessageFilter?
@@ -113,7 +113,7 @@ private final class Pull: LongPollRequest {
         (group, offset, rights) = (header.group, header.offset, responder.rights)
         (ownFilter, subscriptionVersion) = (filter, header.subscriptionVersion)
         namesSQL = header.expressionType == "SQL92"
-        weight = 1 + (header.subscription?.utf8.count ?? 0) / 128
+        weight = 1 + (header.subscription?.count ?? 0) / 128
         limits = RecordCursor.Limits(
             count: min(max(Int(header.maxMessages), 1), Pulls.maximumMessages),
             bytes: min(Int(header.maxBytes ?? .max), Pulls.maximumBytes))

@@ -179,7 +179,7 @@ struct RecordCursor: Sendable {
 }
 
 extension Record {
-    fileprivate static let omissionHeader = MessageEnvelope.reservedPrefix + "omitted"
+    fileprivate static let omissionHeader: ByteString = "\(MessageEnvelope.reservedPrefix)omitted"
 
     /// Whether a `RecordCursor` has left out the headers of the stored record.
     var lacksHeaders: Bool { headers.count == 1 && headers[0].name == Self.omissionHeader }

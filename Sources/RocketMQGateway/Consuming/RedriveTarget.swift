@@ -11,9 +11,11 @@ enum RedriveTarget: Equatable {
     case original(PartitionKey, offset: Int64)
 
     /// Finds the target; nil if the dead letter must stay. Forged headers can only repeat a message for this group.
-    init?(of record: Record, group: String, _ broker: Broker, now: Int64) {
-        func text(_ name: String) -> String? { record.headers.last { $0.name == name }?.value?.text }
-        func number(_ name: String) -> Int64? { text(name).flatMap { Int64($0) } }
+    init?(of record: Record, group: ByteString, _ broker: Broker, now: Int64) {
+        func text(_ name: ByteString) -> ByteString? {
+            record.headers.last { $0.name == name }?.value.map { ByteString($0) }
+        }
+        func number(_ name: ByteString) -> Int64? { text(name).flatMap { Int64($0) } }
         guard let topic = text(DeadLetterHeader.topicNumber) else {
             let isPulled = !broker.subscriptions.has(group: group) || text("RETRY_TOPIC") != nil
             guard GroupName.isValid(group), isPulled else { return nil }

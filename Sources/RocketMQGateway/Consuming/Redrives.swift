@@ -15,7 +15,7 @@ final class Redrives {
     typealias Completion = (Result<(moved: Int, left: Int64), OperationError>) -> Void
 
     private struct Redrive {
-        let group: String
+        let group: ByteString
         let source: PartitionKey
         /// End of the dead letters when the redrive began. Messages that fail again are not moved again.
         let end: Int64
@@ -36,7 +36,7 @@ final class Redrives {
     private unowned let hub: GatewayHub
     private let reader: RecordReader
     /// Groups with a redrive under way. Two at once would copy the same messages.
-    private var running: Set<String> = []
+    private var running: Set<ByteString> = []
 
     init(_ gateway: RocketMQGateway, _ reader: RecordReader) {
         (self.gateway, hub, self.reader) = (gateway, gateway.hub, reader)
@@ -45,7 +45,7 @@ final class Redrives {
     /// Moves at most `limit` dead letters. They begin with a retry count of 0. The error is `unknownTopic` if the group
     /// never had any, and `refused(.entryFull)` while another redrive of the group is under way. A redrive stops with
     /// `refused(.unreadableRecords)` at a record whose copy would lack its headers.
-    func redrive(group: String, limit: Int, completion: @escaping Completion) {
+    func redrive(group: ByteString, limit: Int, completion: @escaping Completion) {
         guard hub.replica.leader != nil else { return completion(.failure(.notLeader)) }
         guard let topic = hub.broker.topicNumber(named: HoldfastBroker.Subscription.deadLetterTopic(ofGroup: group)),
             hub.broker.isQueue(topic: topic) == false, case let source = PartitionKey(topic: topic, partition: 0),

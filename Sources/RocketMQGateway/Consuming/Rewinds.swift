@@ -12,8 +12,8 @@ import HoldfastRocketMQWire
 final class Rewinds {
     /// A partition as one user reads it. Other users can neither set nor end its ceiling.
     struct Key: Hashable {
-        let principal: String
-        let group: String
+        let principal: Principal
+        let group: ByteString
         let partition: PartitionKey
     }
 
@@ -43,7 +43,7 @@ final class Rewinds {
     }
 
     /// Key for a request; nil if its client needs no rewinds.
-    static func key(_ partition: PartitionKey, group: String, of request: Request) -> Key? {
+    static func key(_ partition: PartitionKey, group: ByteString, of request: Request) -> Key? {
         guard request.command.language == .cpp else { return nil }
         return Key(principal: request.rights.client.principal, group: group, partition: partition)
     }

@@ -85,7 +85,7 @@ final class SendBacks {
         requested.flatMap { $0 < 0 ? nil : $0 } ?? defaultRetries
     }
 
-    private func offset(at locator: Locator, group: String) -> Int64 {
+    private func offset(at locator: Locator, group: ByteString) -> Int64 {
         let committed = hub.broker.offsets(ofGroup: group).offset(of: locator.key)?.offset
         return locator.offset(near: committed ?? hub.broker.partition(locator.key)?.endOffset ?? 0)
     }
@@ -158,13 +158,14 @@ final class SendBacks {
             copying: original, of: topic, retryCount: min(retries, .max - 1) + 1, at: hub.proxy.leaderMilliseconds)
         let id = OffsetMessageID(host: sendBack.responder.session.storeHost, locator: sendBack.locator.rawValue)
         // A producer may have forged these properties, so only those in a retry topic stay.
-        for (name, value) in [("RETRY_TOPIC", topic.name), ("ORIGIN_MESSAGE_ID", id.description)]
+        let origin: [(ByteString, ByteString)] = [("RETRY_TOPIC", topic.name), ("ORIGIN_MESSAGE_ID", "\(id)")]
+        for (name, value) in origin
         where !topic.holdsRetries || !copy.headers.contains(where: { $0.name == name }) {
             copy.headers.removeAll { $0.name == name }
-            copy.headers.append(RecordHeader(name: name, value: ByteSlice(utf8: value)))
+            copy.headers.append(RecordHeader(name: name, value: ByteSlice(value)))
         }
         let bytes = copy.headers.reduce(256 + (copy.key?.count ?? 0) + (copy.value?.count ?? 0)) {
-            $0 + 64 + $1.name.utf8.count + ($1.value?.count ?? 0)
+            $0 + 64 + $1.name.count + ($1.value?.count ?? 0)
         }
         copyBytes += bytes
         // The copy counts as the client's own write.
@@ -217,7 +218,7 @@ final class SendBacks {
 
     /// Reports a failure. Returns the message's offset if the group must read it again there.
     @discardableResult private func onFailed(
-        _ locator: Locator, group: String, _ readers: Rewinds.Key?, _ error: RocketMQError
+        _ locator: Locator, group: ByteString, _ readers: Rewinds.Key?, _ error: RocketMQError
     ) -> Int64? {
         gateway.metrics.failedSendBacks += 1
         gateway.consumers.warn("a failed message of group \(group) cannot be stored for a retry: \(error.remark)")
@@ -242,7 +243,7 @@ extension RocketMQError {
 extension NewRecord {
     /// Whether a queue accepts the key and the headers, with room for the header that a delay adds.
     fileprivate var fitsDelayQueue: Bool {
-        let bytes = headers.reduce(256 + (key?.count ?? 0)) { $0 + 8 + $1.name.utf8.count + ($1.value?.count ?? 0) }
+        let bytes = headers.reduce(256 + (key?.count ?? 0)) { $0 + 8 + $1.name.count + ($1.value?.count ?? 0) }
         return bytes <= QueueMessage.maximumHeaderBytes
     }
 
@@ -251,7 +252,7 @@ extension NewRecord {
         let old = MessageEnvelope(of: record, in: topic)
         let envelope = MessageEnvelope(
             flag: old.flag, bornTimestamp: old.bornTimestamp, bornAddress: old.bornAddress, retryCount: retryCount)
-        var headers = record.headers.filter { !$0.name.utf8.starts(with: MessageEnvelope.reservedPrefix.utf8) }
+        var headers = record.headers.filter { !$0.name.starts(with: MessageEnvelope.reservedPrefix) }
         if record.lacksHeaders {
             headers = [RecordHeader(name: MessageEncoder.omissionProperty, value: ByteSlice(utf8: "properties"))]
         }

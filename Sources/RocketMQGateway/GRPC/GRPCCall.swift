@@ -67,7 +67,7 @@ extension ProtobufMessage {
         do { return try RocketMQTopic(name) } catch { throw GRPCStatus(.illegalTopic, error.remark) }
     }
 
-    func group(_ number: Int) throws -> String {
+    func group(_ number: Int) throws -> ByteString {
         let name = try message(number).text(2)
         do { return try GroupName.parse(name) } catch { throw GRPCStatus(.illegalConsumerGroup, error.remark) }
     }

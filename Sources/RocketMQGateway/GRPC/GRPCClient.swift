@@ -143,7 +143,7 @@ struct GRPCClient {
     }
 
     /// Lists the client as a member, for operators and for the warning of different filters.
-    private func join(_ group: String, _ subscriptions: [HoldfastRocketMQWire.Subscription]) throws(RocketMQError) {
+    private func join(_ group: ByteString, _ subscriptions: [HoldfastRocketMQWire.Subscription]) throws(RocketMQError) {
         if gateway.spool != nil { throw SpoolRequests.onlyProducers }
         try request.require(.read, group: group)
         try ClientRegistry.check(clientID: headers[.clientID])

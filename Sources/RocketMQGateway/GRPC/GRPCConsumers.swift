@@ -30,7 +30,7 @@ final class GRPCConsumers {
     var waitingCount: Int { waiting.count }
 
     /// Checks the client's rights, and returns the topic's number.
-    private func open(_ topic: RocketMQTopic, for group: String, _ call: GRPCCall) throws(RocketMQError) -> UInt32 {
+    private func open(_ topic: RocketMQTopic, for group: ByteString, _ call: GRPCCall) throws(RocketMQError) -> UInt32 {
         try call.responder.require(.read, group: group)
         try call.responder.require(.read, topic)
         guard let number = gateway.topics.find(topic)?.number else { throw .unknown(topic) }
@@ -49,7 +49,7 @@ final class GRPCConsumers {
 
     // MARK: Receiving
 
-    func receive(_ call: GRPCCall, _ message: ProtobufMessage, clientID: String) throws {
+    func receive(_ call: GRPCCall, _ message: ProtobufMessage, clientID: ByteString) throws {
         let (group, topic) = (try message.group(1), try message.message(2).topic(1))
         let (number, renews, attempt) = (try open(topic, for: group, call), message.integer(6) != 0, message.bytes(8))
         guard message.integer(4) > 0 else { throw GRPCStatus(.badRequest, "the batch size must be at least 1") }
@@ -103,13 +103,13 @@ final class GRPCConsumers {
     }
 
     /// The same `attempt_id` of a client has the same token at every node, and so gets the same messages.
-    private func token(_ attempt: ByteSlice, of names: [String]) -> UInt64 {
-        let name = (names + [attempt.text]).joined(separator: "\n")
-        let bits = attempt.isEmpty ? hub.node.entropy.next() : Digest.sha256.hash(ByteSlice(utf8: name)).uint64(at: 0)
+    private func token(_ attempt: ByteSlice, of names: [ByteString]) -> UInt64 {
+        let name = (names + [ByteString(attempt)]).joined(separator: "\n")
+        let bits = attempt.isEmpty ? hub.node.entropy.next() : Digest.sha256.hash(ByteSlice(name)).uint64(at: 0)
         return max(bits >> 1, 1)
     }
 
-    private func filter(_ message: ProtobufMessage, of group: String) throws -> MessageFilter {
+    private func filter(_ message: ProtobufMessage, of group: ByteString) throws -> MessageFilter {
         let text = try message.text(2)
         do { return try MessageFilter(message.integer(1) == 2 ? .sql92 : .tags, text) } catch {
             // A push consumer shows the error only in its own log file.
@@ -200,7 +200,7 @@ final class GRPCConsumers {
 
     /// `respond` gets one result for each handle, unless the whole call fails.
     private func settle(
-        _ handles: [String], _ type: AckType, milliseconds: Int64 = 0, _ call: GRPCCall,
+        _ handles: [ByteString], _ type: AckType, milliseconds: Int64 = 0, _ call: GRPCCall,
         _ message: ProtobufMessage, _ respond: @escaping ([GRPCStatus]) -> Void
     ) throws {
         let (group, receipts) = (try message.group(1), handles.map(TakeReceipt.init(handle:)))
@@ -245,8 +245,8 @@ extension TakeReceipt {
     }
 
     /// A malformed handle becomes a receipt that is never valid.
-    fileprivate init(handle: String) {
-        let parts = handle.utf8.prefix(96).split(separator: UInt8(ascii: "-")).compactMap { UInt64(Substring($0)) }
+    fileprivate init(handle: ByteString) {
+        let parts = handle.prefix(96).split(separator: "-").compactMap { UInt64($0) }
         guard parts.count == 4, let partition = UInt32(exactly: parts[1]), let offset = Int64(exactly: parts[2]) else {
             self.init(subscription: 0, partition: 0, offset: -1, token: 0)
             return
@@ -254,5 +254,5 @@ extension TakeReceipt {
         self.init(subscription: parts[0], partition: partition, offset: offset, token: parts[3])
     }
 
-    fileprivate var handle: String { "\(subscription)-\(partition)-\(offset)-\(token)" }
+    fileprivate var handle: ByteString { "\(subscription)-\(partition)-\(offset)-\(token)" }
 }

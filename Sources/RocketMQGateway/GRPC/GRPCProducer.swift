@@ -22,7 +22,7 @@ struct GRPCProducer {
             throw GRPCStatus(.illegalDeliveryTime, "the delivery time is more than a year ahead")
         }
         var (header, command) = (SendRequest(), request.command)
-        (header.topic, header.producerGroup, header.partition) = (topic.name, ByteSlice(utf8: topic.name), -1)
+        (header.topic, header.producerGroup, header.partition) = (topic.name, ByteSlice(topic.name), -1)
         (header.bornTimestamp, header.systemFlags.rawValue) = (first.bornTime, first.isCompressed ? 1 : 0)
         if !first.group.isEmpty, let count = gateway.topics.find(topic)?.partitionCount {
             header.partition = Int32(Partitioner.partition(forKey: first.group, count: count))

@@ -68,7 +68,7 @@ final class GRPCSession: ClientSession {
         guard base.needsNoSignature || gateway.authenticator.admit(request, headers: headers, isNew: isNew) else {
             return
         }
-        if link.summary.name == nil { link.summary.setName(Array(headers[.clientID].utf8)) }
+        if link.summary.name == nil { link.summary.setName(headers[.clientID]) }
         link.beginQuotas(clientID: nil)
         do {
             guard method == .sendMessage || input.message.count <= Self.maximumRequestBytes else {

@@ -8,7 +8,7 @@ final class Renewals {
     /// The undecided messages of one response.
     private struct Delivery {
         let session: GRPCSession
-        let group: String
+        let group: ByteString
         let topic: UInt32
         let end: Instant
         var receipts: Set<TakeReceipt>
@@ -36,7 +36,7 @@ final class Renewals {
     }
 
     /// Adds the messages of one token, or replaces them.
-    func add(_ receipts: [TakeReceipt], group: String, topic: UInt32, of session: GRPCSession) {
+    func add(_ receipts: [TakeReceipt], group: ByteString, topic: UInt32, of session: GRPCSession) {
         guard let token = receipts.first?.token else { return }
         if let old = deliveries[token] { remove(Array(old.receipts), of: old.session) }
         let new = Delivery(

@@ -8,9 +8,9 @@ extension RocketMQGateway {
     /// Maximum number of subscriptions that are shown of one member.
     private static let shownSubscriptions = 100
 
-    package var groupsWithUnloggedMembers: [String] { consumers.members.groupNames }
+    package var groupsWithUnloggedMembers: [ByteString] { consumers.members.groupNames }
 
-    package func report(ofGroup name: String) -> GroupReport? {
+    package func report(ofGroup name: ByteString) -> GroupReport? {
         guard GroupName.isValid(name) else { return nil }
         let (broker, memberCount) = (hub.broker, consumers.members.members(of: name).count)
         let offsets = broker.offsets(ofGroup: name)
@@ -36,12 +36,12 @@ extension RocketMQGateway {
     package var redrivesGroups: Bool { true }
 
     package func redrive(
-        group: String, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
+        group: ByteString, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
     ) {
         consumers.redrives.redrive(group: group, limit: limit) { completion($0.map { (Int64($0.moved), $0.left) }) }
     }
 
-    package func members(ofGroup name: String) -> [MemberReport] {
+    package func members(ofGroup name: ByteString) -> [MemberReport] {
         consumers.members.members(of: name).map { member in
             let (consumer, language) = (member.consumer, member.client.language.name)
             return MemberReport(

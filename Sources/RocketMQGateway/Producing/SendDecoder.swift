@@ -106,12 +106,12 @@ struct SendDecoder: Sendable {
                 level = try Self.number(name, value)
                 if level > 0 { record.headers.append(RecordHeader(name: "DELAY", value: value)) }
             } else if name.equals("TRAN_MSG") {
-                guard value.text.lowercased() == "true" else { continue }
+                guard ByteString(value).lowercased() == "true" else { continue }
                 send.isHalf = true
                 record.headers.append(RecordHeader(name: "TRAN_MSG", value: value))
             } else if !name.equals("WAIT") || !value.equals("true") {
-                let text = name.text
-                guard !text.utf8.starts(with: MessageEnvelope.reservedPrefix.utf8) else {
+                guard let text = ByteString(field: name) else { throw .illegal("names of properties must be UTF-8") }
+                guard !text.hasPrefix(MessageEnvelope.reservedPrefix) else {
                     throw .illegal("names of properties must not begin with '\(MessageEnvelope.reservedPrefix)'")
                 }
                 record.headers.append(RecordHeader(name: text, value: value))

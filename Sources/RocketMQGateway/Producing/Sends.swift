@@ -16,8 +16,8 @@ struct SendState {
     /// Result from the worker thread, with the frame that it belongs to.
     fileprivate var decoded: (frame: ByteSlice, result: Result<DecodedSend, RocketMQError>)?
 
-    init(clientHost: String) {
-        bornAddress = MessageHost(ipv4: clientHost, port: 0).map { UInt32($0.address) } ?? 0
+    init(clientHost: ByteString) {
+        bornAddress = MessageHost(ipv4: clientHost.description, port: 0).map { UInt32($0.address) } ?? 0
     }
 }
 
@@ -36,7 +36,7 @@ final class Sends {
     /// Counter that spreads the sends without a partition.
     private var nextPartition: UInt32 = 0
     /// The last topic that a send of this turn has found. The next send often has the same.
-    private var recent: (name: String, found: Topics.Found)?
+    private var recent: (name: ByteString, found: Topics.Found)?
     /// The leader's time at the first send of this turn, in milliseconds since 1970.
     private var turnMilliseconds: Int64?
 
@@ -138,7 +138,7 @@ final class Sends {
     }
 
     private func mayCreate(_ topic: RocketMQTopic, _ header: SendRequest, _ rights: Rights) -> Bool {
-        gateway.settings.autoCreateTopics && header.defaultTopic.text == RocketMQTopic.template.name
+        gateway.settings.autoCreateTopics && ByteString(header.defaultTopic) == RocketMQTopic.template.name
             && rights.allowCreating(topic: topic.storedName)
     }
 
@@ -197,7 +197,7 @@ private struct Receipt {
     let bytes: Int
 
     /// `result` has the position of the first message: in `target`, or in the internal queue where it waits.
-    func send(_ result: Result<WaitingPosition, OperationError>, transactionID: String?) {
+    func send(_ result: Result<WaitingPosition, OperationError>, transactionID: ByteString?) {
         let session = responder.session
         switch result {
         case .failure(let error): responder.fail(RocketMQError(error))

@@ -7,7 +7,7 @@ import HoldfastRocketMQWire
 package final class SpoolRequests {
     /// Called before a route says that a topic does not exist. The spool copies the topic's definition from its
     /// cluster, and then calls `proceed` once.
-    package var findTopic: (_ name: String, _ proceed: @escaping () -> Void) -> Void = { $1() }
+    package var findTopic: (_ name: ByteString, _ proceed: @escaping () -> Void) -> Void = { $1() }
 
     private unowned let gateway: RocketMQGateway
 

@@ -23,7 +23,7 @@ struct Request {
         try responder.require(operation, topic)
     }
 
-    func require(_ operation: AclOperation, group: String) throws(RocketMQError) {
+    func require(_ operation: AclOperation, group: ByteString) throws(RocketMQError) {
         try responder.require(operation, group: group)
     }
 }
@@ -42,7 +42,7 @@ extension Responder {
         if rights.mustRefuse(operation, .topic, topic.storedName) { throw refusal(operation, "topic \(topic.name)") }
     }
 
-    func require(_ operation: AclOperation, group: String) throws(RocketMQError) {
+    func require(_ operation: AclOperation, group: ByteString) throws(RocketMQError) {
         if rights.mustRefuse(operation, .group, group) { throw refusal(operation, "group \(group)") }
     }
 
@@ -103,7 +103,7 @@ struct Responder {
         if isOneway || error.code == .noPermission || error.code == .messageIllegal {
             gateway.onWarning?(
                 isOneway ? "a oneway request of a RocketMQ client has failed" : "a RocketMQ request was refused",
-                [("host", session.link.client.host), ("reason", error.description)])
+                [("host", session.link.client.host.description), ("reason", error.description)])
         }
         if hidesErrors, error != .missingOriginal { return finish() }
         end(with: RemotingCommand(response: error.code, opaque: opaque, format: format, remark: error.remark))

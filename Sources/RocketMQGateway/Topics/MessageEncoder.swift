@@ -12,9 +12,9 @@ import HoldfastRocketMQWire
 struct MessageEncoder {
     /// Maximum size of a body, in bytes. Java clients close the connection at a frame of 16 MiB.
     static let maximumBodyBytes = 15 << 20
-    static let omissionProperty = "HOLDFAST_OMITTED"
+    static let omissionProperty: ByteString = "HOLDFAST_OMITTED"
     /// Properties that clients need for their own work. They come first, so that they always fit.
-    private static let essentials = ["TAGS", "UNIQ_KEY", "RETRY_TOPIC", "ORIGIN_MESSAGE_ID", "PGROUP"]
+    private static let essentials: [ByteString] = ["TAGS", "UNIQ_KEY", "RETRY_TOPIC", "ORIGIN_MESSAGE_ID", "PGROUP"]
 
     let topic: RocketMQTopic
     let key: PartitionKey
@@ -29,7 +29,7 @@ struct MessageEncoder {
     func message(_ record: Record) -> StoredMessage { message(record, receipt: nil) }
 
     /// `receipt` becomes the property `POP_CK`, instead of one that the record may have.
-    func message(_ record: Record, receipt: String?) -> StoredMessage {
+    func message(_ record: Record, receipt: ByteString?) -> StoredMessage {
         let hasRoom = record.value?.count ?? 0 <= Self.maximumBodyBytes
         let body = hasRoom ? record.value ?? .empty : .empty
         var properties = Self.properties(of: record, receipt, omitted: hasRoom ? nil : "body")
@@ -48,19 +48,19 @@ struct MessageEncoder {
     }
 
     private static func properties(
-        of record: Record, _ receipt: String?, omitted: String?
+        of record: Record, _ receipt: ByteString?, omitted: ByteString?
     ) -> (list: PropertyList, isComplete: Bool) {
         var (writer, isComplete) = (PropertyWriter(), !record.lacksHeaders)
         // A record may have megabytes of headers, and each attempt costs time.
         var budget = 8 * PropertyList.maximumBytes
-        func add(_ name: String, _ value: ByteSlice) {
-            let size = name.utf8.count + value.count
+        func add(_ name: ByteString, _ value: ByteSlice) {
+            let size = name.count + value.count
             guard size <= min(budget, PropertyList.maximumBytes) else {
                 isComplete = false
                 return
             }
             budget -= size
-            let isAdded = isText(value) ? writer.add(name, value) : writer.add(name + ".base64", Base64.encode(value))
+            let isAdded = isText(value) ? writer.add(name, value) : writer.add("\(name).base64", Base64.encode(value))
             if !isAdded { isComplete = false }
         }
         if let omitted { writer.add(omissionProperty, omitted) }
@@ -71,7 +71,7 @@ struct MessageEncoder {
         }
         if let key = record.key { add("KEYS", key) }
         for header in record.headers where !essentials.contains(header.name) {
-            if header.name.utf8.starts(with: MessageEnvelope.reservedPrefix.utf8) { continue }
+            if header.name.starts(with: MessageEnvelope.reservedPrefix) { continue }
             if receipt != nil, header.name == "POP_CK" { continue }
             if record.key == nil || header.name != "KEYS" { add(header.name, header.value ?? .empty) }
         }

@@ -8,9 +8,9 @@ import HoldfastRocketMQWire
 /// Layout: flag (i32), birth time (i64), IPv4 address (u32), retry count (i32); in a half message also the sender
 /// (u64). Further bytes are ignored.
 package struct MessageEnvelope: Equatable, Sendable {
-    package static let headerName = "hf.rocketmq"
+    package static let headerName: ByteString = "hf.rocketmq"
     /// Prefix of the headers that belong to Holdfast. Clients can neither send nor see such properties.
-    static let reservedPrefix = "hf."
+    static let reservedPrefix: ByteString = "hf."
     private static let size = 20
 
     /// A number of the application.

@@ -7,11 +7,11 @@ import HoldfastRocketMQWire
 
 /// The name server: it tells clients the partitions of a topic, and the nodes that stand for the two broker names.
 final class Routes {
-    static let clusterName = "DefaultCluster"
+    static let clusterName: ByteString = "DefaultCluster"
     /// Broker name for consumers and producers.
-    static let brokerName = "holdfast-0"
+    static let brokerName: ByteString = "holdfast-0"
     /// Broker name for producers only. They retry at the other name when a node dies.
-    static let writerName = "holdfast-0-w"
+    static let writerName: ByteString = "holdfast-0-w"
     /// Number of partitions of the template topic. A producer uses at most so many for a new topic; 4 by default.
     static let templatePartitions = 8
 
@@ -50,7 +50,7 @@ final class Routes {
 
     private func respond(to responder: Responder, partitions: Int) {
         let brokers = brokers(for: responder.session.link.client.listener, partitions: partitions)
-        responder.respond(body: TopicRoute(cluster: Self.clusterName, brokers: brokers).body)
+        responder.respond(body: TopicRoute(cluster: Self.clusterName.description, brokers: brokers).body)
     }
 
     /// The broker names with their nodes. Both names have all partitions, so a key keeps its partition.
@@ -58,7 +58,9 @@ final class Routes {
     /// If only one node of a cluster works, it has both names. A shorter list of queues would move the keys of some
     /// selectors, and fail the sends of a producer that has kept a queue of the second name.
     private func brokers(for listener: ClientListener, partitions: Int) -> [TopicRoute.Broker] {
-        let names: [(String, TopicRoute.Permission)] = [(Self.brokerName, [.read, .write]), (Self.writerName, .write)]
+        let names: [(ByteString, TopicRoute.Permission)] = [
+            (Self.brokerName, [.read, .write]), (Self.writerName, .write),
+        ]
         let working = endpoints(of: listener)
         let isAlone = !hub.replica.membership.announcedVoters.contains {
             $0 != hub.replica.node && endpoint(of: $0, listener) != nil

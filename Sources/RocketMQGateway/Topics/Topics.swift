@@ -41,7 +41,9 @@ final class Topics {
     static func configs(of topic: RocketMQTopic) -> [ConfigChange] {
         // A group's topics take copies of any record, also of a large one from a Kafka client.
         let bytes = topic.group == nil ? 5 << 20 : 32 << 20
-        var values = [("message.timestamp.type", "LogAppendTime"), ("max.message.bytes", "\(bytes)")]
+        var values: [(ByteString, ByteString)] = [
+            ("message.timestamp.type", "LogAppendTime"), ("max.message.bytes", "\(bytes)"),
+        ]
         if topic.group != nil { values += [("cleanup.policy", "delete"), ("retention.bytes", "-1")] }
         if topic.holdsDeadLetters { values.append(("retention.ms", "-1")) }
         return values.map { ConfigChange(name: $0, value: $1) }

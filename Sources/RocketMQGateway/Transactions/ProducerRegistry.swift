@@ -17,21 +17,21 @@ final class ProducerRegistry {
     /// Time for which a silent producer stays known. Later checks would be used up by a dead connection.
     private let lifetime: Duration
     /// Sessions by group and by their number.
-    private var sessions: [String: [UInt64: RocketMQSession]] = [:]
+    private var sessions: [ByteString: [UInt64: RocketMQSession]] = [:]
     /// Time when each producer expires, by the number of its session and by group.
-    private var expiries: [UInt64: [String: Instant]] = [:]
+    private var expiries: [UInt64: [ByteString: Instant]] = [:]
     private var count = 0
     private var nextSweep = Instant.zero
 
     init(_ hub: GatewayHub, lifetime: Duration) { (self.hub, self.lifetime) = (hub, lifetime) }
 
     /// The producers of a group, oldest first.
-    func sessions(of group: String) -> [RocketMQSession] {
+    func sessions(of group: ByteString) -> [RocketMQSession] {
         sessions[group]?.values.sorted { $0.number < $1.number } ?? []
     }
 
     /// Adds or renews a producer. A client that may write nowhere is ignored, because it would use up checks.
-    func add(_ session: RocketMQSession, to group: String) {
+    func add(_ session: RocketMQSession, to group: ByteString) {
         if expiries[session.number]?[group] == nil {
             let known = expiries[session.number]?.count ?? 0
             guard known < (count < Self.maximumProducers ? Self.maximumGroupsPerSession : 1),
@@ -49,7 +49,7 @@ final class ProducerRegistry {
         expiries[number] = expiries[number]?.mapValues { _ in expiry }
     }
 
-    func remove(_ number: UInt64, from group: String) {
+    func remove(_ number: UInt64, from group: ByteString) {
         guard expiries[number]?.removeValue(forKey: group) != nil else { return }
         if expiries[number]?.isEmpty == true { expiries[number] = nil }
         sessions[group]?[number] = nil

@@ -30,16 +30,16 @@ final class Transactions {
     /// Stores a half message. `completion` gets its position, and its transaction id.
     func prepare(
         _ record: NewRecord, _ header: SendRequest, to key: PartitionKey, of session: RocketMQSession,
-        deadline: Instant, completion: @escaping (Result<WaitingPosition, OperationError>, String) -> Void
+        deadline: Instant, completion: @escaping (Result<WaitingPosition, OperationError>, ByteString) -> Void
     ) throws(RocketMQError) {
-        guard let id = header.properties["UNIQ_KEY"]?.text, !id.isEmpty else {
+        guard let id = header.properties["UNIQ_KEY"].map({ ByteString($0) }), !id.isEmpty else {
             throw .illegal("a half message needs the property UNIQ_KEY")
         }
         var record = record
         // Clients find the producer for a check by this property.
         let named = header.properties["PGROUP"]
         if named == nil { record.headers.append(RecordHeader(name: "PGROUP", value: header.producerGroup)) }
-        let group = (named ?? header.producerGroup).text
+        let group = ByteString(named ?? header.producerGroup)
         let firstCheck = header.properties["CHECK_IMMUNITY_TIME_IN_SECONDS"]?.decimal.flatMap {
             $0 < 0 ? nil : min(Duration.seconds($0), hub.halfMessages.settings.maximumAge)
         }
@@ -119,7 +119,7 @@ final class Transactions {
         let header = CheckTransactionRequest.with {
             ($0.topic, $0.offset, $0.locator) = (topic.name, check.position.offset, message.locator)
             ($0.messageID, $0.transactionID) = (check.transactionID, check.transactionID)
-            $0.offsetMessageID = OffsetMessageID(host: session.storeHost, locator: message.locator).description
+            $0.offsetMessageID = "\(OffsetMessageID(host: session.storeHost, locator: message.locator))"
         }
         return session.send(oneway: .checkTransactionState, fields: header.fields, body: body.finish())
     }

@@ -38,7 +38,9 @@ package struct CallInput {
         guard let kind = Kind(rawValue: number) else { throw .badValue("kind of call event", Int64(number)) }
         var headers = CallHeaders()
         stream = try reader.int32()
-        for index in headers.values.indices { headers.values[index] = try reader.text(Int(try reader.uint16())) }
+        for index in headers.values.indices {
+            headers.values[index] = ByteString(try reader.bytes(Int(try reader.uint16())))
+        }
         (self.kind, self.headers, message) = (kind, headers, frame.dropFirst(reader.position))
     }
 
@@ -48,9 +50,9 @@ package struct CallInput {
         writer.uint8(kind.rawValue)
         writer.int32(stream)
         for value in headers.values {
-            let bytes = Array(value.utf8.prefix(Self.maximumHeaderBytes))
+            let bytes = value.prefix(Self.maximumHeaderBytes)
             writer.uint16(UInt16(bytes.count))
-            writer.bytes(bytes)
+            writer.text(bytes)
         }
         writer.bytes(message)
         return writer.finish()
@@ -63,17 +65,19 @@ package struct CallHeaders {
         case path, timeout, clientID, date, authorization
 
         /// Returns nil for a header that the gateway does not read.
-        package init?(_ name: String) {
+        package init?(_ name: ByteString) {
             self.init(rawValue: names.firstIndex(of: name) ?? -1)
         }
     }
 
-    private static let names = [":path", "grpc-timeout", "x-mq-client-id", "x-mq-date-time", "authorization"]
-    fileprivate var values = [String](repeating: "", count: names.count)
+    private static let names: [ByteString] = [
+        ":path", "grpc-timeout", "x-mq-client-id", "x-mq-date-time", "authorization",
+    ]
+    fileprivate var values = [ByteString](repeating: "", count: names.count)
 
     package init() {}
 
-    package subscript(name: Name) -> String {
+    package subscript(name: Name) -> ByteString {
         get { values[name.rawValue] }
         set { values[name.rawValue] = newValue }
     }

@@ -16,7 +16,7 @@ package enum GRPCMethod: String, CaseIterable, Sendable {
 
     package static let byPath = Dictionary(uniqueKeysWithValues: allCases.map { ($0.path, $0) })
 
-    package var path: String { "/apache.rocketmq.v2.MessagingService/" + rawValue }
+    package var path: ByteString { "/apache.rocketmq.v2.MessagingService/\(rawValue)" }
 }
 
 /// RocketMQ's result of a gRPC call.
@@ -72,7 +72,7 @@ package struct GRPCStatus: Error, Equatable, Sendable {
 
     package func encode(into writer: inout ProtobufWriter) {
         writer.integer(1, code.rawValue)
-        writer.text(2, reason)
+        writer.text(2, ByteString(reason))
     }
 }
 
@@ -80,7 +80,7 @@ extension CallHeaders {
     /// Time for which the client waits; nil if it names none.
     package var timeout: Duration? {
         guard let count = Int32(self[.timeout].dropLast()), count >= 0 else { return nil }
-        switch self[.timeout].last {
+        switch self[.timeout].last.map({ Unicode.Scalar($0) }) {
         case "H": return .hours(count)
         case "M": return .seconds(Int64(count).converted(from: .minutes, to: .seconds))
         case "S": return .seconds(count)
@@ -95,18 +95,18 @@ extension CallHeaders {
     /// signature is in upper case. Returns nil unless the signed text looks like a date: otherwise the signature of an
     /// overheard remoting request would pass.
     package var credential: (user: ByteSlice, signature: ByteSlice)? {
-        let (date, words) = (self[.date].utf8, self[.authorization].utf8.split(maxSplits: 8) { ", ".utf8.contains($0) })
-        let value = { (name: String) in words.first { $0.starts(with: name.utf8) }?.dropFirst(name.utf8.count) }
+        let (date, words) = (self[.date], self[.authorization].split(maxSplits: 8) { ", ".utf8.contains($0) })
+        let value = { (name: ByteString) in words.first { $0.starts(with: name) }?.dropFirst(name.count) }
         guard (15...40).contains(date.count), date.allSatisfy("0123456789TZ:.+-".utf8.contains),
             date.contains(UInt8(ascii: "T")), let user = value("Credential="), let signature = value("Signature=")
         else { return nil }
-        return (ByteSlice(user.prefix { $0 != UInt8(ascii: "/") }), ByteSlice(utf8: Substring(signature).uppercased()))
+        return (ByteSlice(user.prefix { $0 != UInt8(ascii: "/") }), ByteSlice(ByteString(signature).uppercased()))
     }
 
     /// The signed date in milliseconds since 1970; nil if it is malformed. Most clients write `20260301T143000Z`. The
     /// client for Rust writes RFC 3339, such as `2026-03-01T14:30:00.25+08:00`.
     package var signedMilliseconds: Int64? {
-        var rest = self[.date].utf8[...]
+        var rest = self[.date].bytes[...]
         func number(_ length: Int, after separators: String, in range: ClosedRange<Int64>) -> Int64? {
             if let first = rest.first, separators.utf8.contains(first) { rest.removeFirst() }
             let digits = rest.prefix(length).map { Int64($0) - Int64(UInt8(ascii: "0")) }

@@ -17,19 +17,19 @@ package struct GRPCMessage {
     }
 
     /// Properties that are text fields of `SystemProperties`.
-    fileprivate static let texts: [(name: String, field: Int)] = [
+    fileprivate static let texts: [(name: ByteString, field: Int)] = [
         ("TAGS", Field.tag), ("UNIQ_KEY", Field.id), ("__BORNHOST", Field.bornHost),
         ("__SHARDINGKEY", Field.group), ("TRACE_CONTEXT", Field.traceContext),
     ]
     /// Properties that gRPC clients neither send nor see as user properties.
-    fileprivate static let reserved = Set(
+    fileprivate static let reserved = Set<ByteString>(
         texts.map(\.name) + [
             "KEYS", "WAIT", "DELAY", "TRAN_MSG", "PGROUP", "CHECK_IMMUNITY_TIME_IN_SECONDS", "TIMER_DELAY_SEC",
             "TIMER_DELAY_MS", "TIMER_DELIVER_MS", "__STARTDELIVERTIME",
         ])
 
-    package let topic: String
-    package let id: String
+    package let topic: ByteString
+    package let id: ByteString
     package let body: ByteSlice
     package let isCompressed: Bool
     package let isHalf: Bool
@@ -51,7 +51,7 @@ package struct GRPCMessage {
         dueTime = system.has(Field.dueTime) ? try system.duration(Field.dueTime).millisecondsRoundedUp : nil
         let seconds = try system.duration(Field.firstCheck).wholeSeconds
         firstCheck = seconds > 0 ? .seconds(seconds) : nil
-        guard (1...255).contains(id.utf8.count) else {
+        guard (1...255).contains(id.count) else {
             throw GRPCStatus(.illegalMessageID, "the id of a message must have 1 to 255 bytes")
         }
         guard system.integer(Field.kind) <= Kind.transaction.rawValue, system.bytes(Field.liteTopic).isEmpty,
@@ -68,7 +68,7 @@ package struct GRPCMessage {
             throw GRPCStatus(.illegalTag, "a tag must not contain '|', because no filter could name it")
         }
         var pairs = Self.texts.map { ($0.name, system.bytes($0.field)) }
-        pairs.append(("KEYS", ByteSlice(utf8: system.list(Field.keys).map(\.text).joined(separator: " "))))
+        pairs.append(("KEYS", ByteSlice(system.list(Field.keys).map { ByteString($0) }.joined(separator: " "))))
         pairs.removeAll { $0.1.isEmpty }
         if let dueTime { pairs.append(("TIMER_DELIVER_MS", ByteSlice(utf8: "\(dueTime)"))) }
         if isHalf { pairs.append(("TRAN_MSG", ByteSlice(utf8: "true"))) }
@@ -92,13 +92,13 @@ extension StoredMessage {
     /// in the check of a half message.
     package func encode(
         into writer: inout ProtobufWriter, digest: ByteSlice,
-        delivery: (receipt: String, attempt: Int, invisibleTime: Duration)?
+        delivery: (receipt: ByteString, attempt: Int, invisibleTime: Duration)?
     ) {
         typealias Field = GRPCMessage.Field
         var (system, kind, hasID) = (ProtobufWriter(), GRPCMessage.Kind.normal, false)
         writer.message(1) { $0.text(2, topic) }
         for (bytes, value) in properties {
-            let name = bytes.text
+            let name = ByteString(bytes)
             if !GRPCMessage.reserved.contains(name) {
                 writer.message(2) {
                     $0.text(1, name)
@@ -118,7 +118,7 @@ extension StoredMessage {
             }
         }
         // A record of a Kafka client gets an id that is the same at each delivery, and at each node.
-        if !hasID { system.text(Field.id, OffsetMessageID(host: MessageHost(), locator: locator).description) }
+        if !hasID { system.text(Field.id, "\(OffsetMessageID(host: MessageHost(), locator: locator))") }
         // No form of CRC-32 suits all clients: Python wants leading zeros, Java and Go want none.
         system.message(Field.digest) {
             $0.integer(1, 3)

@@ -45,9 +45,9 @@ package struct ProtobufMessage {
         fields.compactMap { $0.number == number && $0.length >= 0 ? bytes.slice(Int($0.value), $0.length) : nil }
     }
 
-    package func text(_ number: Int) throws(DecodeError) -> String {
+    package func text(_ number: Int) throws(DecodeError) -> ByteString {
         var reader = ByteReader(bytes(number))
-        return try reader.text(reader.remaining)
+        return try reader.name(reader.remaining)
     }
 
     package func message(_ number: Int) throws(DecodeError) -> ProtobufMessage { try ProtobufMessage(bytes(number)) }
@@ -90,8 +90,8 @@ package struct ProtobufWriter {
         writer.bytes(value)
     }
 
-    package mutating func text(_ number: Int, _ value: String) {
-        begin(number, length: value.utf8.count)
+    package mutating func text(_ number: Int, _ value: ByteString) {
+        begin(number, length: value.count)
         writer.text(value)
     }
 

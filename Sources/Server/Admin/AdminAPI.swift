@@ -7,7 +7,7 @@ import HoldfastSystemIO
 
 /// Router of `/api/v1/`. It runs each request on the node that its `AdminRoute` names. Only the event loop uses it.
 final class AdminAPI: AdminHandler {
-    static let prefix = "/api/v1"
+    static let prefix: ByteString = "/api/v1"
 
     private static let cacheLifetime = Duration.milliseconds(500)
     /// Cache lifetime for each topic or queue that a listing scans. Scanning one takes under a microsecond, so a caller
@@ -24,7 +24,7 @@ final class AdminAPI: AdminHandler {
     /// Maximum number of requests that wait for a scan or for a search of messages.
     private static let maximumWaiting = 256
     /// Steps of a long operation. The audit trail has only its beginning.
-    private static let unloggedSteps: Set = [
+    private static let unloggedSteps: Set<ByteString> = [
         "/backup/index", "/backup/state", "/backup/entries", "/backup/end", "/restore/records",
     ]
 
@@ -51,7 +51,7 @@ final class AdminAPI: AdminHandler {
             response.headers = [("Cache-Control", "no-store"), ("X-Content-Type-Options", "nosniff")]
             send(response)
         }
-        let path = String(request.path.dropFirst(Self.prefix.count))
+        let path = request.path.dropFirst(Self.prefix.count)
         guard let route = AdminRoute.published[path] else {
             let known = AdminRoute.published.keys.sorted().joined(separator: " ")
             return respond(AdminError(404, "not-found", "there is no \(request.path); there are \(known)").response)
@@ -61,7 +61,8 @@ final class AdminAPI: AdminHandler {
         }
         // Requiring these types prevents cross-site request forgery. A browser sends them to another site only after a
         // preflight request, and this port rejects preflights.
-        let type = RestoreResource.binaryPaths.contains(path) ? "application/octet-stream" : "application/json"
+        let type: ByteString =
+            RestoreResource.binaryPaths.contains(path) ? "application/octet-stream" : "application/json"
         if route.method == .post, request.header("content-type")?.lowercased().hasPrefix(type) != true {
             let message = "\(request.path) takes Content-Type: \(type)"
             return respond(AdminError(415, "bad-request", message).response)
@@ -87,7 +88,7 @@ final class AdminAPI: AdminHandler {
         }
     }
 
-    private func handleForwarded(_ path: String, _ body: ByteSlice, _ respond: @escaping Responder) {
+    private func handleForwarded(_ path: ByteString, _ body: ByteSlice, _ respond: @escaping Responder) {
         respondToErrors(respond) { () throws(AdminError) in
             let (caller, own) = try AdminCaller.split(path, hub)
             guard let route = AdminRoute.all[own], route.target != .local, route.target != .allNodes else {
@@ -100,16 +101,16 @@ final class AdminAPI: AdminHandler {
     // MARK: Choosing the node
 
     private func cached(
-        _ path: String, _ body: ByteSlice, _ respond: @escaping Responder, _ compute: (@escaping Responder) -> Void
+        _ path: ByteString, _ body: ByteSlice, _ respond: @escaping Responder, _ compute: (@escaping Responder) -> Void
     ) {
         let scanned = path == "/topics" || path == "/queues" ? broker.topicCount : 0
         let lifetime = max(Self.cacheLifetime, Self.cacheLifetimePerTopic * scanned)
-        cache.respond(to: ByteString(path + body.text), lifetime: lifetime, respond, compute)
+        cache.respond(to: "\(path)\(ByteString(body))", lifetime: lifetime, respond, compute)
     }
 
     /// Forwards a request with its caller. Returns false if this node leads, or if no leader is connected.
     private func sendToLeader(
-        _ path: String, _ body: ByteSlice, from caller: AdminCaller, timeout: Duration,
+        _ path: ByteString, _ body: ByteSlice, from caller: AdminCaller, timeout: Duration,
         _ completion: @escaping (HTTPResponse?) -> Void
     ) -> Bool {
         context.channel.send(caller.forwarding(path), body, to: replica.leaderID, timeout: timeout, completion)
@@ -117,7 +118,7 @@ final class AdminAPI: AdminHandler {
 
     /// Forwards a read. `fallback` runs if this node leads, or if no leader responds.
     private func readFromLeader(
-        _ path: String, _ body: ByteSlice, _ fallback: @escaping (@escaping Responder) -> Void,
+        _ path: ByteString, _ body: ByteSlice, _ fallback: @escaping (@escaping Responder) -> Void,
         _ respond: @escaping Responder
     ) {
         let isSent = context.channel.send(path, body, to: replica.leaderID, timeout: Self.readTimeout) { response in
@@ -151,12 +152,13 @@ final class AdminAPI: AdminHandler {
         try check?.require(for: parameters)
         guard isChange, !Self.unloggedSteps.contains(parameters.path) else { return }
         let event = parameters.caller.event(
-            .change, Self.prefix + parameters.path, AuditLog.resource(members), AuditLog.details(members))
+            .change, "\(Self.prefix)\(parameters.path)", AuditLog.resource(members), AuditLog.details(members))
         context.audit.record(event, isTrusted: check?.isAdministrator ?? true)
     }
 
     private func run(
-        _ route: AdminRoute, _ path: String, _ body: ByteSlice, _ caller: AdminCaller, _ respond: @escaping Responder
+        _ route: AdminRoute, _ path: ByteString, _ body: ByteSlice, _ caller: AdminCaller,
+        _ respond: @escaping Responder
     ) {
         respondToErrors(respond) { () throws(AdminError) in
             let parses = path != DefinitionResource.importPath && !RestoreResource.binaryPaths.contains(path)
@@ -181,6 +183,6 @@ final class AdminAPI: AdminHandler {
 extension HTTPRequest {
     /// The query as a JSON object of strings. The query is forwarded to the leader in this form.
     fileprivate var queryAsJSON: ByteSlice {
-        ByteSlice(utf8: JSONValue.object(query.map { ($0.name, .string($0.value)) }).encoded)
+        ByteSlice(utf8: JSONValue.object(query.map { ($0.name, .name($0.value)) }).encoded)
     }
 }

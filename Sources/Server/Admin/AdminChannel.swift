@@ -8,7 +8,7 @@ import HoldfastSystemIO
 /// A request is the length of its path (u16), the path without the API's prefix, and a JSON object. A response is the
 /// HTTP status (u16) and the body.
 final class AdminChannel {
-    typealias Handler = (_ path: String, _ body: ByteSlice, _ respond: @escaping Responder) -> Void
+    typealias Handler = (_ path: ByteString, _ body: ByteSlice, _ respond: @escaping Responder) -> Void
 
     /// Maximum time to wait for another node's report about itself.
     static let reportTimeout = Duration.seconds(1)
@@ -32,7 +32,7 @@ final class AdminChannel {
             }
             do throws(DecodeError) {
                 var reader = ByteReader(request)
-                let path = try reader.text(Int(try reader.uint16()))
+                let path = try reader.name(Int(try reader.uint16()))
                 let handler = path.hasPrefix(ManagementAPI.peerPrefix) ? managementHandler ?? handler : handler
                 handler(path, try reader.bytes(reader.remaining), respond)
             } catch {
@@ -44,12 +44,12 @@ final class AdminChannel {
     /// Sends a request to another node. `completion` gets nil if that node does not respond in time.
     /// - Returns: false if `peer` is nil, is this node, or is not connected. `completion` is not called then.
     func send(
-        _ path: String, _ body: ByteSlice, to peer: NodeID?, timeout: Duration,
+        _ path: ByteString, _ body: ByteSlice, to peer: NodeID?, timeout: Duration,
         _ completion: @escaping (HTTPResponse?) -> Void
     ) -> Bool {
         guard let peer else { return false }
         var writer = ByteWriter()
-        writer.uint16(UInt16(path.utf8.count))
+        writer.uint16(UInt16(path.count))
         writer.text(path)
         writer.bytes(body)
         return node.forward(writer.finish(), to: peer, on: .admin, deadline: node.clock.now + timeout) {
@@ -60,7 +60,7 @@ final class AdminChannel {
     /// Sends the request to all `nodes` in parallel; this node may be among them. `completion` gets one document for
     /// each node, in order, or nil for a node that failed to respond.
     func gather(
-        _ path: String, _ parameters: Document, from nodes: [NodeID], timeout: Duration = reportTimeout,
+        _ path: ByteString, _ parameters: Document, from nodes: [NodeID], timeout: Duration = reportTimeout,
         _ completion: @escaping ([JSONValue?]) -> Void
     ) {
         let body = parameters.response.body

@@ -89,7 +89,7 @@ extension AdminHandler {
         { error in respond(error.map { AdminError($0).response } ?? document.response) }
     }
 
-    func topic(named name: String) throws(AdminError) -> Topic {
+    func topic(named name: ByteString) throws(AdminError) -> Topic {
         guard let topic = broker.topic(named: name) else {
             throw AdminError(404, "not-found", "there is no topic '\(name)'")
         }

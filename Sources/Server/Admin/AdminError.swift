@@ -20,9 +20,9 @@ struct AdminError: Error {
 
     static func badRequest(_ message: String) -> AdminError { AdminError(400, "bad-request", message) }
 
-    static func unknownPath(_ path: String) -> AdminError { AdminError(404, "not-found", "there is no \(path)") }
+    static func unknownPath(_ path: ByteString) -> AdminError { AdminError(404, "not-found", "there is no \(path)") }
 
-    static func wrongMethod(_ path: String, expected: AdminRoute.Method) -> AdminError {
+    static func wrongMethod(_ path: ByteString, expected: AdminRoute.Method) -> AdminError {
         AdminError(405, "bad-request", "\(path) takes \(expected.rawValue)")
     }
 
@@ -113,7 +113,7 @@ func respondToErrors(_ respond: Responder, _ body: () throws(AdminError) -> Void
 
 extension ByteSlice {
     /// Parses the body of a request as a JSON object, and returns its members.
-    func jsonMembers() throws(AdminError) -> [(String, JSONValue)] {
+    func jsonMembers() throws(AdminError) -> [(ByteString, JSONValue)] {
         guard let text = withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else {
             throw .badRequest("the body is not UTF-8")
         }

@@ -1,15 +1,16 @@
+import HoldfastBytes
 import HoldfastSystemIO
 
 /// Decides who may use the admin port. Every request is checked before routing, so new routes are protected, too.
 struct AdminGuard {
     /// Health probe paths. They need no token, because load balancers and container engines often cannot send one.
     /// Commands read the directory of ports to decide whether the node may get their token.
-    static let probes = ["/health/live", "/health/ready", PortDirectory.path]
+    static let probes: [ByteString] = ["/health/live", "/health/ready", PortDirectory.path]
 
     /// Keys whose tokens are accepted; nil if the node has no key.
     let keys: KeyRing?
     /// Accepted host names, in lower case.
-    private let names: [String]
+    private let names: [ByteString]
     private let anonymousReads: AnonymousReads
     private var hasOpenReads: Bool { anonymousReads == .everything }
     /// Whether the client ports check no logins or rights. A token then cannot hide messages from local processes.
@@ -17,7 +18,7 @@ struct AdminGuard {
 
     init(keys: KeyRing?, names: [String], anonymousReads: AnonymousReads) {
         self.keys = keys
-        self.names = ["localhost"] + names.map { $0.lowercased() }
+        self.names = ["localhost"] + names.map { ByteString($0).lowercased() }
         self.anonymousReads = anonymousReads
     }
 
@@ -55,7 +56,7 @@ struct AdminGuard {
 
     /// Scope of the request's token; nil if it has no token of this cluster.
     func scope(of request: HTTPRequest) -> AdminToken.Scope? {
-        guard let token = request.credentials("bearer").flatMap({ AdminToken($0) }) else { return nil }
+        guard let token = request.credentials("bearer").flatMap({ AdminToken($0.description) }) else { return nil }
         return keys.flatMap(token.scope)
     }
 
@@ -77,20 +78,23 @@ struct AdminGuard {
             return AdminError(403, "foreign-host", message)
         }
         guard let origin = request.header("origin")?.lowercased() else { return nil }
-        if let host, origin == "http://" + host || origin == "https://" + host { return nil }
+        if let host, origin == "http://\(host)" || origin == "https://\(host)" { return nil }
         return AdminError(403, "foreign-origin", "pages of '\(origin.prefix(100))' may not use the admin port")
     }
 
     /// Whether `host`, with or without a port, is an address or a name of this node.
-    private func isOwn(_ host: String) -> Bool {
-        guard let name = (Address(host) ?? Address(host + ":80"))?.host else { return false }
-        return names.contains(name) || isAddressLiteral(name)
+    private func isOwn(_ host: ByteString) -> Bool {
+        // Browsers send other letters as Punycode. `Address` parses a `String`, which is only safe for ASCII.
+        guard host.allSatisfy({ $0 < 0x80 }), let name = (Address("\(host)") ?? Address("\(host):80"))?.host else {
+            return false
+        }
+        return names.contains(ByteString(name)) || isAddressLiteral(name)
     }
 
     private func checkToken(_ request: HTTPRequest, isLocal: Bool) -> AdminError? {
         let isRead = request.method == "GET" || request.method == "HEAD"
-        let isContent = request.path == AdminAPI.prefix + "/messages" || request.query("message-id") != nil
-        let showsRights = request.path == AdminAPI.prefix + "/users" && !hasOpenClients
+        let isContent = request.path == "\(AdminAPI.prefix)/messages" || request.query("message-id") != nil
+        let showsRights = request.path == "\(AdminAPI.prefix)/users" && !hasOpenClients
         let isOpen = isContent ? showsMessages(to: request, isLocal: isLocal) : hasOpenReads && !showsRights
         if isRead, isOpen || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
         if isRead, !isContent, isAnonymous(request), servesAnonymously(request) { return nil }
@@ -111,7 +115,7 @@ struct AdminGuard {
                 401, "wrong-token", "the token was not made with this cluster's key; check --key-file or --token-file")
         }
         if scope == .backup {
-            if request.path.hasPrefix(AdminAPI.prefix + "/backup/") { return nil }
+            if request.path.hasPrefix("\(AdminAPI.prefix)/backup/") { return nil }
             return AdminError(403, "backup-only", "this token may only make backups")
         }
         if !isRead, scope != .admin {

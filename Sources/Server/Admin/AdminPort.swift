@@ -19,7 +19,7 @@ final class AdminPort {
     private let logins: AdminLogins
     private(set) var refusals: UInt64 = 0
     /// Number of pending requests, by host.
-    private var pendingRequests: [String: Int] = [:]
+    private var pendingRequests: [ByteString: Int] = [:]
 
     /// Opens the port, unless it has TLS.
     init(_ context: AdminContext, _ adminGuard: AdminGuard, disk: SystemDiskQueue) throws(SystemError) {
@@ -38,13 +38,13 @@ final class AdminPort {
         let affordable = (ProcessMetrics.descriptorLimit ?? 0) / 16
         settings.maximumConnections = min(max(affordable, settings.maximumConnections), 512)
         settings.adoptsConnections = context.configuration.trust.adminFiles != nil
-        settings.pathLimits = [AdminAPI.prefix + "/message/send": 64 << 10]
+        settings.pathLimits = ["\(AdminAPI.prefix)/message/send": 64 << 10]
         settings.uploadLimit = { [unowned self] head, host in
-            if RestoreResource.binaryPaths.contains(where: { head.path == AdminAPI.prefix + $0 }) {
-                return mayUpload(head, from: host) ? RestoreResource.maximumBytes : nil
+            if RestoreResource.binaryPaths.contains(where: { head.path == "\(AdminAPI.prefix)\($0)" }) {
+                return mayUpload(head, from: ByteString(host)) ? RestoreResource.maximumBytes : nil
             }
-            let isImport = head.path == AdminAPI.prefix + DefinitionResource.importPath
-            return isImport && mayUpload(head, from: host) ? ImportOptions.maximumBytes : nil
+            let isImport = head.path == "\(AdminAPI.prefix)\(DefinitionResource.importPath)"
+            return isImport && mayUpload(head, from: ByteString(host)) ? ImportOptions.maximumBytes : nil
         }
         server = try HTTPServer(loop: context.loop, settings: settings) { [unowned self] in admit($0, $1) }
     }
@@ -72,7 +72,7 @@ final class AdminPort {
         let hasLogin = logins.applies(to: request)
         if let error = hasLogin ? adminGuard.checkOrigin(request) : adminGuard.check(request, isLocal: isLocal) {
             let kind: AuditEvent.Kind = scope == nil ? .refusedLogin : .refusedRight
-            context.audit.record(caller.event(kind, request.method, request.path, error.code))
+            context.audit.record(caller.event(kind, request.method, request.path.description, error.code))
             return refuse(reply, error)
         }
         if AdminGuard.probes.contains(request.path) || scope == .admin {
@@ -106,14 +106,14 @@ final class AdminPort {
     }
 
     /// Whether the head of a request proves an administrator, who may send a large body.
-    private func mayUpload(_ head: HTTPRequest, from host: String) -> Bool {
+    private func mayUpload(_ head: HTTPRequest, from host: ByteString) -> Bool {
         adminGuard.scope(of: head) == .admin
             || logins.knownCaller(of: head, from: host).flatMap { RightsCheck($0, context) }?.isAdministrator == true
     }
 
     private func route(_ request: HTTPRequest, _ reply: HTTPReply, _ caller: AdminCaller) {
         let path = request.path
-        if path.hasPrefix(AdminAPI.prefix + "/"), !PageFiles.has(path) {
+        if path.hasPrefix("\(AdminAPI.prefix)/"), !PageFiles.has(path) {
             return api.handle(request, from: caller, reply.send)
         }
         let serve: (@escaping Responder) -> Void
@@ -140,5 +140,5 @@ final class AdminPort {
 
 extension HTTPReply {
     /// Whether the caller has a loopback address.
-    var isLocal: Bool { Address(clientHost + ":80").map { isLoopbackAddress($0.host) } ?? false }
+    var isLocal: Bool { Address("\(clientHost):80").map { isLoopbackAddress($0.host) } ?? false }
 }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// One operation of the admin API. `Sources/CPage/files/openapi.json` describes all that callers can reach.
 struct AdminRoute: Sendable {
     typealias Handler = (inout Parameters, _ respond: @escaping Responder) throws(AdminError) -> Void
@@ -39,7 +41,7 @@ struct AdminRoute: Sendable {
     }
 
     /// All routes by their paths, without `AdminAPI.prefix`.
-    static let all: [String: AdminRoute] = [
+    static let all: [ByteString: AdminRoute] = [
         "/access": AdminRoute(.get, .local) { $0.overview.access },
         "/login": AdminRoute(.post, .local) { $0.overview.logIn },
         "/overview": AdminRoute(.get, .allNodes) { $0.overview.describe },

@@ -8,14 +8,14 @@ protocol JSONConvertible {
 
 /// JSON object of a response. Its literal takes plain Swift values, and keeps their order.
 struct Document: ExpressibleByDictionaryLiteral, JSONConvertible, Sendable {
-    var members: [(String, JSONValue)]
+    var members: [(ByteString, JSONValue)]
 
-    init(_ members: [(String, JSONValue)]) { self.members = members }
+    init(_ members: [(ByteString, JSONValue)]) { self.members = members }
 
     /// The members of `value`; none if it is not an object.
     init(_ value: JSONValue?) { if case .object(let members) = value { self.init(members) } else { self.init([]) } }
 
-    init(dictionaryLiteral elements: (String, any JSONConvertible)...) {
+    init(dictionaryLiteral elements: (ByteString, any JSONConvertible)...) {
         members = elements.map { ($0.0, $0.1.jsonValue) }
     }
 

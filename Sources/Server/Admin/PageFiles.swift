@@ -9,20 +9,20 @@ enum PageFiles {
         "default-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; "
         + "frame-ancestors 'none'"
 
-    private static let types = [
+    private static let types: [ByteString: String] = [
         "html": "text/html; charset=utf-8", "css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8",
         "json": "application/json", "svg": "image/svg+xml",
     ]
 
     /// The embedded files. The files in the folder `openapi` are merged into `openapi.json`.
-    private static var files: [(name: String, body: ByteSlice)] {
-        var (files, description) = ([(String, ByteSlice)](), JSONValue.object([]))
+    private static var files: [(name: ByteString, body: ByteSlice)] {
+        var (files, description) = ([(ByteString, ByteSlice)](), JSONValue.object([]))
         for number in 0... {
             guard let file = holdfast_page_file_at(number)?.pointee else { break }
             let name = String(cString: file.name)
             let body = ByteSlice(UnsafeBufferPointer(start: file.bytes, count: file.count))
             guard name.hasPrefix("openapi") else {
-                files.append((name, body))
+                files.append((ByteString(name), body))
                 continue
             }
             do {
@@ -38,14 +38,14 @@ enum PageFiles {
         guard case .object(let old) = left, case .object(let new) = right else {
             fatalError("two parts of the OpenAPI file have a value in the same place: \(right.encoded)")
         }
-        let merged = old.map { name, value in (name, right[name].map { merge(value, $0) } ?? value) }
-        return .object(merged + new.filter { left[$0.0] == nil })
+        let merged = old.map { name, value in (name, right.member(named: name).map { merge(value, $0) } ?? value) }
+        return .object(merged + new.filter { left.member(named: $0.0) == nil })
     }
 
-    private static let responses: [String: HTTPResponse] = {
-        var responses: [String: HTTPResponse] = [:]
+    private static let responses: [ByteString: HTTPResponse] = {
+        var responses: [ByteString: HTTPResponse] = [:]
         for (name, body) in files {
-            guard let type = name.split(separator: ".").last.flatMap({ types[String($0)] }) else {
+            guard let type = name.split(separator: ".").last.flatMap({ types[$0] }) else {
                 fatalError("the page's file \(name) has no known content type")
             }
             var response = HTTPResponse(contentType: type, body: body)
@@ -55,18 +55,19 @@ enum PageFiles {
                 ("Content-Security-Policy", policy), ("X-Content-Type-Options", "nosniff"),
                 ("Referrer-Policy", "no-referrer"),
             ]
-            let path = ["index.html": "/", "openapi.json": "/api/v1/openapi.json"][name] ?? "/" + name
+            let moved: [ByteString: ByteString] = ["index.html": "/", "openapi.json": "/api/v1/openapi.json"]
+            let path = moved[name] ?? "/\(name)"
             guard responses.updateValue(response, forKey: path) == nil else { fatalError("\(name) is listed twice") }
         }
         return responses
     }()
 
-    static func has(_ path: String) -> Bool { responses[path] != nil }
+    static func has(_ path: ByteString) -> Bool { responses[path] != nil }
 
     /// Response with the requested file; nil if `request` does not ask for a file of the page.
     static func response(to request: HTTPRequest) -> HTTPResponse? {
         guard var response = responses[request.path] else { return nil }
-        if request.header("if-none-match") == response.headers[0].value { response.status = 304 }
+        if request.header("if-none-match") == ByteString(response.headers[0].value) { response.status = 304 }
         return response
     }
 }

@@ -19,15 +19,13 @@ struct NameSearch {
     let text: ByteString
 
     init(_ parameters: inout Parameters) throws(AdminError) {
-        text = ByteString(try parameters.text("search")?.bytes.map(Self.lowered) ?? [])
+        text = try parameters.text("search")?.lowercased() ?? ""
     }
-
-    private static func lowered(_ byte: UInt8) -> UInt8 { byte &- UInt8(ascii: "A") < 26 ? byte | 0x20 : byte }
 
     /// Whether `name` contains the search text in its first 1024 bytes. An empty text matches without evaluating
     /// `name`.
-    func matches(_ name: @autoclosure () -> String) -> Bool {
-        text.isEmpty || name().utf8.prefix(1024).map(Self.lowered).withUnsafeBytes { $0.contains(bytes: text.bytes) }
+    func matches(_ name: @autoclosure () -> ByteString) -> Bool {
+        text.isEmpty || name().prefix(1024).lowercased().withUnsafeBytes { $0.contains(bytes: text.bytes) }
     }
 }
 

@@ -3,14 +3,14 @@ import HoldfastBytes
 /// Parameters of a request to the admin API: the members of a JSON object. In a GET request, all values are strings.
 struct Parameters {
     /// Path of the request, without the API's prefix.
-    let path: String
+    let path: ByteString
     let body: ByteSlice
     var caller = AdminCaller()
     /// Members that were not read yet.
-    private(set) var unread: [(String, JSONValue)]
+    private(set) var unread: [(ByteString, JSONValue)]
 
     /// Without `parses`, there are no members, and the handler reads `body` itself.
-    init(path: String, body: ByteSlice, parses: Bool = true) throws(AdminError) {
+    init(path: ByteString, body: ByteSlice, parses: Bool = true) throws(AdminError) {
         (self.path, self.body) = (path, body)
         unread = parses ? try body.jsonMembers() : []
     }
@@ -20,20 +20,20 @@ struct Parameters {
         if let other = unread.first { throw .badRequest("'\(other.0)' is unknown, or given twice") }
     }
 
-    mutating func take(_ name: String) -> JSONValue? {
+    mutating func take(_ name: ByteString) -> JSONValue? {
         unread.firstIndex { $0.0 == name }.map { unread.remove(at: $0).1 }
     }
 
     /// Name or routing key of at most 255 bytes. `\xNN` stands for one byte.
-    mutating func shortString(_ name: String) throws(AdminError) -> ByteString? {
+    mutating func shortString(_ name: ByteString) throws(AdminError) -> ByteString? {
         guard let value = take(name) else { return nil }
-        guard let bytes = value.text.map(ByteString.init(escaped:)), bytes.count <= 255 else {
+        guard let bytes = value.name?.unescaped, bytes.count <= NameKind.amqp.maximumBytes else {
             throw .badRequest("'\(name)' is not a text of at most 255 bytes")
         }
         return bytes
     }
 
-    mutating func text(_ name: String, maximumBytes: Int = 255) throws(AdminError) -> ByteString? {
+    mutating func text(_ name: ByteString, maximumBytes: Int = 255) throws(AdminError) -> ByteString? {
         guard let value = take(name) else { return nil }
         guard let text = value.text, text.utf8.count <= maximumBytes else {
             throw .badRequest("'\(name)' is not a text of at most \(maximumBytes) bytes")
@@ -41,38 +41,40 @@ struct Parameters {
         return ByteString(text)
     }
 
-    mutating func put(_ name: String, _ value: JSONValue) { unread.insert((name, value), at: 0) }
+    mutating func put(_ name: ByteString, _ value: JSONValue) { unread.insert((name, value), at: 0) }
 
-    /// Reads a string that must be present and not empty, such as the name of a topic or a group.
-    mutating func required(_ name: String) throws(AdminError) -> String {
-        guard let text = try text(name, maximumBytes: Int(Int16.max)), !text.isEmpty else {
+    /// Reads a string that must be present and not empty, such as the name of a topic or a group. `\xNN` stands for
+    /// one byte.
+    mutating func required(_ name: ByteString) throws(AdminError) -> ByteString {
+        guard let text = try text(name, maximumBytes: Int(Int16.max))?.unescaped, !text.isEmpty else {
             throw .badRequest("'\(name)' is missing")
         }
-        return text.description
+        if let refusal = NameKind.resource.refusal(of: text) { throw .badRequest("'\(name)': \(refusal)") }
+        return text
     }
 
     /// One of `choices`; the first one if the parameter is missing.
-    mutating func choice(_ name: String, _ choices: String...) throws(AdminError) -> String {
-        let text = try text(name)?.description ?? choices[0]
+    mutating func choice(_ name: ByteString, _ choices: ByteString...) throws(AdminError) -> ByteString {
+        let text = try text(name) ?? choices[0]
         if choices.contains(text) { return text }
         throw .badRequest("'\(name)' is not one of \(choices.joined(separator: ", "))")
     }
 
     /// The one of `values` that the parameter names; nil if the parameter is missing.
     mutating func choice<Value>(
-        _ name: String, of values: [Value], by word: (Value) -> String
+        _ name: ByteString, of values: [Value], by word: (Value) -> String
     ) throws(AdminError) -> Value? {
-        guard let text = try text(name)?.description else { return nil }
-        if let found = values.first(where: { word($0) == text }) { return found }
+        guard let text = try text(name) else { return nil }
+        if let found = values.first(where: { ByteString(word($0)) == text }) { return found }
         throw .badRequest("'\(name)' is not one of \(values.map(word).joined(separator: ", "))")
     }
 
-    mutating func flag(_ name: String) throws(AdminError) -> Bool {
+    mutating func flag(_ name: ByteString) throws(AdminError) -> Bool {
         guard let flag = (take(name) ?? .bool(false)).flag else { throw .badRequest("'\(name)' is not true or false") }
         return flag
     }
 
-    mutating func integer(_ name: String, in range: ClosedRange<Int> = 0...Int.max) throws(AdminError) -> Int? {
+    mutating func integer(_ name: ByteString, in range: ClosedRange<Int> = 0...Int.max) throws(AdminError) -> Int? {
         guard let value = take(name) else { return nil }
         guard let number = value.int.map({ Int($0) }) ?? value.text.flatMap({ Int($0) }), range.contains(number) else {
             throw .badRequest("'\(name)' is not a number from \(range.lowerBound) to \(range.upperBound)")
@@ -81,10 +83,10 @@ struct Parameters {
     }
 
     /// An object whose members are strings or null; empty if the parameter is missing.
-    mutating func stringMap(_ name: String) throws(AdminError) -> [(name: String, value: String?)] {
+    mutating func stringMap(_ name: ByteString) throws(AdminError) -> [(name: ByteString, value: ByteString?)] {
         guard case .object(let members) = take(name) ?? .object([]),
             members.allSatisfy({ $0.1 == .null || $0.1.text != nil })
         else { throw .badRequest("'\(name)' is not a JSON object of texts") }
-        return members.map { ($0.0, $0.1.text) }
+        return members.map { ($0.0, $0.1.name) }
     }
 }

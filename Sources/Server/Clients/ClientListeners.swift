@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastClientSockets
 import HoldfastGatewayCore
@@ -139,24 +140,24 @@ final class ClientListeners {
     }
 
     /// User of a client's certificate; nil if it names none.
-    private func user(of subject: String, _ arrival: TLSListener.Arrival, _ listener: ClientListener) -> String? {
+    private func user(of subject: String, _ arrival: TLSListener.Arrival, _ listener: ClientListener) -> ByteString? {
         var reason = "a rule gives the name ANONYMOUS"
         do {
-            let user = try subjects.user(of: subject)
-            if user != "ANONYMOUS" { return user }
+            let user = ByteString(try subjects.user(of: subject))
+            if user != Principal.anonymous.name { return user }
         } catch {
             reason = error.description
         }
         if listener.needsLogin { return nil }
         hub.auditRefusedLogin(
-            of: nil, host: withoutPort(arrival.peer), listener: listener.name,
+            of: nil, host: ByteString(withoutPort(arrival.peer)), listener: listener.name,
             reason: "certificate '\(subject)': \(reason); see ssl-principal-mapping-rules")
         return nil
     }
 
     /// Every connection begins in the gateway's own protocol, so its limits hold for a client that sends nothing.
     private func serve(
-        _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, subject: String?,
+        _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, subject: ByteString?,
         optionalTLS: TLSListener?
     ) -> GatewayConnection {
         connection.receiveMemory = listener.needsLogin ? loginMemory : memory

@@ -1,3 +1,5 @@
+import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNamePatterns
 import HoldfastSystemIO
@@ -47,7 +49,7 @@ struct AccessConfiguration: Sendable {
     func logPolicy(to logger: LineLogger) {
         guard checksClients else { return }
         let hasOpenRules = !settings.isEnforced || settings.allowsWithoutACL
-        let isSuperUser = settings.superUsers.contains(ClientIdentity.principal(of: "ANONYMOUS"))
+        let isSuperUser = settings.superUsers.contains(.anonymous)
         for port in listeners where !port.listener.needsLogin {
             if port.listener.usesTLS, (port.tlsFiles ?? tlsFiles)?.clientAuthorities != nil { continue }
             guard hasOpenRules || isSuperUser && port.listener.isPlain else { continue }
@@ -73,11 +75,11 @@ struct AccessConfiguration: Sendable {
         var settings = AccessSettings()
         settings.isEnforced = try values.boolean("authorization")
         settings.allowsWithoutACL = try values.boolean("allow-without-acl")
-        for principal in try values.optionalText("super-users")?.split(separator: ";") ?? [] {
-            guard principal.hasPrefix("User:"), principal.count > "User:".count else {
-                throw ConfigurationError("super-users: '\(principal)' is not User:NAME")
+        for text in try values.optionalText("super-users")?.split(separator: ";") ?? [] {
+            guard let principal = Principal(parsing: ByteString(text.utf8)), !principal.name.isEmpty else {
+                throw ConfigurationError("super-users: '\(text)' is not User:NAME")
             }
-            settings.superUsers.insert(String(principal))
+            settings.superUsers.insert(principal)
         }
         return settings
     }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
@@ -18,9 +19,9 @@ protocol ProtocolConfiguration: Sendable {
     /// Decodes what the protocol stores in the headers of a record, for `/messages`. Runs on a worker thread.
     static func details(of message: MessageDocument, headers: [RecordHeader]) -> MessageDetails
     /// Keys and ids by which the protocol's clients know a record of `topic`. Runs on a worker thread.
-    static func names(of record: Record, topic: String) -> (keys: [String], ids: [String])
+    static func names(of record: Record, topic: ByteString) -> (keys: [ByteString], ids: [ByteString])
     /// Finds the place that a message id encodes; nil if the id names no offset that a visible topic has had.
-    static func place(ofMessageID id: String, in broker: Broker) -> (key: PartitionKey, offset: Int64)?
+    static func place(ofMessageID id: ByteString, in broker: Broker) -> (key: PartitionKey, offset: Int64)?
 
     /// Whether one of the protocol's own settings asks for logins.
     static func asksForLogins(_ values: SettingValues) throws(ConfigurationError) -> Bool
@@ -43,8 +44,8 @@ extension ProtocolConfiguration {
     static var featureSettings: [Setting] { [] }
     static var advertisedListener: String? { nil }
     static func details(of message: MessageDocument, headers: [RecordHeader]) -> MessageDetails { MessageDetails() }
-    static func names(of record: Record, topic: String) -> (keys: [String], ids: [String]) { ([], []) }
-    static func place(ofMessageID id: String, in broker: Broker) -> (key: PartitionKey, offset: Int64)? { nil }
+    static func names(of record: Record, topic: ByteString) -> (keys: [ByteString], ids: [ByteString]) { ([], []) }
+    static func place(ofMessageID id: ByteString, in broker: Broker) -> (key: PartitionKey, offset: Int64)? { nil }
     var advertisedHost: String? { nil }
     func configure(_ node: inout NodeSettings, _ common: Configuration) {}
 }

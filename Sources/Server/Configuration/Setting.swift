@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 
 /// Setting of `holdfast serve`: a flag `--name`, a line `name = value` in the configuration file, and an environment
@@ -103,6 +104,6 @@ package struct Setting: Sendable {
 extension Setting {
     /// Names of the settings of nodes, topics and groups.
     package static var namesOfAllKinds: [String] {
-        all.map(\.name) + (ConfigCatalog.all + ConfigCatalog.ofSubscriptions).map(\.name)
+        all.map(\.name) + (ConfigCatalog.all + ConfigCatalog.ofSubscriptions).map(\.name.description)
     }
 }

@@ -56,7 +56,7 @@ extension Broker {
             for policy in host.policies {
                 try writer.add(
                     place(host.name) + [
-                        "name": policy.name, "pattern": policy.pattern, "apply-to": policy.target.name,
+                        "name": policy.name, "pattern": JSONValue.name(policy.pattern), "apply-to": policy.target.name,
                         "definition": policy.definition.json, "priority": policy.priority,
                     ])
             }
@@ -87,7 +87,7 @@ extension Broker {
         writer.begin("bindings")
         for exchange in exchanges {
             for (source, binding) in routing.bindings.bindings(from: exchange.name, rows: 0..<Int.max).rows {
-                let (type, name): (String, ByteString?) =
+                let (type, name): (ByteString, ByteString?) =
                     switch binding.destination {
                     case .exchange(let name): ("exchange", name)
                     case .queue(let id): ("queue", UInt32(exactly: id).flatMap(exportedQueue)?.name.name)
@@ -116,7 +116,7 @@ extension Broker {
         writer.begin("vhosts")
         for host in hosts {
             let metadata: Document = [
-                "description": host.options.description, "tags": [String](),
+                "description": host.options.description, "tags": [ByteString](),
                 "default_queue_type": host.options.defaultQueueType.name,
             ]
             try writer.add(["name": host.name, "metadata": metadata])

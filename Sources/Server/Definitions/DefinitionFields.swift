@@ -15,21 +15,21 @@ struct DefinitionFields {
 
     subscript(key: String) -> JSONValue? { json[key].flatMap { $0 == .null ? nil : $0 } }
 
-    func text(_ key: String, default fallback: String? = nil) throws(AdminError) -> String {
-        if let text = self[key].map(\.text) ?? fallback { return text }
+    func text(_ key: String, default fallback: ByteString? = nil) throws(AdminError) -> ByteString {
+        if let text = self[key].map(\.name) ?? fallback { return text }
         throw .badRequest("'\(key)' is missing, or is not a text")
     }
 
     /// A name or a routing key. `\xNN` stands for one byte.
-    func name(_ key: String, default fallback: String? = nil) throws(AdminError) -> ByteString {
-        let name = ByteString(escaped: try text(key, default: fallback))
-        guard name.count <= 255 else { throw .badRequest("'\(key)' has more than 255 bytes") }
+    func name(_ key: String, default fallback: ByteString? = nil) throws(AdminError) -> ByteString {
+        let name = try text(key, default: fallback).unescaped
+        guard name.count <= NameKind.amqp.maximumBytes else { throw .badRequest("'\(key)' has more than 255 bytes") }
         return name
     }
 
     func flag(_ key: String, default fallback: Bool = false) throws(AdminError) -> Bool {
         guard let value = self[key] else { return fallback }
-        if let flag = value.flag ?? value.text.flatMap({ Bool($0) }) { return flag }
+        if let flag = value.flag ?? value.name.flatMap({ ["true": true, "false": false][$0] }) { return flag }
         throw .badRequest("'\(key)' is not true or false")
     }
 
@@ -53,7 +53,7 @@ struct DefinitionFields {
         case .object(let members):
             var table = FieldTable()
             for (key, value) in members {
-                let name = ByteString(escaped: key)
+                let name = key.unescaped
                 guard name.count <= 255 else { throw .badRequest("the name of an argument has more than 255 bytes") }
                 table.fields.append(.init(name: name, value: try field(value, depth: depth + 1)))
             }
@@ -63,34 +63,34 @@ struct DefinitionFields {
 
     // MARK: Users
 
-    func user(named name: String) throws(AdminError) -> UserDefinition {
+    func user(named name: ByteString) throws(AdminError) -> UserDefinition {
         let user = UserDefinition(name: name, password: try password(), tags: try tags())
         do { try user.validate() } catch { throw AdminError(error) }
         return user
     }
 
-    private func tags() throws(AdminError) -> [String]? {
+    private func tags() throws(AdminError) -> [ByteString]? {
         switch self["tags"] {
         case nil: nil
-        case .string(let text): text.split { $0 == "," || $0 == " " }.map(String.init)
-        case .array(let list) where list.allSatisfy({ $0.text != nil }): list.compactMap(\.text).filter { !$0.isEmpty }
+        case .string(let text): ByteString(text).replacing(",", with: " ").split(separator: " ")
+        case .array(let list) where list.allSatisfy({ $0.text != nil }): list.compactMap(\.name).filter { !$0.isEmpty }
         default: throw .badRequest("'tags' is not a list of texts")
         }
     }
 
     private func password() throws(AdminError) -> UserDefinition.Password {
         let (plain, hash) = (try text("password", default: ""), try text("password_hash", default: ""))
-        if !plain.isEmpty { return .text(ByteSlice(utf8: plain)) }
+        if !plain.isEmpty { return .text(ByteSlice(plain)) }
         if hash.isEmpty { return self["password"] ?? self["password_hash"] == nil ? .keep : .none }
         let algorithm = try text("hashing_algorithm", default: ScramMechanism.sha256.hashingAlgorithm)
         guard let mechanism = ScramMechanism.allCases.first(where: { $0.hashingAlgorithm == algorithm }) else {
             throw .badRequest("only password hashes by SHA-256 and SHA-512 are supported; set a new password")
         }
-        guard let bytes = Base64.decode(hash) else { throw .badRequest("'password_hash' is not Base64") }
+        guard let bytes = Base64.decode(hash.description) else { throw .badRequest("'password_hash' is not Base64") }
         return .hash(PasswordHash(mechanism, bytes: bytes))
     }
 
-    func permission(of user: String, in host: ByteString) throws(AdminError) -> Permission {
+    func permission(of user: ByteString, in host: ByteString) throws(AdminError) -> Permission {
         let permission = Permission(
             user: user, host: host, configure: try text("configure"), write: try text("write"), read: try text("read"))
         do { try permission.validate() } catch { throw AdminError(error) }
@@ -99,12 +99,12 @@ struct DefinitionFields {
 }
 
 extension ScramMechanism {
-    fileprivate var hashingAlgorithm: String { "rabbit_password_hashing_sha" + (self == .sha256 ? "256" : "512") }
+    fileprivate var hashingAlgorithm: ByteString { "rabbit_password_hashing_sha\(self == .sha256 ? 256 : 512)" }
 }
 
 extension AccountTable {
     /// A user in RabbitMQ's form. It contains the password hash, so only administrators may see it.
-    func definition(of user: String) -> Document {
+    func definition(of user: ByteString) -> Document {
         let hash = self[user]?.hash
         return [
             "name": user, "password_hash": hash.map { Base64.encode($0.bytes) } ?? "",
@@ -115,7 +115,13 @@ extension AccountTable {
 }
 
 extension Permission {
-    var definition: Document { ["user": user, "vhost": host, "configure": configure, "write": write, "read": read] }
+    var definition: Document {
+        // The patterns are not escaped: `\xNN` is a part of their own syntax.
+        [
+            "user": user, "vhost": host, "configure": JSONValue.name(configure), "write": JSONValue.name(write),
+            "read": JSONValue.name(read),
+        ]
+    }
 }
 
 extension AdminError {

@@ -31,7 +31,7 @@ struct DefinitionFile: Sendable {
     }
 
     /// Global parameters that only describe the old cluster.
-    private static let ignoredParameters = [
+    private static let ignoredParameters: [ByteString] = [
         "cluster_name", "cluster_tags", "internal_cluster_id", "imported_definition_hash_value",
     ]
 
@@ -44,14 +44,14 @@ struct DefinitionFile: Sendable {
     let isOwnExport: Bool
     private var policies: [ByteString: [Policy]] = [:]
 
-    init(_ members: [(String, JSONValue)], _ options: ImportOptions) throws(AdminError) {
+    init(_ members: [(ByteString, JSONValue)], _ options: ImportOptions) throws(AdminError) {
         self.options = options
-        isOwnExport = members.contains { $0.0 == "product_name" && $0.1.text == "Holdfast" }
-        guard members.contains(where: { Section(rawValue: $0.0) != nil }) else {
+        isOwnExport = members.contains { $0.0 == "product_name" && $0.1.name == "Holdfast" }
+        guard members.contains(where: { Section(named: $0.0) != nil }) else {
             throw .badRequest("the definitions have none of \(Section.allCases.map(\.rawValue))")
         }
         for section in Section.allCases {
-            let lists = members.filter { $0.0 == section.rawValue && $0.1 != .null }
+            let lists = members.filter { $0.0 == ByteString(section.rawValue) && $0.1 != .null }
             guard let list = lists.first?.1 else { continue }
             guard lists.count == 1, case .array(let entries) = list else {
                 throw .badRequest("'\(section.rawValue)' is not one list")
@@ -62,10 +62,10 @@ struct DefinitionFile: Sendable {
                 report.note("'\(section.rawValue)' is ignored in an import into one virtual host")
             }
         }
-        for (name, value) in members where Section(rawValue: name) == nil && name != "tags" {
+        for (name, value) in members where Section(named: name) == nil && name != "tags" {
             for entry in value.elements
-            where name != "global_parameters" || !Self.ignoredParameters.contains(entry["name"]?.text ?? "") {
-                let label = Self.label(name, entry, ["component", "name", "user", "exchange", "vhost"])
+            where name != "global_parameters" || !Self.ignoredParameters.contains(entry["name"]?.name ?? "") {
+                let label = Self.label(name.description, entry, ["component", "name", "user", "exchange", "vhost"])
                 report.addProblem(label, "Holdfast does not have this feature")
             }
         }
@@ -142,18 +142,18 @@ extension DefinitionFields {
         _ key: String = "arguments", of resource: HoldfastQueues.QueueResource
     ) throws(AdminError) -> FieldTable {
         var table = try table(key)
-        if case .queue = resource, table[QueueType.argument] == nil, let type = self["type"]?.text {
-            table[QueueType.argument] = .text(ByteString(type))
+        if case .queue = resource, table[QueueType.argument] == nil, let type = self["type"]?.name {
+            table[QueueType.argument] = .text(type)
         }
         do { return try table.validated(for: resource) } catch { throw AdminError(error) }
     }
 
     fileprivate func hostOptions() throws(AdminError) -> VirtualHost.Options? {
-        let find = { (key: String) in (self["metadata"]?[key] ?? self[key])?.text }
+        let find = { (key: String) in (self["metadata"]?[key] ?? self[key])?.name }
         let (type, description) = (find("default_queue_type"), find("description"))
         if type == nil, description == nil { return nil }
         var options = VirtualHost.Options()
-        options.description = ByteString(Array(ByteString(escaped: description ?? "").bytes.prefix(255)))
+        options.description = description?.unescaped.prefix(NameKind.amqp.maximumBytes) ?? ""
         guard let type, type != "undefined" else { return options }
         guard let known = QueueType(name: type) else { throw .badRequest("'default_queue_type' is unknown") }
         options.defaultQueueType = known

@@ -61,7 +61,7 @@ private final class DefinitionImporter: AdminHandler {
     private let done: ImportCompletion
     private var file: DefinitionFile
     private var preview: PolicyPreview?
-    private var newUsers: Set<String> = []
+    private var newUsers: Set<ByteString> = []
     private var newPermissions = 0
 
     init(
@@ -115,7 +115,7 @@ private final class DefinitionImporter: AdminHandler {
     }
 
     /// Whether an empty password in the file takes one from the user.
-    private func removesPassword(of user: String) -> Bool {
+    private func removesPassword(of user: ByteString) -> Bool {
         if broker.accounts[user]?.hash != nil { return true }
         guard ScramMechanism.allCases.contains(where: { broker.users.credential(of: user, $0)?.isPending == false })
         else { return false }

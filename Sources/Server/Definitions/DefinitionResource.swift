@@ -7,7 +7,7 @@ import HoldfastSystemIO
 /// Requests that import and export definitions, and the import of `definitions-file`. No body is logged.
 final class DefinitionResource: AdminHandler {
     /// Path of the only request whose body may be large. A worker thread parses it.
-    static let importPath = "/definitions/import"
+    static let importPath: ByteString = "/definitions/import"
 
     let context: AdminContext
 

@@ -43,7 +43,11 @@ struct ImportReport: Sendable {
         problems.append(parts.joined(separator: ": "))
     }
 
-    mutating func note(_ text: String) { if notes.count < Self.maximumLines, !notes.contains(text) { notes += [text] } }
+    mutating func note(_ text: String) {
+        if notes.count < Self.maximumLines, !notes.contains(where: { $0.utf8.elementsEqual(text.utf8) }) {
+            notes += [text]
+        }
+    }
 
     mutating func count(_ section: DefinitionFile.Section, changed: Int, of total: Int) {
         let old = counts[section] ?? (0, 0)

@@ -19,8 +19,8 @@ final class UserResource: AdminHandler {
             compute(respond) {
                 let (names, rules) = (users.names, Dictionary(grouping: acls.bindings, by: \.rule.principal))
                 let page = names[rows.clamped(to: names.indices)].page { name in
-                    let principal = ClientIdentity.principal(of: name)
-                    let (own, common) = (rules[principal] ?? [], rules[AclRule.wildcardPrincipal] ?? [])
+                    let principal = Principal.user(name)
+                    let (own, common) = (rules[principal] ?? [], rules[Principal.everyone] ?? [])
                     let hasScram = ScramMechanism.allCases.contains {
                         users.credential(of: name, $0)?.isPending == false
                     }

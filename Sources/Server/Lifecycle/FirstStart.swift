@@ -103,7 +103,7 @@ final class FirstStart {
     }
 
     /// Response for any caller. It needs no token, because it tells no more than the probes.
-    private func response(to path: String) -> HTTPResponse {
+    private func response(to path: ByteString) -> HTTPResponse {
         let reason = "node \(configuration.node) is empty and waits: \(state.reason)"
         switch path {
         case "/health/live": return .text("alive\n")

@@ -9,7 +9,7 @@ import HoldfastSystemIO
 /// The administrator from `first-user-file`. The last command of its creation changes the access rules, even if it adds
 /// none. The state remembers that change for ever, so the file has an effect only once.
 struct FirstUser: Sendable {
-    let name: String
+    let name: ByteString
     private let password: ByteSlice
 
     init(_ text: String) throws(ConfigurationError) {
@@ -17,7 +17,7 @@ struct FirstUser: Sendable {
         guard lines.count == 1, let colon = lines[0].firstIndex(of: ":") else {
             throw ConfigurationError("first-user-file must have one line, NAME:PASSWORD")
         }
-        (name, password) = (String(lines[0][..<colon]), ByteSlice(lines[0][colon...].utf8.dropFirst()))
+        (name, password) = (ByteString(lines[0][..<colon].utf8), ByteSlice(lines[0][colon...].utf8.dropFirst()))
         do {
             try UserDefinition(name: name, password: .text(password), tags: nil).validate()
         } catch {
@@ -42,7 +42,7 @@ struct FirstUser: Sendable {
     }
 
     func rights(in hub: GatewayHub) -> [Command] {
-        let rule = AclRule(principal: ClientIdentity.principal(of: name), host: "*", operation: .all, isDenial: false)
+        let rule = AclRule(principal: Principal.user(name), host: "*", operation: .all, isDenial: false)
         // With allow-without-acl, the user needs no rule, and a rule for all names would lock everybody else out.
         let types: [AclResourceType] =
             hub.settings.access.allowsWithoutACL ? [] : [.cluster, .topic, .group, .transactionalID]

@@ -52,12 +52,12 @@ extension AdminHandler {
     }
 
     /// The settings that apply to a group's subscriptions, in the form of a topic's settings; empty if it has none.
-    func subscriptionSettings(ofGroup name: String) -> Document {
+    func subscriptionSettings(ofGroup name: ByteString) -> Document {
         let (all, own) = (broker.subscriptions.all(ofGroup: name), broker.configs[.group(name)])
         guard let kind = all.first?.kind else { return [:] }
         let settings = SubscriptionSettings(group: name, kind, topics: all.prefix(100).map(\.topic), broker)
-        let (prefix, limit) = (kind.settingPrefix, "\(settings.deliveryLimit)")
-        let derived = [
+        let (prefix, limit) = (kind.settingPrefix, ByteString("\(settings.deliveryLimit)"))
+        let derived: [ByteString: ByteString] = [
             "holdfast.ordered": "\(settings.isOrdered)", "holdfast.delivery.limit": limit,
             "share.delivery.count.limit": limit,
         ]
@@ -69,7 +69,7 @@ extension AdminHandler {
                 "default": setting.defaultValue, "help": setting.documentation,
             ]
         }
-        return ["settings": Document(own.map { ($0.name, .string($0.value)) }), "allSettings": rows]
+        return ["settings": Document(own.map { ($0.name, .name($0.value)) }), "allSettings": rows]
     }
 }
 

@@ -17,7 +17,7 @@ extension AdminHandler {
     }
 
     /// Names of the topics that refuse a waiting message now, and the reasons. Only the leader knows any.
-    private func refusals(_ counts: WaitingCounts) -> [(topic: String, reason: BrokerError)] {
+    private func refusals(_ counts: WaitingCounts) -> [(topic: ByteString, reason: BrokerError)] {
         guard replica.isLeader, counts.delayed > 0 else { return [] }
         return counts.refusingTopics.filter { $0.until > hub.now }.compactMap { topic in
             broker.name(ofTopic: topic.number).map { ($0, topic.reason) }

@@ -8,7 +8,7 @@ import HoldfastSystemIO
 /// So one user's flood hides no change by another user, and no change of another kind.
 final class AuditLog {
     private struct Source: Hashable {
-        var user: String
+        var user: ByteString
         let action: String
         let isTrusted: Bool
     }
@@ -81,18 +81,18 @@ final class AuditLog {
 
 extension AuditLog {
     /// Parameters of HTTP requests that may be logged. Any other one could hold a secret or a message.
-    private static let loggedParameters: Set = [
+    private static let loggedParameters: Set<ByteString> = [
         "partition", "partitions", "settings", "to", "time", "peer", "type", "arguments", "pattern", "definition",
         "tags", "users", "configure", "write", "read", "offset", "kind", "limit", "dryRun", "withQueues",
     ]
 
-    static func details(_ parameters: [(String, JSONValue)]) -> String {
+    static func details(_ parameters: [(ByteString, JSONValue)]) -> String {
         parameters.filter { loggedParameters.contains($0.0) }.map { "\($0.0)=\($0.1.encoded)" }.joined(separator: " ")
     }
 
     /// The parameters that name what a request of the admin API changes.
-    static func resource(_ parameters: [(String, JSONValue)]) -> String {
-        let keys = ["name", "topic", "queue", "exchange", "vhost", "node", "connection", "transactionId"]
+    static func resource(_ parameters: [(ByteString, JSONValue)]) -> String {
+        let keys: [ByteString] = ["name", "topic", "queue", "exchange", "vhost", "node", "connection", "transactionId"]
         let parts = keys.compactMap { key in
             parameters.first { $0.0 == key }.map { "\(key) '\($0.1.text ?? $0.1.encoded)'" }
         }

@@ -6,7 +6,7 @@ import HoldfastSystemIO
 /// Keeps the certificates and the cluster key of a running node up to date, and reports on them.
 final class Credentials {
     /// Path at which a peer proves the cluster key again for an open link.
-    static let proofPath = "/key/proof"
+    static let proofPath: ByteString = "/key/proof"
     private static let proofTimeout = Duration.seconds(10)
 
     private unowned let context: AdminContext

@@ -47,7 +47,7 @@ final class GroupLagReader: AdminHandler {
     init(_ context: AdminContext) { self.context = context }
 
     /// Calls `completion` with the names of all groups. A worker thread sorts them.
-    func sortGroupNames(_ completion: @escaping ([String]) -> Void) {
+    func sortGroupNames(_ completion: @escaping ([ByteString]) -> Void) {
         let (names, subscriptions) = (groupNames, broker.subscriptions.all)
         replica.compute({ Set(names + subscriptions.map(\.group)).sorted() }, completion)
     }

@@ -6,10 +6,10 @@ import HoldfastQueues
 
 /// Metrics of consumer groups. A worker thread formats them, because there may be very many.
 struct GroupMetrics: Sendable {
-    fileprivate typealias PartitionLag = (topic: String, partition: UInt32, lag: GroupLag)
+    fileprivate typealias PartitionLag = (topic: ByteString, partition: UInt32, lag: GroupLag)
 
     /// Measured groups. In `lags`, the partitions of a topic are adjacent.
-    fileprivate var groups: [(name: String, members: Int, report: GroupReport?, lags: [PartitionLag])] = []
+    fileprivate var groups: [(name: ByteString, members: Int, report: GroupReport?, lags: [PartitionLag])] = []
 
     func add(to page: inout MetricsPage) {
         let labels = groups.map { "group=\"\(MetricsPage.escaped(ByteString($0.name)))\"" }
@@ -63,7 +63,7 @@ extension GroupLagReader {
         guard replica.isLeader else { return completion(GroupMetrics()) }
         sortGroupNames { [self] all in
             // Skip groups with long names: a name can have 32 KiB, and the metrics repeat it for each partition.
-            let names = all.lazy.filter { $0.utf8.count <= 255 }.prefix(context.configuration.groupsInMetrics)
+            let names = all.lazy.filter { $0.count <= 255 }.prefix(context.configuration.groupsInMetrics)
             var metrics = GroupMetrics()
             metrics.groups = Array(names).compactMap(group(named:)).map {
                 ($0.name, $0.memberCount, $0.report, [])

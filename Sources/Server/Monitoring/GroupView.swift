@@ -4,7 +4,7 @@ import HoldfastGatewayCore
 
 /// A consumer group as operators see it: its state in the log, and what the gateways know besides.
 struct GroupView {
-    let name: String
+    let name: ByteString
     /// The group in the log; nil if it has neither offsets nor logged members.
     let stored: ConsumerGroup?
     /// The gateways that keep members of the group in memory.
@@ -42,7 +42,7 @@ extension AdminHandler {
     /// Number of subscriptions up to which `groupCount` is exact.
     private static var countedSubscriptions: Int { 2_000 }
 
-    func group(named name: String) -> GroupView? {
+    func group(named name: ByteString) -> GroupView? {
         let reports = hub.gateways.compactMap { gateway in gateway.report(ofGroup: name).map { (gateway, $0) } }
         let (stored, isShared) = (broker.group(named: name), broker.subscriptions.has(group: name))
         var sum: GroupReport?
@@ -59,7 +59,7 @@ extension AdminHandler {
     }
 
     /// Names of the groups that have members or offsets, in any order. A name may occur more than once.
-    var groupNames: [String] { broker.groupNames + hub.gateways.flatMap { $0.groupsWithUnloggedMembers } }
+    var groupNames: [ByteString] { broker.groupNames + hub.gateways.flatMap { $0.groupsWithUnloggedMembers } }
 
     /// Number of groups in the log. Among very many, one with both offsets and subscriptions may count twice.
     var groupCount: Int {
@@ -69,12 +69,12 @@ extension AdminHandler {
 
     /// Whether a group's subscriptions are shown instead of its committed offsets in the same topics. These offsets
     /// stay behind for ever when a group has changed to shared consumption.
-    func showsSubscriptions(ofGroup name: String) -> Bool {
+    func showsSubscriptions(ofGroup name: ByteString) -> Bool {
         broker.subscriptions.has(group: name) && broker.group(named: name)?.memberCount ?? 0 == 0
     }
 
     /// Positions of a group. Those of a topic are adjacent.
-    func positions(ofGroup name: String) -> [GroupPosition] {
+    func positions(ofGroup name: ByteString) -> [GroupPosition] {
         let subscriptions = showsSubscriptions(ofGroup: name) ? broker.subscriptions.all(ofGroup: name) : []
         let topics = Set(subscriptions.map(\.topic))
         var all = broker.offsets(ofGroup: name).filter { !topics.contains($0.key.topic) }.map(GroupPosition.committed)
@@ -88,7 +88,7 @@ extension AdminHandler {
 
     /// Visits the positions of the groups over several turns. `visit` also gets the group's index in `names`.
     func scanPositions(
-        ofGroups names: [String], _ visit: @escaping (Int, GroupPosition) -> Void, then done: @escaping () -> Void
+        ofGroups names: [ByteString], _ visit: @escaping (Int, GroupPosition) -> Void, then done: @escaping () -> Void
     ) {
         var (index, rest) = (-1, ArraySlice<GroupPosition>())
         scans.run(

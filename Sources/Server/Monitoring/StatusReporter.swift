@@ -77,7 +77,7 @@ final class StatusReporter: AdminHandler {
             "flushed": status.flushedIndex, "commit": status.commitIndex, "applied": status.appliedIndex,
         ]
         let addresses = hub.gateways.map {
-            ($0.descriptor.name, (context.listeners.address(of: $0)?.description).jsonValue)
+            (ByteString($0.descriptor.name), (context.listeners.address(of: $0)?.description).jsonValue)
         }
         let links = context.peers.contacts.map { peer, isHeard -> Document in
             ["node": peer, "heard": isHeard, "cut": context.peers.links.cuts.contains(peer)]

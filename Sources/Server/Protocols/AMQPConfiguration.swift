@@ -36,7 +36,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
         hungConsumerMilliseconds = try values.integer("amqp-hung-consumer-ms", in: 1...Int(Int32.max))
         settings.allowsRemoteGuests = try values.boolean("amqp-remote-guests")
         let hosts = try values.text("amqp-vhosts")
-        virtualHosts = hosts == "*" ? nil : Set(hosts.split(separator: ";").map { ByteString(String($0)) })
+        virtualHosts = hosts == "*" ? nil : Set(ByteString(hosts).split(separator: ";"))
         if hosts.utf8.count > 1 << 16 || virtualHosts?.contains(where: { $0.count > 255 }) == true {
             throw ConfigurationError("amqp-vhosts may have 255 bytes in a name, and 65536 in all")
         }

@@ -20,7 +20,8 @@ final class ChannelResource: AdminHandler {
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (paging, search, nodes) = (try Paging(&parameters), try NameSearch(&parameters), nodes)
         try parameters.finish()
-        context.channel.gather("/client/channels", ["search": search.text], from: nodes) { [self] documents in
+        context.channel.gather("/client/channels", ["search": JSONValue.name(search.text)], from: nodes) {
+            [self] documents in
             let rows = documents.flatMap { $0?["rows"]?.elements ?? [] }
             let missing = zip(nodes, documents).filter { $0.1 == nil }.map { $0.0 }
             let isCut = documents.contains { $0?["cut"]?.flag == true }
@@ -37,7 +38,7 @@ final class ChannelResource: AdminHandler {
         let paging = try Paging(&parameters)
         var all: [AMQPChannelView] = []
         scans.run(amqp?.connections ?? []) { one in
-            let fields = [one.address, one.link.summary.name ?? "", one.user.escaped, one.host.escaped]
+            let fields = [ByteString(one.address), one.link.summary.name ?? "", one.user, one.host]
             if fields.contains(where: { search.matches($0) }) { all += one.channels }
         } then: { [self] in
             makePage(all.count, paging, weigh: { Int64(all[$0].queues.unackedCount) }, row: { self.row(all[$0]) }) {
@@ -48,7 +49,7 @@ final class ChannelResource: AdminHandler {
 
     private func row(_ channel: AMQPChannelView) -> Document {
         let connection = channel.connection
-        let queues = Set(channel.consumers.values.prefix(Self.maximumQueues).map { $0.queueName.name.escaped })
+        let queues = Set(channel.consumers.values.prefix(Self.maximumQueues).map { $0.queueName.name })
         return [
             "node": localID, "connection": connection.address, "number": channel.number,
             "client": connection.link.summary.name ?? "", "user": connection.user, "vhost": connection.host,
@@ -78,7 +79,7 @@ final class ChannelResource: AdminHandler {
 
     func closeLocal(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (address, reason) = (try parameters.required("connection"), try parameters.text("reason") ?? "")
-        let found = amqp?.connections.first { $0.address == address }
+        let found = amqp?.connections.first { ByteString($0.address) == address }
         found?.close(reason: reason.description)
         respond((["closed": found != nil] as Document).response)
     }

@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastNode
@@ -96,7 +97,7 @@ struct KafkaConfiguration: ProtocolConfiguration {
         settings.maximumConnections = common.maximumConnections
         let absolute = realpath(common.data, nil)
         defer { free(absolute) }
-        settings.dataDirectory = absolute.map { String(cString: $0) } ?? common.data
+        settings.dataDirectory = ByteString(absolute.map { String(cString: $0) } ?? common.data)
         return KafkaGateway(hub, settings: settings)
     }
 

@@ -7,7 +7,7 @@ import HoldfastSystemIO
 
 /// Names the node's cluster and ports before any login, so that the command line needs only one address.
 struct PortDirectory {
-    static let path = "/ports"
+    static let path: ByteString = "/ports"
 
     private let cluster: String
     private var ports: [(name: String, document: Document)] = []

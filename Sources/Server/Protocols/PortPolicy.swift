@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastGatewayCore
 import HoldfastSystemIO
 
@@ -20,7 +21,7 @@ struct PortPolicy: Sendable {
         let isOpened = try values.givenBoolean("plain-listener") == true
         admitsKafkaGuests =
             !checksClients || access.isEnforced || isOpened
-            || access.superUsers.contains(ClientIdentity.principal(of: "ANONYMOUS"))
+            || access.superUsers.contains(.anonymous)
     }
 
     /// Whether a port asks for a login. `given` is the operator's setting for this port; nil if there is none.

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastRecords
 import HoldfastRocketMQGateway
 
@@ -21,12 +22,12 @@ extension RocketMQConfiguration {
         return MessageDetails(fields: ["rocketmq": fields], hiddenHeaders: MessageReport.headerNames)
     }
 
-    static func names(of record: Record, topic: String) -> (keys: [String], ids: [String]) {
+    static func names(of record: Record, topic: ByteString) -> (keys: [ByteString], ids: [ByteString]) {
         guard let report = MessageReport(record, topic: topic) else { return ([], []) }
         return (report.keys, [report.id, report.originalID].compactMap { $0 })
     }
 
-    static func place(ofMessageID id: String, in broker: Broker) -> (key: PartitionKey, offset: Int64)? {
+    static func place(ofMessageID id: ByteString, in broker: Broker) -> (key: PartitionKey, offset: Int64)? {
         guard let locator = Locator(messageID: id), broker.isQueue(topic: locator.key.topic) == false,
             let end = broker.partition(locator.key)?.endOffset, locator.offset(near: end) < end
         else { return nil }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 
 extension RestoreProgress {
     static func alarms(in broker: Broker) -> [Document] {

@@ -5,7 +5,7 @@ import HoldfastBytes
 package struct RestorePlan: BinaryCodable {
     /// Checksum that identifies the sequence of records. Only a plan with the same value continues a restore.
     let source: UInt32
-    package var name: String
+    package var name: ByteString
     let partitionCount: UInt32
     let settings: [ConfigEntry]
     package var queue: QueueDeclaration?

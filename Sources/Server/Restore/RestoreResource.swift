@@ -12,7 +12,7 @@ import HoldfastSystemIO
 /// messages. They would also refuse records that were stored under earlier settings.
 final class RestoreResource: AdminHandler {
     /// Paths whose bodies are not JSON.
-    static let binaryPaths = ["/restore/begin", "/restore/records"]
+    static let binaryPaths: [ByteString] = ["/restore/begin", "/restore/records"]
     /// Maximum size of a request, in bytes. It has room for the largest batch.
     static let maximumBytes = 33 << 20
 

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Records the requests of consumer group members, and checks the responses. Call the methods in the order of events.
 /// Methods that return a `String?` return the violation, or nil.
 package final class GroupHistory {
@@ -5,13 +7,13 @@ package final class GroupHistory {
     package struct MemberIdentity: Equatable {
         package let group: Int
         package let isClassic: Bool
-        package let member: String
+        package let member: ByteString
         /// Instance id of a static member (KIP-345); else nil.
-        package let instance: String?
+        package let instance: ByteString?
         /// Generation of a classic member, or epoch of a KIP-848 member.
         package let generation: Int32
 
-        package init(group: Int, isClassic: Bool, member: String, instance: String?, generation: Int32) {
+        package init(group: Int, isClassic: Bool, member: ByteString, instance: ByteString?, generation: Int32) {
             self.group = group
             self.isClassic = isClassic
             self.member = member
@@ -20,7 +22,7 @@ package final class GroupHistory {
         }
 
         /// Stable name of the member: the instance id of a static member, otherwise the member id.
-        var owner: String { instance.map { "instance \($0)" } ?? member }
+        var owner: String { instance.map { "instance \($0)" } ?? member.description }
     }
 
     /// One request to commit an offset. `sent` is the logical time of sending, and `floor` is the highest offset that
@@ -92,8 +94,8 @@ package final class GroupHistory {
 
     /// Join of a process as a static member, with the timestamps of its request and of the response.
     private struct StaticJoin {
-        let instance: String
-        let member: String
+        let instance: ByteString
+        let member: ByteString
         let requestedAt: Int
         let received: Int
         /// True for the first join of the process. Only the response to that join proves that the previous process was
@@ -109,9 +111,9 @@ package final class GroupHistory {
         /// Newest epoch (KIP-848) that any member has received; -1 if none.
         var newestEpoch: Int32 = -1
         /// Newest epoch that each member has received, by member id.
-        var epochs: [String: Int32] = [:]
+        var epochs: [ByteString: Int32] = [:]
         /// Last epoch in which a partition was revoked from a member, by member id and partition.
-        var revocations: [String: [Int: Int32]] = [:]
+        var revocations: [ByteString: [Int: Int32]] = [:]
         var staticJoins: [StaticJoin] = []
     }
 

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Records what a group of RocketMQ consumers is told and commits, and checks the rules T7 and T8 of
 /// `Check/Simulator.md`. Times are in microseconds. Methods that return a `String?` return the violation, or nil.
 final class RocketMQGroupHistory {
@@ -52,7 +54,7 @@ final class RocketMQGroupHistory {
     func storedOffset(in partition: RocketMQPartition) -> Int64? { stored[partition]?.last }
 
     /// Whether the group has an offset in any partition of the topic.
-    func reads(_ topic: String) -> Bool { stored.keys.contains { $0.topic == topic } }
+    func reads(_ topic: ByteString) -> Bool { stored.keys.contains { $0.topic == topic } }
 
     /// Records the offset in the newest replicated state. It may go back if two consumers commit at the same time.
     /// `isNew`: the group had no offsets in the topic before this state, so the leader may have chosen its start.

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// A partition, with the name that RocketMQ clients have for its topic.
 struct RocketMQPartition: Hashable, CustomStringConvertible {
     var topic = RocketMQPlan.topic
@@ -97,7 +99,7 @@ final class RocketMQHistory {
     /// Message at each offset that a client has learned of.
     private var contents: [RocketMQPartition: [Int64: Int]] = [:]
     /// By group and message.
-    private var returns: [String: [Int: Returns]] = [:]
+    private var returns: [ByteString: [Int: Returns]] = [:]
     private(set) var acknowledgedCount = 0
     /// Time by which wrong clocks may have brought a deadline forward.
     var clockError: UInt64 = 0
@@ -105,7 +107,7 @@ final class RocketMQHistory {
     /// Number of messages that are stored although their producer got an error.
     var storedFailures: Int { messages.count { $0.failedAt != nil && $0.offset != nil } }
 
-    static func tag(of message: Int) -> String { message % 2 == 0 ? "even" : "odd" }
+    static func tag(of message: Int) -> ByteString { message % 2 == 0 ? "even" : "odd" }
 
     func message(at offset: Int64, in partition: RocketMQPartition) -> Int? { contents[partition]?[offset] }
 
@@ -160,7 +162,7 @@ final class RocketMQHistory {
     // MARK: Send-backs
 
     /// Registers a send-back of the message at `offset`. Its retry must not arrive before `retryTime`.
-    func sendBack(at offset: Int64, in partition: RocketMQPartition, group: String, retryTime: UInt64) -> SendBack {
+    func sendBack(at offset: Int64, in partition: RocketMQPartition, group: ByteString, retryTime: UInt64) -> SendBack {
         let request = SendBack(origin: Place(partition: partition, offset: offset), retryTime: retryTime)
         if let message = message(at: offset, in: partition) {
             returns[group, default: [:]][message, default: Returns()].requests.append(request)
@@ -201,7 +203,7 @@ final class RocketMQHistory {
 
     /// Records a retry or a dead letter.
     private func readCopy(_ id: Int, at place: Place, _ time: UInt64) -> String? {
-        let group = String(place.partition.topic.dropFirst().drop { $0 != "%" }.dropFirst())
+        let group = place.partition.topic.split(separator: "%", maxSplits: 1).last ?? ""
         var known = returns[group]?[id] ?? Returns()
         guard known.copies.insert(place).inserted else { return nil }
         returns[group, default: [:]][id] = known

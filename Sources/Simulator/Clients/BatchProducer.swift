@@ -9,9 +9,10 @@ protocol BatchSource: AnyObject {
     var maySend: Bool { get }
     /// Returns the time until the producer's next step, in microseconds.
     func pause() -> UInt64
-    func chooseTarget() -> (topic: String, partition: Int32)
+    func chooseTarget() -> (topic: ByteString, partition: Int32)
     /// Adds a new record to a batch, and returns its number.
-    func add(to builder: inout RecordBatchBuilder, topic: String, partition: Int32, by producer: BatchProducer) -> Int
+    func add(to builder: inout RecordBatchBuilder, topic: ByteString, partition: Int32, by producer: BatchProducer)
+        -> Int
     func willCommit(_ numbers: [Int])
     func onAcknowledged(_ numbers: [Int])
 }
@@ -37,7 +38,7 @@ final class BatchProducer: KafkaClient {
 
     /// Each transaction has its own epoch.
     var epoch: Int16 { producer.epoch }
-    private var transactionalID: String? { style == .transactional ? name : nil }
+    private var transactionalID: ByteString? { style == .transactional ? ByteString(name) : nil }
 
     func begin() {
         guard style != .plain else { return next(after: []) }
@@ -74,7 +75,7 @@ final class BatchProducer: KafkaClient {
             let (topic, partition) = source.chooseTarget()
             guard style == .transactional else { return produce(to: topic, partition, after: []) }
             let request = AddPartitionsToTxnRequest(
-                transactionalId: name, producerId: producer.id, producerEpoch: producer.epoch,
+                transactionalId: ByteString(name), producerId: producer.id, producerEpoch: producer.epoch,
                 topics: [.init(name: topic, partitions: [partition])])
             send(request, \AddPartitionsToTxnResponse.topics.first?.partitions.first?.errorCode) { [unowned self] _ in
                 produce(to: topic, partition, after: open)
@@ -82,7 +83,7 @@ final class BatchProducer: KafkaClient {
         }
     }
 
-    private func produce(to topic: String, _ partition: Int32, after open: [Int]) {
+    private func produce(to topic: ByteString, _ partition: Int32, after open: [Int]) {
         let (place, isTransactional) = ("\(topic) \(partition)", style == .transactional)
         var builder = RecordBatchBuilder(
             producerId: producer.id, producerEpoch: producer.epoch,
@@ -93,7 +94,7 @@ final class BatchProducer: KafkaClient {
         }
         var request = ProduceRequest(transactionalId: transactionalID, acks: -1, timeoutMs: timeoutMs)
         let batch = compressed(builder.finish(), random.pick([.none, .none, .snappy]))
-        request.append(topic: ByteSlice(utf8: topic), partitions: [.init(index: partition, records: batch)])
+        request.append(topic: ByteSlice(topic), partitions: [.init(index: partition, records: batch)])
         send(request, \ProduceResponse.partitions.first?.errorCode) { [unowned self] _ in
             sequences[place, default: 0] += Int32(records.count)
             if !isTransactional { source.onAcknowledged(records) }
@@ -106,7 +107,8 @@ final class BatchProducer: KafkaClient {
         let commits = random.chance(perMille: 600)
         if commits { source.willCommit(records) }
         let request = EndTxnRequest(
-            transactionalId: name, producerId: producer.id, producerEpoch: producer.epoch, committed: commits)
+            transactionalId: ByteString(name), producerId: producer.id, producerEpoch: producer.epoch,
+            committed: commits)
         send(request, \EndTxnResponse.errorCode) { [unowned self] _ in
             if commits { source.onAcknowledged(records) }
             begin()

@@ -59,7 +59,7 @@ final class ClientSocket: ClientConnection {
     }
 
     var queuedBytes: Int { 0 }
-    var clientHost: String { receiver == nil ? "client" : "127.0.0.1" }
+    var clientHost: ByteString { receiver == nil ? "client" : "127.0.0.1" }
 
     // MARK: The broker's end
 

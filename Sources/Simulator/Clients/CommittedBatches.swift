@@ -57,8 +57,8 @@ extension KafkaClient {
 
 extension Record {
     /// Value of the first header with this name.
-    func header(_ name: String) -> String? { headers.first { $0.name == name }?.value?.text }
+    func header(_ name: ByteString) -> ByteString? { headers.first { $0.name == name }?.value.map { ByteString($0) } }
 
     /// Topic for which a parked half message was meant; nil for other records.
-    var parkedTarget: String? { header("hf.target.topic") }
+    var parkedTarget: ByteString? { header("hf.target.topic") }
 }

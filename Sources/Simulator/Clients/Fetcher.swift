@@ -15,7 +15,7 @@ final class Fetcher {
 
     private unowned let client: KafkaClient
     private let usesSessions: Bool
-    private var rack: String
+    private var rack: ByteString
     private var session: Session?
     /// Machine to which the consumer was sent; nil for the leader.
     private var preferred: Int?
@@ -27,7 +27,7 @@ final class Fetcher {
         rack = isOn && client.random.chance(perMille: 500) ? Self.rack(ofMachine: client.random.below(3)) : ""
     }
 
-    static func rack(ofMachine number: Int) -> String { "rack-\(number % 3)" }
+    static func rack(ofMachine number: Int) -> ByteString { "rack-\(number % 3)" }
 
     /// Reads only from the leader from now on, because the end offsets of a follower may be old.
     func leaveRack() { (rack, preferred) = ("", nil) }

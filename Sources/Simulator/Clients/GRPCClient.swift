@@ -44,7 +44,7 @@ class GRPCClient {
         lastStream += 1
         let stream = lastStream
         var headers = CallHeaders()
-        (headers[.path], headers[.clientID]) = (method.path, name)
+        (headers[.path], headers[.clientID]) = (method.path, ByteString(name))
         calls.append((stream, machine, completion))
         simulation.logEvent(name, "calls", "#\(stream) \(method) at node \(machine + 1)")
         let input = CallInput(.begin, stream: stream, headers: headers, message: message)

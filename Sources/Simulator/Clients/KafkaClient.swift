@@ -114,7 +114,8 @@ class KafkaClient {
 
     /// Creates a topic through a random machine, and repeats the request until the topic exists.
     func createTopic(
-        _ name: String, partitions: Int, configs: [(name: String, value: String)] = [], then: @escaping () -> Void
+        _ name: ByteString, partitions: Int, configs: [(name: ByteString, value: ByteString)] = [],
+        then: @escaping () -> Void
     ) {
         let topic = CreateTopicsRequest.Topic(
             name: name, numPartitions: Int32(partitions), replicationFactor: -1, assignments: [],

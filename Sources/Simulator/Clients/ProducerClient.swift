@@ -192,7 +192,7 @@ final class ProducerClient: KafkaClient {
         let acks = acks(for: target)
         var request = ProduceRequest(acks: acks, timeoutMs: timeoutMs)
         request.append(
-            topic: ByteSlice(utf8: simulation.workload.topics[target.topic].name),
+            topic: ByteSlice(simulation.workload.topics[target.topic].name),
             partitions: [.init(index: Int32(target.partition), records: encode(batch))])
         if style == .fireAndForget {
             sendOneWay(request, to: leader, version: 9)

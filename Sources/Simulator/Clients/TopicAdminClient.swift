@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO

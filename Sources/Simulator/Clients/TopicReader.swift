@@ -35,7 +35,7 @@ extension FetchRequest {
         let partitions = positions.enumerated().map { number, offset in
             FetchRequest.Partition(index: Int32(number), fetchOffset: offset, maxBytes: maximumBytes)
         }
-        request.append(topic: ByteSlice(utf8: topic.name), partitions: partitions)
+        request.append(topic: ByteSlice(topic.name), partitions: partitions)
         return request
     }
 }

@@ -19,11 +19,11 @@ final class TransactionClient: KafkaClient {
     private var partitions: [Int] = []
     private var usesVersion2 = false
 
-    static let topic = "transactions"
+    static let topic: ByteString = "transactions"
     static let partitionCount = 3
-    static func group(_ producer: Int) -> String { "group-of-\(producer)" }
+    static func group(_ producer: Int) -> ByteString { "group-of-\(producer)" }
 
-    private var transactionalId: String { "author-\(producer)" }
+    private var transactionalId: ByteString { "author-\(producer)" }
     private var log: TransactionHistory { simulation.transactionHistory }
 
     init(name: String, simulation: Simulation, random: SimulationRandom, producer: Int) {
@@ -144,7 +144,7 @@ final class TransactionClient: KafkaClient {
         var request = ProduceRequest(
             transactionalId: transactionalId, acks: -1, timeoutMs: timeoutMs)
         request.append(
-            topic: ByteSlice(utf8: Self.topic),
+            topic: ByteSlice(Self.topic),
             partitions: [.init(index: Int32(partition), records: builder.finish())])
         return (request, Int32(count))
     }

@@ -52,7 +52,7 @@ final class TransactionReader: KafkaClient {
         var request = FetchRequest(
             maxWaitMs: Int32(random.below(200)), minBytes: 1, maxBytes: maximum, isolationLevel: 1)
         request.append(
-            topic: ByteSlice(utf8: TransactionClient.topic),
+            topic: ByteSlice(TransactionClient.topic),
             partitions: positions.enumerated().map {
                 .init(index: Int32($0.offset), fetchOffset: $0.element, maxBytes: maximum)
             })

@@ -14,7 +14,7 @@ struct WorkloadTopic {
 
     let number: Int
     var phase = Phase.creating
-    var name: String { "t\(number)" }
+    var name: ByteString { "t\(number)" }
 }
 
 /// Clients of a run, and the topics that they share.
@@ -190,7 +190,7 @@ final class Workload {
                 MixedWorkload.owns(name) || name.belongsToSpool || name.name == ByteString(Simulation.guestQueue)
             }
             for name in names { manager.delete(queue: name, ifUnused: false, ifEmpty: false, by: 0) { _ in } }
-            let topic = replica.broker.topicNumber(named: MixedStore.topic.rawValue)
+            let topic = replica.broker.topicNumber(named: MixedStore.topic.name)
             if let topic { machine.gateways?.propose([.topics(.delete(topic))]) { _ in } }
             simulation.finishTurn(machine)
             return names.isEmpty && topic == nil ? nil : "I17: a topic or the queues \(names) cannot be deleted"

@@ -1,4 +1,5 @@
 import HoldfastAMQPGateway
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastLogStore
@@ -196,7 +197,7 @@ enum MachineData {
 extension Advertisement {
     /// Addresses that a simulated node gives to clients, such as node1:9001, node1:9101 for Kafka clients that log
     /// in, and node1:9801 for RocketMQ clients.
-    package static func simulated(_ node: NodeID, rack: String = "") -> Advertisement {
+    package static func simulated(_ node: NodeID, rack: ByteString = "") -> Advertisement {
         let ports: [(String, UInt32)] = [
             (KafkaListener.plain.rawValue, 9000), (KafkaListener.sasl.rawValue, 9100),
             (RocketMQListener.plain.rawValue, 9800),
@@ -204,6 +205,6 @@ extension Advertisement {
         let listeners = ports.map { name, port in
             ListenerAddress(name, Endpoint(host: "node\(node)", port: UInt16(clamping: port + node.rawValue)))
         }
-        return Advertisement(rack: rack, listeners: listeners)
+        return Advertisement(rack: rack.description, listeners: listeners)
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulatedIO
@@ -18,7 +19,7 @@ package struct CompactionPlan: Sendable {
     package var readInterval: UInt64
     /// Whether a client sometimes deletes the first records of a partition (DeleteRecords, KIP-107).
     package var deletesRecords: Bool
-    package var dirtyRatio: String
+    package var dirtyRatio: ByteString
     package var minimumLagMilliseconds: Int
     /// `delete.retention.ms`: 0, short, or longer than any jump of a clock.
     package var deleteRetentionMilliseconds: Int
@@ -47,7 +48,7 @@ package struct CompactionPlan: Sendable {
 
     package var keepsTombstones: Bool { deleteRetentionMilliseconds == Self.longRetention }
 
-    var topicSettings: [(name: String, value: String)] {
+    var topicSettings: [(name: ByteString, value: ByteString)] {
         [
             ("cleanup.policy", deletesRecords ? "compact,delete" : "compact"), ("retention.ms", "-1"),
             ("min.cleanable.dirty.ratio", dirtyRatio), ("min.compaction.lag.ms", "\(minimumLagMilliseconds)"),

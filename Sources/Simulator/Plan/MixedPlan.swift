@@ -15,6 +15,8 @@ package enum MixedStore: String, CaseIterable, Sendable, CustomStringConvertible
     case dead = "mixed-dead"
 
     package var description: String { rawValue }
+    /// Name of the store for clients.
+    package var name: ByteString { ByteString(rawValue) }
 
     var queueName: QueueName { QueueName(host: "/", name: ByteString(rawValue)) }
 }
@@ -40,7 +42,7 @@ struct MixedPlan: Sendable {
     static let delayedExchange: ByteString = "mixed-delayed"
     static let deadLetterExchange: ByteString = "mixed-dead-letters"
     /// Group of the consumer that pulls, and sends messages back.
-    static let retryGroup = "mixed-retries"
+    static let retryGroup: ByteString = "mixed-retries"
     /// A window for deduplication that is longer than any run.
     private static let windowMilliseconds = 900_000
 
@@ -146,8 +148,8 @@ struct MixedPlan: Sendable {
 
     // MARK: Definitions
 
-    func topicSettings(isRelaxed: Bool, minimumCopies: Int?) -> [(name: String, value: String)] {
-        var settings = [(name: "retention.ms", value: "-1")]
+    func topicSettings(isRelaxed: Bool, minimumCopies: Int?) -> [(name: ByteString, value: ByteString)] {
+        var settings: [(name: ByteString, value: ByteString)] = [(name: "retention.ms", value: "-1")]
         if let minimumCopies { settings.append(("min.insync.replicas", "\(minimumCopies)")) }
         if isRelaxed { settings.append(("holdfast.flush", "async")) }
         if deduplicated.contains(.topic) { settings.append((DedupSettings.windowName, "\(Self.windowMilliseconds)")) }

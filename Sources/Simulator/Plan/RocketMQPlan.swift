@@ -7,19 +7,20 @@ import HoldfastSimulatedIO
 /// and the gateway's limits are much shorter than the real ones.
 struct RocketMQPlan: Sendable {
     struct Group: Sendable {
-        let name: String
+        let name: ByteString
         let members: Int
         /// The tag that the group subscribes to; nil for all tags.
-        let tag: String?
+        let tag: ByteString?
         /// Whether the members lock their partitions. Otherwise they send some messages back.
         var isOrderly = false
 
-        var retryTopic: String { "%RETRY%" + name }
-        var topics: [String] { isOrderly ? [RocketMQPlan.topic] : [RocketMQPlan.topic, retryTopic] }
+        var retryTopic: ByteString { "%RETRY%\(name)" }
+        var deadLetterTopic: ByteString { "%DLQ%\(name)" }
+        var topics: [ByteString] { isOrderly ? [RocketMQPlan.topic] : [RocketMQPlan.topic, retryTopic] }
     }
 
-    static let topic = "orders"
-    static let parkedTopic = "TRANS_CHECK_MAX_TIME_TOPIC"
+    static let topic: ByteString = "orders"
+    static let parkedTopic: ByteString = "TRANS_CHECK_MAX_TIME_TOPIC"
     /// Wait of each delay level. Retries begin at level 3.
     static let delayLevels: [UInt64] = [2_000_000, 3_000_000, 1_000_000]
     static let maximumRetries: Int32 = 1
@@ -53,7 +54,7 @@ struct RocketMQPlan: Sendable {
             tag: choices.pickOptional("rocketmq.billing-tag", [nil, nil, "odd"]))
         let names = choices.pick("rocketmq.groups", ["billing", "billing", "billing", "ledger", "both"])
         groups = [billing, Group(name: "ledger", members: 2, tag: nil, isOrderly: true)]
-            .filter { names == "both" || names == $0.name }
+            .filter { names == "both" || ByteString(names) == $0.name }
         partitions = choices.pickOptional("rocketmq.partitions", [nil, 1, 2, 3])
         sendInterval = choices.number("rocketmq.send-interval", in: 60_000...400_000)
         routeInterval = choices.pick("rocketmq.route-interval", [400_000, 1_000_000, 3_000_000])

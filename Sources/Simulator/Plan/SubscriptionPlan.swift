@@ -9,7 +9,9 @@ struct SubscriptionPlan: Sendable {
     enum Filter {
         case none, tags, sql
 
-        var expression: String { self == .sql ? "rest > 0 AND TAGS <> 'x'" : self == .tags ? "t1 || t2 || t3" : "*" }
+        var expression: ByteString {
+            self == .sql ? "rest > 0 AND TAGS <> 'x'" : self == .tags ? "t1 || t2 || t3" : "*"
+        }
     }
 
     struct Group: Sendable {
@@ -22,8 +24,8 @@ struct SubscriptionPlan: Sendable {
         /// Time for which a delivery hides a message: the lock, or the invisible time.
         var holdTime: UInt64 = 1_000_000
 
-        var name: String { kind == .kafka ? "sharers" : "poppers" }
-        var deadLetterTopic: String { Subscription.deadLetterTopic(ofGroup: name) }
+        var name: ByteString { kind == .kafka ? "sharers" : "poppers" }
+        var deadLetterTopic: ByteString { Subscription.deadLetterTopic(ofGroup: name) }
         var configs: [ConfigChange] {
             [
                 (kind == .kafka ? "share.delivery.count.limit" : "holdfast.delivery.limit", "\(limit)"),
@@ -34,7 +36,7 @@ struct SubscriptionPlan: Sendable {
         }
     }
 
-    static let topic = MixedStore.topic.rawValue
+    static let topic = MixedStore.topic.name
     /// Invisible time of a push consumer's messages.
     static let renewalTime: UInt64 = 600_000
 

@@ -101,7 +101,7 @@ package final class FirstStartRun: CommitWaiter {
 
     private func write(at machine: Machine) {
         let number = random.next()
-        let rule = AclRule(principal: "User:a", host: "*", operation: .read, isDenial: false)
+        let rule = AclRule(principal: .user("a"), host: "*", operation: .read, isDenial: false)
         let binding = AclBinding(resource: AclResource(type: .topic, name: "\(number)"), rule: rule)
         _ = machine.node?.replica.leader?.propose(.access(.add([binding])), waiter: self, ticket: number)
     }

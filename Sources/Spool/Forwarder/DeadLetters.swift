@@ -30,11 +30,12 @@ struct DeadLetters: Sendable {
     mutating func add(_ records: [Record], of source: SpoolPartition, reason: String, _ codec: CompressionCodec = .gzip)
         throws
     {
-        func header(_ name: String, _ value: String) -> RecordHeader {
-            RecordHeader(name: "hf.spool." + name, value: ByteSlice(utf8: value))
+        func header(_ name: ByteString, _ value: ByteString) -> RecordHeader {
+            RecordHeader(name: "hf.spool.\(name)", value: ByteSlice(value))
         }
         let shared = [
-            header("reason", reason), header("topic", source.topic), header("partition", "\(source.key.partition)"),
+            header("reason", ByteString(reason)), header("topic", source.topic),
+            header("partition", "\(source.key.partition)"),
         ]
         var builder = RecordBatchBuilder()
         for (position, record) in records.enumerated() {

@@ -175,5 +175,5 @@ final class OutboxSender: Sender {
 
 extension Record {
     /// Kind of a record in an outbox; nil if no AMQP client has written it.
-    var kind: Outbox.Kind? { key.flatMap { Outbox.Kind(rawValue: $0.text) } }
+    var kind: Outbox.Kind? { key.flatMap { Outbox.Kind(named: ByteString($0)) } }
 }

@@ -27,7 +27,7 @@ extension TopicSender {
     }
 
     /// Copies the topics `names` (nil: all) from the cluster, without records. Then resumes `requests` client requests.
-    private func copy(_ names: [String]?, for requests: Int) throws {
+    private func copy(_ names: [ByteString]?, for requests: Int) throws {
         let topics = try describe(names).filter { !$0.errorCode.isError && !$0.isInternal }.map {
             (name: $0.name ?? "", partitions: $0.partitions.count)
         }
@@ -35,14 +35,14 @@ extension TopicSender {
         try store.call { $0.copy(topics, for: requests, $1) }
     }
 
-    private func describe(_ names: [String]?) throws -> [MetadataResponse.Topic] {
+    private func describe(_ names: [ByteString]?) throws -> [MetadataResponse.Topic] {
         let request = MetadataRequest(topics: names?.map { .init(name: $0) }, allowAutoTopicCreation: false)
         return try cluster.exchange(request, MetadataResponse.self).topics
     }
 
     /// Looks up the topic's partition count in the cluster, and creates the topic if it is missing. Returns nil on
     /// success, or the reason if the cluster refuses the topic permanently.
-    func findOrCreate(_ name: String, partitions: Int, _ settings: [ConfigEntry]) throws -> String? {
+    func findOrCreate(_ name: ByteString, partitions: Int, _ settings: [ConfigEntry]) throws -> String? {
         guard let found = try describe([name]).first else { throw SpoolError("no answer for topic '\(name)'") }
         if [.topicAuthorizationFailed, .invalidTopicException].contains(found.errorCode) {
             return "\(found.errorCode)"

@@ -7,7 +7,7 @@ import HoldfastRecords
 /// producer id and sequence number. The progress record goes to a compacted topic named after the transactional id.
 final class TopicSender: Sender {
     struct Destination: Hashable {
-        let topic: String
+        let topic: ByteString
         let partition: Int32
     }
 
@@ -30,15 +30,15 @@ final class TopicSender: Sender {
     /// Always 0: a batch without its copies gets an error, and is not committed.
     var neededCopies = 0
     private let file: SpoolFile
-    private(set) var name = ""
+    private(set) var name: ByteString = ""
     private var producer: (id: Int64, epoch: Int16) = (-1, -1)
     /// Size of the largest batch that fits into a request, in bytes.
     private var maximumBatchBytes = Int.max
     private var sequences: [Destination: Int32] = [:]
     /// Partition counts of the cluster's topics that this session has looked up, by topic name.
-    var partitionCounts: [String: Int] = [:]
+    var partitionCounts: [ByteString: Int] = [:]
     /// Topics with fewer partitions in the cluster than in the spool. A warning is logged once for each.
-    var topicsWithFewerPartitions: Set<String> = []
+    var topicsWithFewerPartitions: Set<ByteString> = []
     /// Times of the next check of the connection and of the next copy of all topics.
     var due: (check: Instant, copy: Instant) = (.zero, .zero)
 
@@ -52,14 +52,14 @@ final class TopicSender: Sender {
 
     private var progressDestination: Destination { Destination(topic: name, partition: 0) }
 
-    func open(as name: String) throws -> Progress {
-        (self.name, sequences, partitionCounts) = (name, [:], [:])
+    func open(as id: String) throws -> Progress {
+        (name, sequences, partitionCounts) = (ByteString(id), [:], [:])
         try cluster.open()
         let metadata = try cluster.exchange(MetadataRequest(topics: []), MetadataResponse.self)
         if metadata.brokers.contains(where: { $0.rack == SpoolSettings.rack }) {
             throw SpoolError("--to is the address of a spool, not of a cluster", isOutage: false)
         }
-        try file.require(cluster: metadata.clusterId ?? "")
+        try file.require(cluster: metadata.clusterId?.description ?? "")
         maximumBatchBytes = try maximumRequestBytes(of: metadata.controllerId).map { $0 - 2_048 } ?? .max
         // The new epoch aborts an open transaction of the last session, and fences its late requests.
         let granted = try cluster.exchange(
@@ -113,7 +113,7 @@ final class TopicSender: Sender {
         while offset < offsets.upperBound {
             var request = FetchRequest(maxWaitMs: 0, minBytes: 0, isolationLevel: 1)
             request.append(
-                topic: ByteSlice(utf8: name), partitions: [.init(index: 0, fetchOffset: offset, maxBytes: 1 << 20)])
+                topic: ByteSlice(name), partitions: [.init(index: 0, fetchOffset: offset, maxBytes: 1 << 20)])
             let partition = try cluster.exchange(request, FetchResponse.self).partitions.first ?? .init()
             if partition.errorCode == .offsetOutOfRange, offset < partition.logStartOffset {
                 offset = partition.logStartOffset
@@ -165,14 +165,14 @@ final class TopicSender: Sender {
 
     /// Adds the partitions to a new transaction, and returns nil. If the spool lacks write permission for some topics,
     /// adds no partition and returns the names of those topics.
-    private func begin(_ destinations: [Destination]) throws -> Set<String>? {
+    private func begin(_ destinations: [Destination]) throws -> Set<ByteString>? {
         let topics = Dictionary(grouping: destinations + [progressDestination], by: \.topic).sorted { $0.key < $1.key }
             .map {
                 KafkaTopicIndexes(name: $0.key, partitions: $0.value.map(\.partition))
             }
         let request = AddPartitionsToTxnRequest(
             transactionalId: name, producerId: producer.id, producerEpoch: producer.epoch, topics: topics)
-        var forbidden: Set<String> = []
+        var forbidden: Set<ByteString> = []
         var skipped = KafkaErrorCode.none
         for topic in try cluster.exchange(request, AddPartitionsToTxnResponse.self).topics {
             for code in topic.partitions.map(\.errorCode) {
@@ -194,9 +194,9 @@ final class TopicSender: Sender {
         sequences[destination] = (sequence &+ Int32(count)) & Int32.max
         var request = ProduceRequest(transactionalId: name, acks: -1, timeoutMs: Self.requestMilliseconds)
         request.append(
-            topic: ByteSlice(utf8: destination.topic), partitions: [.init(index: destination.partition, records: batch)]
+            topic: ByteSlice(destination.topic), partitions: [.init(index: destination.partition, records: batch)]
         )
-        try cluster.send(request, size: batch.count + destination.topic.utf8.count)
+        try cluster.send(request, size: batch.count + destination.topic.count)
     }
 
     private func receiveResponse() throws -> ProduceResponse.Partition {

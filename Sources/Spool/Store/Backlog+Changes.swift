@@ -66,7 +66,8 @@ extension Backlog {
 
     /// Creates or grows topics to their partition count in the cluster, so that producers map a key to the same
     /// partition in both places. Then resumes the `requests` oldest client requests that wait for a topic.
-    func copy(_ topics: [(name: String, partitions: Int)], for requests: Int, _ completion: @escaping (()) -> Void) {
+    func copy(_ topics: [(name: ByteString, partitions: Int)], for requests: Int, _ completion: @escaping (()) -> Void)
+    {
         var commands: [Command] = []
         for (name, partitions) in topics
         where !name.hasPrefix("holdfast.spool.") && TopicName.invalidReason(of: name) == nil {

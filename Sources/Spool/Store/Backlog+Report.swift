@@ -97,15 +97,15 @@ extension Backlog: SpoolReporter {
 
     package var document: JSONValue {
         let (statistics, problems) = (statistics, problems)
-        let waiting: [(String, JSONValue)] = [
+        let waiting: [(ByteString, JSONValue)] = [
             ("records", .integer(statistics.records)), ("bytes", .integer(statistics.bytes)),
             ("oldestMs", .integer(statistics.oldestMilliseconds)),
         ]
-        let refused: [(String, JSONValue)] = [
-            ("records", .integer(statistics.deadLetters)), ("topic", .string(Self.deadLetterTopic)),
+        let refused: [(ByteString, JSONValue)] = [
+            ("records", .integer(statistics.deadLetters)), ("topic", .name(Self.deadLetterTopic)),
             ("lastReason", metrics.lastRefusal.flatMap { statistics.deadLetters > 0 ? .string($0) : nil } ?? .null),
         ]
-        var members: [(String, JSONValue)] = [
+        var members: [(ByteString, JSONValue)] = [
             ("cluster", file.cluster.map { .string($0) } ?? .null),
             ("reachable", .bool(isReachable)), ("delivering", .bool(problems.isEmpty)),
             ("problems", .array(problems.map { .string("\($0.route): \($0.problem)") })),

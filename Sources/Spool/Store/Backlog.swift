@@ -12,7 +12,7 @@ import HoldfastSystemIO
 /// Partition of the spool with records to deliver.
 struct SpoolPartition: Sendable {
     let key: PartitionKey
-    let topic: String
+    let topic: ByteString
     let topicID: TopicID
     /// Partition count of the topic, used to create it in the cluster.
     let partitionCount: Int
@@ -28,13 +28,13 @@ struct SpoolPartition: Sendable {
 struct Work: Sendable {
     var partitions: [SpoolPartition] = []
     /// Topics that clients have requested and the spool does not have yet, grouped by request.
-    var requestedTopics: [[String]] = []
+    var requestedTopics: [[ByteString]] = []
 }
 
 /// The part of a spool that runs on the event loop. It tracks the partitions with undelivered records, hands them to
 /// the forwarders, and decides when producers get their acknowledgements.
 package final class Backlog {
-    package static let deadLetterTopic = "holdfast.spool.dead"
+    package static let deadLetterTopic: ByteString = "holdfast.spool.dead"
     private static let tickInterval = Duration.milliseconds(250)
     /// Maximum wait for the cluster before a RocketMQ client gets a route. Its send fails if that takes 3 seconds.
     private static let routeWait = Duration.seconds(1)
@@ -66,7 +66,7 @@ package final class Backlog {
     private(set) var routes: [Route: RouteState] = [:]
     var metrics = SpoolMetrics()
     private var refusals = RefusalLogFilter()
-    private var creations: [(names: [String], proceed: () -> Void)] = []
+    private var creations: [(names: [ByteString], proceed: () -> Void)] = []
     /// Applied log index at the last tick. The spool counts as caught up once it has delivered all records up to it.
     private var tickIndex: UInt64 = 0
     /// Number of delivered records when the cluster became unavailable; nil if the spool has caught up since.
@@ -218,7 +218,7 @@ package final class Backlog {
     }
 
     /// Lets the forwarder copy the definitions of topics from the cluster, if that is available. Then calls `proceed`.
-    private func findTopics(_ names: [String], _ proceed: @escaping () -> Void) {
+    private func findTopics(_ names: [ByteString], _ proceed: @escaping () -> Void) {
         if isUnavailable(.topics) { return proceed() }
         creations.append((names, proceed))
         offerWork(.topics)

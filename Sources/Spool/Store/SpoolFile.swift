@@ -49,7 +49,7 @@ package final class SpoolFile: Sendable {
         var found: [String: String] = [:]
         do {
             guard case .object(let members) = try JSONValue(parsing: text) else { throw SpoolError("no object") }
-            for (name, value) in members { found[name] = value.text }
+            for (name, value) in members { found[name.description] = value.text }
         } catch {
             throw SpoolError(
                 "\(Self.fileName) in the data directory is damaged: \(error). Replace its content by {}; the records "

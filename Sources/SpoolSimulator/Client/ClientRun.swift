@@ -211,7 +211,7 @@ package final class ClientRun: BlockingClient {
 
     private func watchOffsets(of group: String) {
         let topic = OffsetFetchRequest.Topic(name: "input", partitions: Array(0..<Int32(Self.partitions)))
-        send(.controller, OffsetFetchRequest(groups: [.init(groupId: group, topics: [topic])])) {
+        send(.controller, OffsetFetchRequest(groups: [.init(groupId: ByteString(group), topics: [topic])])) {
             (response: OffsetFetchResponse) in
             response.groups.map(\.errorCode)
         } completion: { [self] result in

@@ -11,7 +11,7 @@ package final class HTTPReply {
     init(_ session: HTTPSession) { self.session = session }
 
     /// Address of the client, without its port.
-    package var clientHost: String { session.map { withoutPort($0.connection.peer) } ?? "unknown" }
+    package var clientHost: ByteString { session.map { ByteString(withoutPort($0.connection.peer)) } ?? "unknown" }
 
     package var isConnected: Bool { session?.connection.isOpen ?? false }
     /// Like `isConnected`, but also false if the client has closed its side, which a paused connection does not notice.

@@ -4,14 +4,13 @@ import HoldfastBytes
 package struct HTTPRequest: Sendable {
     package let method: String
     /// Percent-decoded path; starts with "/".
-    package let path: String
+    package let path: ByteString
     /// Parts of the path between its slashes, each percent-decoded. So a part may contain "/".
-    package let segments: [String]
-    /// Query parameters, percent-decoded, in order of appearance; a name without "=" has an empty value. Bytes that are
-    /// not UTF-8 become `\xNN`.
-    package let query: [(name: String, value: String)]
+    package let segments: [ByteString]
+    /// Query parameters, percent-decoded, in order of appearance; a name without "=" has an empty value.
+    package let query: [(name: ByteString, value: ByteString)]
     /// Headers, with names in lower case.
-    package let headers: [(name: String, value: String)]
+    package let headers: [(name: ByteString, value: ByteString)]
     package internal(set) var body: ByteSlice
     /// Value of Content-Length, in bytes; 0 if there is none.
     package let bodyLength: Int
@@ -21,9 +20,9 @@ package struct HTTPRequest: Sendable {
     /// Whether the client wants to send further requests on the same connection.
     let keepsAlive: Bool
 
-    package func query(_ name: String) -> String? { query.first { $0.name == name }?.value }
+    package func query(_ name: ByteString) -> ByteString? { query.first { $0.name == name }?.value }
     /// First value of a header; `name` in lower case.
-    package func header(_ name: String) -> String? { headers.first { $0.name == name }?.value }
+    package func header(_ name: ByteString) -> ByteString? { headers.first { $0.name == name }?.value }
 }
 
 /// A request that must be refused with an HTTP error status. The connection is closed after the response.
@@ -72,13 +71,13 @@ extension HTTPRequest {
         if bodyLength > 0, !mayHaveBody { throw HTTPRequestError(status: 413, reason: "\(method) with a body") }
     }
 
-    private static func bodyLength(_ headers: [(name: String, value: String)]) throws(HTTPRequestError) -> Int {
+    private static func bodyLength(_ headers: [(name: ByteString, value: ByteString)]) throws(HTTPRequestError) -> Int {
         if headers.contains(where: { $0.name == "transfer-encoding" }) {
             throw HTTPRequestError(status: 413, reason: "a body of unknown length is not served")
         }
         let lengths = headers.filter { $0.name == "content-length" }
         guard let first = lengths.first else { return 0 }
-        let isNumber = !first.value.isEmpty && first.value.utf8.allSatisfy { (0x30...0x39).contains($0) }
+        let isNumber = !first.value.isEmpty && first.value.allSatisfy { (0x30...0x39).contains($0) }
         guard lengths.count == 1, isNumber else {
             throw HTTPRequestError(status: 400, reason: "malformed Content-Length")
         }
@@ -97,8 +96,8 @@ extension HTTPRequest {
 
     private static func headers(
         _ lines: ArraySlice<ArraySlice<UInt8>>
-    ) throws(HTTPRequestError) -> [(name: String, value: String)] {
-        var result: [(name: String, value: String)] = []
+    ) throws(HTTPRequestError) -> [(name: ByteString, value: ByteString)] {
+        var result: [(name: ByteString, value: ByteString)] = []
         for line in lines {
             guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else {
                 throw HTTPRequestError(status: 400, reason: "header without a colon")
@@ -114,15 +113,15 @@ extension HTTPRequest {
             guard value.allSatisfy({ $0 >= 0x20 && $0 != 0x7f || $0 == 0x09 }) else {
                 throw HTTPRequestError(status: 400, reason: "control character in a header")
             }
-            result.append((String(decoding: name, as: UTF8.self).lowercased(), String(decoding: value, as: UTF8.self)))
+            result.append((ByteString(name).lowercased(), ByteString(value)))
         }
         return result
     }
 
     private static func parameters(
         _ text: ArraySlice<UInt8>
-    ) throws(HTTPRequestError) -> [(name: String, value: String)] {
-        var result: [(name: String, value: String)] = []
+    ) throws(HTTPRequestError) -> [(name: ByteString, value: ByteString)] {
+        var result: [(name: ByteString, value: ByteString)] = []
         for pair in text.split(separator: UInt8(ascii: "&")) {
             let sides = pair.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
             let value = sides.count == 2 ? try decode(sides[1], isQuery: true) : ""
@@ -131,7 +130,7 @@ extension HTTPRequest {
         return result
     }
 
-    private static func decode(_ text: ArraySlice<UInt8>, isQuery: Bool) throws(HTTPRequestError) -> String {
+    private static func decode(_ text: ArraySlice<UInt8>, isQuery: Bool) throws(HTTPRequestError) -> ByteString {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.count)
         var position = text.startIndex
@@ -153,8 +152,8 @@ extension HTTPRequest {
             bytes.append(byte)
             position += 1
         }
-        if isQuery { return String(escapingInvalid: bytes) }
-        guard let decoded = String(validating: bytes, as: UTF8.self) else {
+        let decoded = ByteString(bytes)
+        guard isQuery || decoded.validText != nil else {
             throw HTTPRequestError(status: 400, reason: "target is not UTF-8")
         }
         return decoded

@@ -8,7 +8,7 @@ package struct HTTPServerSettings {
     /// Maximum size of a request in bytes, head and body together.
     package var requestLimit = 8 * 1024
     /// Higher limits for requests to some paths. The head alone still has at most `requestLimit` bytes.
-    package var pathLimits: [String: Int] = [:]
+    package var pathLimits: [ByteString: Int] = [:]
     /// Higher limit for a request whose head shows a trusted caller; nil for others. For such a request,
     /// `requestTimeout` begins again whenever bytes arrive.
     package var uploadLimit: (HTTPRequest, _ clientHost: String) -> Int? = { _, _ in nil }

@@ -42,7 +42,7 @@ package final class LineLogger: Sendable {
         let fields = fields()
         if level > .debug {
             reportSuppressed()
-            let subject = withoutPort(fields.first?.value.description ?? "")
+            let subject = ByteString(withoutPort(fields.first?.value.description ?? "")).prefix(Self.maximumValue)
             guard budget.withLock({ $0.admit(event, about: subject) }) else { return }
         }
         write(level, event, fields)
@@ -147,17 +147,18 @@ extension LineLogger {
         }
         line.append(UInt8(ascii: "\""))
         let limit = line.count + maximumValue
+        var invisible = InvisibleCharacters()
         for scalar in value.unicodeScalars {
             if line.count >= limit {
                 line.append(contentsOf: "...".utf8)
                 break
             }
-            append(scalar, to: &line)
+            append(scalar, isInvisible: invisible.includes(next: scalar), to: &line)
         }
         line.append(UInt8(ascii: "\""))
     }
 
-    private static func append(_ scalar: Unicode.Scalar, to line: inout [UInt8]) {
+    private static func append(_ scalar: Unicode.Scalar, isInvisible: Bool, to line: inout [UInt8]) {
         switch scalar {
         case "\"": line.append(contentsOf: "\\\"".utf8)
         case "\\": line.append(contentsOf: "\\\\".utf8)
@@ -165,7 +166,7 @@ extension LineLogger {
         case "\r": line.append(contentsOf: "\\r".utf8)
         case "\t": line.append(contentsOf: "\\t".utf8)
         default:
-            if scalar.isUnprintable {
+            if isInvisible {
                 line.append(contentsOf: "\\u{\(String(scalar.value, radix: 16))}".utf8)
             } else {
                 line.append(contentsOf: String(scalar).utf8)

@@ -13,7 +13,7 @@ struct LogRateLimiter {
 
     private struct Usage {
         var lines = 0
-        var linesBySubject: [String: Int] = [:]
+        var linesBySubject: [ByteString: Int] = [:]
         var suppressed = 0
     }
 
@@ -24,7 +24,7 @@ struct LogRateLimiter {
     private var periodEnd = Instant.zero
 
     /// Counts a line. Returns false if it must be suppressed.
-    mutating func admit(_ event: String, about subject: String) -> Bool {
+    mutating func admit(_ event: String, about subject: ByteString) -> Bool {
         let name = usages.count < Self.maximumEvents || usages[event] != nil ? event : "other events"
         var usage = usages.removeValue(forKey: name) ?? Usage()
         defer { usages[name] = usage }

@@ -64,7 +64,8 @@ package func resolveIPv4(_ host: String) -> String? {
 
 /// Host of "host:port".
 package func withoutPort(_ address: String) -> String {
-    String(address[..<(address.lastIndex(of: ":") ?? address.endIndex)])
+    String(
+        decoding: address.utf8[..<(address.utf8.lastIndex(of: UInt8(ascii: ":")) ?? address.endIndex)], as: UTF8.self)
 }
 
 /// "host:port", with brackets around an IPv6 address.

@@ -31,9 +31,9 @@ package struct AdminToken: Sendable, Equatable {
 
     /// Parses a token; nil if `text` has another format.
     package init?(_ text: String) {
-        let parts = text.split(separator: "-", omittingEmptySubsequences: false)
-        guard parts.count == 2, Scope(rawValue: String(parts[0])) != nil, parts[1].utf8.count == 64,
-            parts[1].allSatisfy(\.isHexDigit)
+        let parts = ByteString(text).split(separator: "-", omittingEmptySubsequences: false)
+        guard parts.count == 2, Scope(named: parts[0]) != nil, parts[1].count == 64,
+            parts[1].lowercased().allSatisfy("0123456789abcdef".utf8.contains)
         else { return nil }
         self.text = text
     }

@@ -8,12 +8,13 @@ package struct RefusalLogFilter {
 
     /// Number of all refusals, logged or not.
     package private(set) var count: UInt64 = 0
-    private var lastSeen: [String: Instant] = [:]
+    private var lastSeen: [ByteString: Instant] = [:]
 
     package init() {}
 
     /// Counts a refusal, and returns whether to log it.
-    package mutating func shouldLog(_ refusal: String, now: Instant) -> Bool {
+    package mutating func shouldLog(_ text: String, now: Instant) -> Bool {
+        let refusal = ByteString(text)
         count += 1
         if let last = lastSeen[refusal], now - last < Self.quietTime {
             lastSeen[refusal] = now

@@ -21,7 +21,7 @@ final class AMQPClient {
     let socket: AMQPSocket
     private(set) var heartbeats = 0
 
-    init(_ cluster: AMQPCluster, host: String) {
+    init(_ cluster: AMQPCluster, host: ByteString) {
         self.cluster = cluster
         socket = AMQPSocket(host: host)
     }

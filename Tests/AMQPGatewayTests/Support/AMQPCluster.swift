@@ -1,5 +1,6 @@
 import HoldfastAMQPGateway
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastLogStore
 import HoldfastNode
@@ -37,7 +38,8 @@ final class AMQPCluster {
 
     /// A client that has not sent anything yet. `user` is the subject of its certificate.
     func dial(
-        _ machine: Machine? = nil, from host: String = "127.0.0.1", needsLogin: Bool = false, user: String? = nil
+        _ machine: Machine? = nil, from host: ByteString = "127.0.0.1", needsLogin: Bool = false,
+        user: ByteString? = nil
     ) -> AMQPClient {
         let gateway = machine?.amqp ?? gateway
         let client = AMQPClient(self, host: host)
@@ -48,7 +50,7 @@ final class AMQPCluster {
 
     /// A client whose channel 1 is open. It has declared `queues`.
     func connect(
-        to machine: Machine? = nil, declaring queues: String..., user: String? = nil, heartbeat: UInt16 = 0
+        to machine: Machine? = nil, declaring queues: String..., user: ByteString? = nil, heartbeat: UInt16 = 0
     ) throws -> AMQPClient {
         let client = dial(machine, user: user)
         try client.open(heartbeat: heartbeat)

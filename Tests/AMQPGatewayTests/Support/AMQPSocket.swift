@@ -5,7 +5,7 @@ import HoldfastNode
 
 /// Client connection in memory, as the gateway sees it.
 final class AMQPSocket: ClientConnection {
-    let clientHost: String
+    let clientHost: ByteString
     weak var link: ClientLink?
     /// Bytes from the gateway that the test has not taken yet.
     var received = FrameSplitter(maximumFrame: 128 << 10)
@@ -15,7 +15,7 @@ final class AMQPSocket: ClientConnection {
     /// Chunks that wait because the gateway does not read.
     private var unread: [ByteSlice] = []
 
-    init(host: String) { clientHost = host }
+    init(host: ByteString) { clientHost = host }
 
     func send(_ pieces: [StoredBytes]) { for case .memory(let slice) in pieces { received.append(slice) } }
 

@@ -18,16 +18,17 @@ struct AccessTests {
             clients: { settings in
                 settings.access.isEnforced = true
                 settings.access.allowsWithoutACL = allowsWithoutACL
-                settings.access.superUsers = ["User:root"]
+                settings.access.superUsers = [.user("root")]
             })
     }
 
     private static func acl(
-        _ user: String, _ operation: AclOperation, _ type: AclResourceType, _ name: String, permission: Int8 = 3,
+        _ user: ByteString, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString,
+        permission: Int8 = 3,
         pattern: Int8 = 3
     ) -> KafkaAcl {
         KafkaAcl(
-            resourceType: Int8(type.rawValue), resourceName: name, patternType: pattern, principal: "User:" + user,
+            resourceType: Int8(type.rawValue), resourceName: name, patternType: pattern, principal: "User:\(user)",
             host: "*", operation: Int8(operation.rawValue), permissionType: permission)
     }
 
@@ -129,7 +130,7 @@ struct AccessTests {
             nodes: 3,
             clients: { settings in
                 settings.access.isEnforced = true
-                settings.access.superUsers = ["User:ANONYMOUS"]
+                settings.access.superUsers = [.user("ANONYMOUS")]
             })
         let leader = try cluster.elect()
         let door = KafkaListener.ssl
@@ -227,7 +228,9 @@ struct AccessTests {
         try add(
             Self.acl("a", .read, .topic, "orders"), Self.acl("b", .write, .topic, "ord", pattern: 4),
             Self.acl("a", .all, .topic, "*", permission: 2), Self.acl("a", .read, .group, "orders"), by: root)
-        func found(_ name: String?, _ pattern: Int8, type: Int8 = 2, principal: String? = nil) throws -> [String] {
+        func found(_ name: ByteString?, _ pattern: Int8, type: Int8 = 2, principal: ByteString? = nil) throws
+            -> [ByteString]
+        {
             var filter = Self.everything
             (filter.resourceName, filter.patternType, filter.resourceType) = (name, pattern, type)
             filter.principal = principal

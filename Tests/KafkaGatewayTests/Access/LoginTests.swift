@@ -35,7 +35,7 @@ struct LoginTests {
     }
 
     @Test func invalidFirstMessagesAreRefused() {
-        func user(_ message: String) -> String? {
+        func user(_ message: String) -> ByteString? {
             let first = ByteSlice(utf8: message)
             return ScramExchange(.sha256, firstMessage: first, ownNonce: "x", credential: { _ in .decoy })?.user
         }
@@ -49,7 +49,27 @@ struct LoginTests {
         }
     }
 
-    private func setPassword(_ client: TestClient, _ user: String, _ password: String) throws -> KafkaErrorCode {
+    /// Case 201: the name was compared as a `String`, which took seconds.
+    @Test func aLongNameIsRefusedBeforeAnyLookup() {
+        let name = "a" + String(repeating: "\u{301}", count: 16_000) + String(repeating: "\u{316}", count: 16_000)
+        #expect(ClientLink.plainCredentials(ByteSlice(utf8: "\0\(name)\0wrong")) == nil)
+        var lookups = 0
+        let exchange = ScramExchange(.sha256, firstMessage: ByteSlice(utf8: "n,,n=\(name),r=1"), ownNonce: "x") { _ in
+            lookups += 1
+            return .decoy
+        }
+        #expect(exchange == nil && lookups == 0)
+    }
+
+    @Test func aLoginKeepsTheBytesOfItsName() {
+        let plain = ByteSlice([0, 0xff, 0, 0x70] as [UInt8])
+        #expect(ClientLink.plainCredentials(plain)?.name == ByteString([0xff]))
+        let first = ByteSlice(utf8: "n,,n=\u{301}a=2C\u{301},r=1")
+        let exchange = ScramExchange(.sha256, firstMessage: first, ownNonce: "x") { _ in .decoy }
+        #expect(exchange?.user == "\u{301}a,\u{301}")
+    }
+
+    private func setPassword(_ client: TestClient, _ user: ByteString, _ password: String) throws -> KafkaErrorCode {
         let salt = ByteSlice(utf8: "salt")
         let response: AlterUserScramCredentialsResponse = try client.call(
             AlterUserScramCredentialsRequest(
@@ -99,8 +119,8 @@ struct LoginTests {
                     try client.call(SaslAuthenticateRequest(authBytes: ByteSlice(utf8: text)))
                 }
                 _ = try client.call(SaslHandshakeRequest(mechanism: "SCRAM-SHA-512"), as: SaslHandshakeResponse.self)
-                let fields = ScramMessage.attributes(try say("n,,n=\(user),r=1").authBytes.text)
-                let salt = try #require(fields["s"].flatMap(Base64.decode)).text
+                let fields = ScramMessage.attributes(try ByteString(say("n,,n=\(user),r=1").authBytes.text))
+                let salt = try #require(fields["s"].flatMap { Base64.decode($0.description) }).text
                 #expect(fields["i"] == "4096" && salt.count == 4 && salt.allSatisfy { $0.isASCII })
                 let proof = Base64.encode(ByteSlice(repeatElement(0, count: 64)))
                 #expect(try say("c=biws,r=\(fields["r"] ?? ""),p=\(proof)").errorCode == .saslAuthenticationFailed)
@@ -116,7 +136,7 @@ struct LoginTests {
     @Test func sessionsEndWhenTheirUserIsDeletedOrGetsAnotherPassword() throws {
         let cluster = try TestCluster.ready(nodes: 3)
         let admin = try cluster.connect()
-        for user in ["alice", "bob"] { #expect(try setPassword(admin, user, "secret") == .none) }
+        for user in ["alice", "bob"] { #expect(try setPassword(admin, ByteString(user), "secret") == .none) }
         cluster.run(milliseconds: 200)
         let clients = try ["alice", "alice", "bob"].enumerated().map { node, user in
             let client = try cluster.connect(to: node, by: Self.door)
@@ -200,7 +220,7 @@ struct LoginTests {
         let client = try cluster.connect()
         #expect(try setPassword(client, "alice", "secret") == .none)
         #expect(try setPassword(client, "", "secret") == .unacceptableCredential)
-        func described(_ users: [String]?) throws -> [String] {
+        func described(_ users: [ByteString]?) throws -> [String] {
             let response: DescribeUserScramCredentialsResponse = try client.call(
                 DescribeUserScramCredentialsRequest(users: users?.map { .init(name: $0) }))
             return response.results.map {

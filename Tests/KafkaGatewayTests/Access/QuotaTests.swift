@@ -18,7 +18,8 @@ struct QuotaTests {
         version: Int16? = nil
     ) throws -> KafkaErrorCode {
         let operations = values.map { key, value in
-            AlterClientQuotasRequest.Operation(key: key, valueBits: (value ?? 0).bitPattern, remove: value == nil)
+            AlterClientQuotasRequest.Operation(
+                key: ByteString(key), valueBits: (value ?? 0).bitPattern, remove: value == nil)
         }
         let response: AlterClientQuotasResponse = try client.call(
             AlterClientQuotasRequest(

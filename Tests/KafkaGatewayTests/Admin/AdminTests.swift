@@ -19,7 +19,7 @@ struct AdminTests {
     }
 
     private func topic(
-        _ name: String, partitions: Int32 = 1, factor: Int16 = -1, assignments: [[Int32]] = [],
+        _ name: ByteString, partitions: Int32 = 1, factor: Int16 = -1, assignments: [[Int32]] = [],
         configs: [CreateTopicsRequest.Config] = []
     ) -> CreateTopicsRequest.Topic {
         .init(
@@ -39,7 +39,7 @@ struct AdminTests {
             (topic(""), .invalidTopicException),
             (topic("."), .invalidTopicException),
             (topic("a b"), .invalidTopicException),
-            (topic(String(repeating: "x", count: 250)), .invalidTopicException),
+            (topic(ByteString(String(repeating: "x", count: 250))), .invalidTopicException),
             (topic("t", partitions: 0), .invalidPartitions),
             (topic("t", partitions: -2), .invalidPartitions),
             (topic("t", partitions: 10_001), .invalidPartitions),
@@ -226,7 +226,7 @@ struct AdminTests {
 
     @Test func topicsGroupsAndThisBrokerHaveSettings() throws {
         let (_, client) = try begin()
-        func describe(_ type: Int8, _ name: String) throws -> DescribeConfigsResponse.Resource {
+        func describe(_ type: Int8, _ name: ByteString) throws -> DescribeConfigsResponse.Resource {
             let response: DescribeConfigsResponse = try client.call(
                 DescribeConfigsRequest(
                     resources: [.init(resourceType: type, resourceName: name, configurationKeys: nil)]))

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
@@ -22,30 +23,34 @@ struct AlterConfigsTests {
         return (cluster, client)
     }
 
-    private func overrides(_ cluster: TestCluster, _ topic: String = "t") throws -> [String: String] {
+    private func overrides(_ cluster: TestCluster, _ topic: ByteString = "t") throws -> [ByteString: ByteString] {
         let overrides = try #require(cluster.gateways[0].node.replica.broker.topic(named: topic)).overrides
         return Dictionary(uniqueKeysWithValues: overrides.map { ($0.name, $0.value) })
     }
 
-    private func set(_ name: String, _ value: String?) -> Change { Change(name: name, operation: 0, value: value) }
+    private func set(_ name: ByteString, _ value: ByteString?) -> Change {
+        Change(name: name, operation: 0, value: value)
+    }
 
     private func incremental(
-        _ changes: [Change], to name: String = "t", type: Int8 = 2, validateOnly: Bool = false
+        _ changes: [Change], to name: ByteString = "t", type: Int8 = 2, validateOnly: Bool = false
     ) -> IncrementalAlterConfigsRequest {
         IncrementalAlterConfigsRequest(
             resources: [.init(resourceType: type, resourceName: name, configs: changes)], validateOnly: validateOnly)
     }
 
     /// Each case has a setting, a value, the value in the log, and the value that Kafka reports.
-    @Test(arguments: [
-        ["min.cleanable.dirty.ratio", "1.0E-4", "0.0001", "1.0E-4"], ["min.cleanable.dirty.ratio", ".5", "0.5", "0.5"],
-        ["min.cleanable.dirty.ratio", "125e-7d", "0.0000125", "1.25E-5"],
-        ["min.cleanable.dirty.ratio", "1", "1.0", "1.0"], ["preallocate", "False", "false", "false"],
-        ["retention.ms", " +086400000\n", "86400000", "86400000"],
-        ["cleanup.policy", " compact , delete", "compact,delete", "compact,delete"],
-        ["message.timestamp.type", "CreateTime ", "CreateTime", "CreateTime"],
-    ])
-    func valuesParseAsInJava(texts: [String]) throws {
+    @Test(
+        arguments: [
+            ["min.cleanable.dirty.ratio", "1.0E-4", "0.0001", "1.0E-4"],
+            ["min.cleanable.dirty.ratio", ".5", "0.5", "0.5"],
+            ["min.cleanable.dirty.ratio", "125e-7d", "0.0000125", "1.25E-5"],
+            ["min.cleanable.dirty.ratio", "1", "1.0", "1.0"], ["preallocate", "False", "false", "false"],
+            ["retention.ms", " +086400000\n", "86400000", "86400000"],
+            ["cleanup.policy", " compact , delete", "compact,delete", "compact,delete"],
+            ["message.timestamp.type", "CreateTime ", "CreateTime", "CreateTime"],
+        ] as [[ByteString]])
+    func valuesParseAsInJava(texts: [ByteString]) throws {
         let (cluster, client) = try begin()
         let created = try client.create("u", configs: [.init(name: texts[0], value: texts[1])])
         #expect(created.configs?.first { $0.name == texts[0] }?.value == texts[3])
@@ -55,12 +60,12 @@ struct AlterConfigsTests {
 
     @Test(arguments: ["NaN", "1.5", "-0.1", "1e", "0,5", "", "d"]) func otherRatiosAreRefused(value: String) throws {
         let response: IncrementalAlterConfigsResponse = try begin().1.call(
-            incremental([set("min.cleanable.dirty.ratio", value)]))
+            incremental([set("min.cleanable.dirty.ratio", ByteString(value))]))
         #expect(response.responses[0].errorCode == .invalidConfig)
     }
 
-    @Test(arguments: [(Int8(2), "t"), (4, "1"), (32, "g")])
-    func anySettingCanBeDeleted(type: Int8, name: String) throws {
+    @Test(arguments: [(2, "t"), (4, "1"), (32, "g")] as [(Int8, ByteString)])
+    func anySettingCanBeDeleted(type: Int8, name: ByteString) throws {
         let deletions = ["no.such.setting", "log.dirs"].map { Change(name: $0, operation: 1, value: nil) }
         let response: IncrementalAlterConfigsResponse = try begin().1.call(incremental(deletions, to: name, type: type))
         #expect(response.responses[0].errorCode == .none)
@@ -140,17 +145,17 @@ struct AlterConfigsTests {
     }
 
     private func describe(
-        _ client: TestClient, _ type: Int8, _ name: String, _ setting: String
+        _ client: TestClient, _ type: Int8, _ name: ByteString, _ setting: String
     ) throws -> DescribeConfigsResponse.Config? {
         let response: DescribeConfigsResponse = try client.call(
             DescribeConfigsRequest(
-                resources: [.init(resourceType: type, resourceName: name, configurationKeys: [setting])],
+                resources: [.init(resourceType: type, resourceName: name, configurationKeys: [ByteString(setting)])],
                 includeSynonyms: true))
         return response.results[0].configs.first
     }
 
     private func alter(
-        _ client: TestClient, _ changes: [Change], of type: Int8, _ name: String
+        _ client: TestClient, _ changes: [Change], of type: Int8, _ name: ByteString
     ) throws -> KafkaErrorCode {
         let response: IncrementalAlterConfigsResponse = try client.call(incremental(changes, to: name, type: type))
         return response.responses[0].errorCode
@@ -160,7 +165,7 @@ struct AlterConfigsTests {
     @Test func brokerSettingsAreTheDefaultsOfTopics() throws {
         let (cluster, client) = try begin(nodes: 3)
         try client.create("u")
-        for (broker, value) in [("", "50"), ("2", "60")] {
+        for (broker, value) in [("", "50"), ("2", "60")] as [(ByteString, ByteString)] {
             #expect(try alter(client, [set("log.retention.ms", value)], of: 4, broker) == .none)
             cluster.run(milliseconds: 100)
             let common = try #require(try describe(client, 2, "u", "retention.ms"))
@@ -169,7 +174,7 @@ struct AlterConfigsTests {
             #expect(try describe(client, 2, "t", "retention.ms")?.value == "7")
             #expect(try describe(client, 4, "", "log.retention.ms")?.value == value)
             let number = "\(try cluster.elect() + 1)"
-            #expect(try describe(client, 4, number, "log.retention.ms")?.configSource == 3)
+            #expect(try describe(client, 4, ByteString(number), "log.retention.ms")?.configSource == 3)
         }
         #expect(try alter(client, [Change(name: "log.retention.ms", operation: 1, value: nil)], of: 4, "") == .none)
         #expect(try describe(client, 2, "u", "retention.ms")?.value == "604800000")
@@ -207,7 +212,7 @@ struct AlterConfigsTests {
         ]
         for (type, name, code) in cases {
             let response: IncrementalAlterConfigsResponse = try client.call(
-                incremental([set("retention.ms", "8")], to: name, type: type))
+                incremental([set("retention.ms", "8")], to: ByteString(name), type: type))
             #expect(response.responses.map(\.errorCode) == [code], "\(type) \(name)")
             #expect(response.responses.map(\.resourceType) == [type])
         }
@@ -220,7 +225,7 @@ struct AlterConfigsTests {
         let last = cluster.gateways[0].node.replica.raft.lastPosition.index
         for (value, code) in [("8", KafkaErrorCode.none), ("soon", .invalidConfig)] {
             let response: IncrementalAlterConfigsResponse = try client.call(
-                incremental([set("retention.ms", value)], validateOnly: true))
+                incremental([set("retention.ms", ByteString(value))], validateOnly: true))
             #expect(response.responses.map(\.errorCode) == [code])
         }
         #expect(cluster.gateways[0].node.replica.raft.lastPosition.index == last)
@@ -228,7 +233,7 @@ struct AlterConfigsTests {
 
     @Test func repeatedAndTooManyResourcesAreRefused() throws {
         let (cluster, client) = try begin()
-        for name in ["a", "b", "c"] { try client.create(name) }
+        for name in ["a", "b", "c"] { try client.create(ByteString(name)) }
         let response: IncrementalAlterConfigsResponse = try client.call(
             IncrementalAlterConfigsRequest(
                 resources: ["a", "b", "a", "c"].map {
@@ -264,7 +269,7 @@ struct AlterConfigsTests {
         let (_, client) = try begin()
         func setMaximum(_ value: String) throws {
             let response: IncrementalAlterConfigsResponse = try client.call(
-                incremental([set("max.message.bytes", value)]))
+                incremental([set("max.message.bytes", ByteString(value))]))
             #expect(response.responses.map(\.errorCode) == [.none])
         }
         let large = String(repeating: "x", count: 500)

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 import Testing
 
@@ -37,7 +38,9 @@ struct ConfigCatalogTests {
             ("cleanup.policy", "delete" + String(repeating: ",delete", count: 5_000), false),
         ]
         for (name, value, isLegal) in cases {
-            #expect((ConfigCatalog.all.refusal(of: name, value: value) == nil) == isLegal, "\(name)=\(value)")
+            #expect(
+                (ConfigCatalog.all.refusal(of: ByteString(name), value: ByteString(value)) == nil) == isLegal,
+                "\(name)=\(value)")
         }
     }
 }

@@ -8,19 +8,19 @@ import Testing
 /// DescribeTopicPartitions and DescribeLogDirs requests.
 struct PartitionTests {
     private func ask(
-        _ client: TestClient, _ names: [String] = [], limit: Int32 = 2000, from cursor: (String, Int32)? = nil
+        _ client: TestClient, _ names: [ByteString] = [], limit: Int32 = 2000, from cursor: (ByteString, Int32)? = nil
     ) throws -> DescribeTopicPartitionsResponse {
         try client.call(
             DescribeTopicPartitionsRequest(
                 topics: names.map { .init(name: $0) }, responsePartitionLimit: limit,
-                cursor: cursor.map { KafkaPartitionCursor(topicName: $0.0, partitionIndex: $0.1) }))
+                cursor: cursor.map { KafkaPartitionCursor(topicName: ByteString($0.0), partitionIndex: $0.1) }))
     }
 
     private func begin(nodes: Int = 1) throws -> (TestCluster, TestClient) {
         let cluster = try TestCluster.ready(nodes: nodes)
         let client = try cluster.connect()
         for (name, partitions) in [("b", Int32(3)), ("a", 2), ("c", 1)] {
-            try client.create(name, partitions: partitions)
+            try client.create(ByteString(name), partitions: partitions)
         }
         return (cluster, client)
     }
@@ -47,7 +47,7 @@ struct PartitionTests {
         let (_, client) = try begin()
         for limit in Int32(1)...7 {
             var seen: [String] = []
-            var cursor: (String, Int32)?
+            var cursor: (ByteString, Int32)?
             for _ in 0..<20 {
                 let answer = try ask(client, limit: limit, from: cursor)
                 let page = answer.topics.flatMap { topic in

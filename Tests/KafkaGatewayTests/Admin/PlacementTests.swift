@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
@@ -16,7 +17,7 @@ struct PlacementTests {
         version: Int16
     ) throws {
         let (_, client) = try begin()
-        func code(_ replicas: [Int32]?, of topic: String = "t", _ partition: Int32 = 1) throws -> KafkaErrorCode {
+        func code(_ replicas: [Int32]?, of topic: ByteString = "t", _ partition: Int32 = 1) throws -> KafkaErrorCode {
             let response: AlterPartitionReassignmentsResponse = try client.call(
                 AlterPartitionReassignmentsRequest(topics: [
                     .init(name: topic, partitions: [.init(partitionIndex: partition, replicas: replicas)])

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
@@ -25,7 +26,7 @@ struct ElectLeadersTests {
     }
 
     private func request(
-        _ partitions: [Int32]?, of topic: String = "t", type: Int8 = 0, timeoutMs: Int32 = 3000
+        _ partitions: [Int32]?, of topic: ByteString = "t", type: Int8 = 0, timeoutMs: Int32 = 3000
     ) -> ElectLeadersRequest {
         ElectLeadersRequest(
             electionType: type, topicPartitions: partitions.map { [.init(name: topic, partitions: $0)] },
@@ -79,7 +80,7 @@ struct ElectLeadersTests {
         try move(cluster, to: 2)
         let client = try cluster.connect(to: 2)
         for (topic, partition) in [("t", Int32(2)), ("t", -1), ("missing", 0)] {
-            let response: ElectLeadersResponse = try client.call(request([partition], of: topic))
+            let response: ElectLeadersResponse = try client.call(request([partition], of: ByteString(topic)))
             #expect(codes(response) == [.unknownTopicOrPartition])
         }
         #expect(cluster.leader == 2)

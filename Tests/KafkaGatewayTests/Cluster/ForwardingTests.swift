@@ -182,7 +182,7 @@ struct ForwardingTests {
     private func forwarded(_ writer: ByteWriter) -> ByteSlice {
         var writer = writer
         let listener = KafkaListener.plain.listener
-        let client = ClientIdentity(principal: ClientIdentity.anonymous, host: "h", listener: listener)
+        let client = ClientIdentity(principal: Principal.anonymous, host: "h", listener: listener)
         return ForwardedRequest(client: client, frame: writer.finish().dropFirst(4)).bytes
     }
 }

@@ -101,7 +101,7 @@ struct OutageTests {
         }
     }
 
-    @Test(arguments: [nil, ""]) func aTopicIsFoundByItsID(name: String?) throws {
+    @Test(arguments: [nil, ""]) func aTopicIsFoundByItsID(name: ByteString?) throws {
         let client = try cluster.connect(to: follower)
         let ids = [try client.topicID("t"), KafkaUUID(high: 5, low: 5)]
         let request = MetadataRequest(topics: ids.map { .init(topicId: $0, name: name) })

@@ -26,15 +26,15 @@ struct CompactionTests {
             })
     }
 
-    private func create(_ client: TestClient, _ name: String, _ settings: [String: String] = [:]) throws {
+    private func create(_ client: TestClient, _ name: ByteString, _ settings: [ByteString: String] = [:]) throws {
         let all = ["cleanup.policy": "compact", "delete.retention.ms": "5000", "segment.ms": "1"]
             .merging(settings) { $1 }
         try client.create(
-            name, configs: all.sorted { $0.key < $1.key }.map { .init(name: $0.key, value: $0.value) })
+            name, configs: all.sorted { $0.key < $1.key }.map { .init(name: $0.key, value: ByteString($0.value)) })
     }
 
     /// Records of partition 0 from offset `start` to the end.
-    private func read(_ client: TestClient, _ topic: String, from start: Int64 = 0) throws -> [Record] {
+    private func read(_ client: TestClient, _ topic: ByteString, from start: Int64 = 0) throws -> [Record] {
         var records: [Record] = []
         var offset = start
         while true {
@@ -325,7 +325,7 @@ struct CompactionTests {
     @Test func movedTransactionsCanBeReadFromAnyOffset() throws {
         let cluster = try begin()
         let one = try TransactionClient(cluster)
-        for topic in ["long", "short"] { try one.client.create(topic) }
+        for topic in ["long", "short"] { try one.client.create(ByteString(topic)) }
         try one.initialize()
         for commits in [false, true] {
             _ = try one.add("long", [0])

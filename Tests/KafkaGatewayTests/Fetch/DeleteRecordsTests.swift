@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
@@ -21,7 +22,7 @@ struct DeleteRecordsTests {
         return (cluster, client)
     }
 
-    private func request(_ partitions: [(Int32, Int64)], of topic: String = "t") -> DeleteRecordsRequest {
+    private func request(_ partitions: [(Int32, Int64)], of topic: ByteString = "t") -> DeleteRecordsRequest {
         DeleteRecordsRequest(
             topics: [.init(name: topic, partitions: partitions.map { .init(partitionIndex: $0, offset: $1) })],
             timeoutMs: 1000)
@@ -104,7 +105,7 @@ struct DeleteRecordsTests {
                     .init(
                         resourceType: 2, resourceName: "t",
                         configs: [
-                            .init(name: "cleanup.policy", operation: 0, value: policy)
+                            .init(name: "cleanup.policy", operation: 0, value: ByteString(policy))
                         ])
                 ]))
             #expect(set.responses.map(\.errorCode) == [.none])

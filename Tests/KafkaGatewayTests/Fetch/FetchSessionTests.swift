@@ -15,7 +15,7 @@ private final class SessionConsumer {
     var topicID: KafkaUUID?
     var (maxBytes, isolation): (Int32, Int8) = (.max, 0)
 
-    init(_ cluster: TestCluster, user: String = "ann") throws {
+    init(_ cluster: TestCluster, user: ByteString = "ann") throws {
         (self.cluster, client) = (cluster, try cluster.connect(user: user))
     }
 

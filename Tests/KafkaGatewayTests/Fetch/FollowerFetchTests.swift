@@ -27,7 +27,7 @@ struct FollowerFetchTests {
     }
 
     private func fetch(
-        at node: Int, _ topic: String = "t", from offset: Int64 = 0, rack: Int? = nil,
+        at node: Int, _ topic: ByteString = "t", from offset: Int64 = 0, rack: Int? = nil,
         meanwhile: (() throws -> Void)? = nil
     ) throws -> FetchResponse.Partition {
         var request = FetchRequest.one(topic, from: offset, maxWaitMs: meanwhile == nil ? 0 : 60_000)

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
@@ -7,13 +8,13 @@ import Testing
 
 /// Deletion of old records by `retention.ms` and `retention.bytes`, as clients see it.
 struct RetentionTests {
-    private func create(_ client: TestClient, _ name: String, _ setting: String, _ value: String) throws {
+    private func create(_ client: TestClient, _ name: ByteString, _ setting: String, _ value: ByteString) throws {
         let response: CreateTopicsResponse = try client.call(
             CreateTopicsRequest(
                 topics: [
                     .init(
                         name: name, numPartitions: 2, replicationFactor: -1, assignments: [],
-                        configs: [.init(name: setting, value: value)])
+                        configs: [.init(name: ByteString(setting), value: value)])
                 ], timeoutMs: 5_000))
         #expect(response.topics.map(\.errorCode) == [.none])
     }
@@ -25,7 +26,7 @@ struct RetentionTests {
         try create(client, "small", "retention.bytes", "0")
         try create(client, "long", "retention.ms", "-1")
         for name in ["brief", "small", "long"] {
-            _ = try client.produce(.batch(["a", "b"]), to: name, partition: 1)
+            _ = try client.produce(.batch(["a", "b"]), to: ByteString(name), partition: 1)
         }
         cluster.run(milliseconds: 50_000)
         #expect(try client.offset(of: -2, in: "brief", partition: 1).offset == 0)
@@ -46,21 +47,21 @@ struct RetentionTests {
         let cluster = try TestCluster.ready(node: { $0.tasks.retentionCheckMilliseconds = 1_000 })
         let client = try cluster.connect()
         for name in ["a", "b", "c"] {
-            try client.create(name, partitions: 1_500)
+            try client.create(ByteString(name), partitions: 1_500)
             let set: IncrementalAlterConfigsResponse = try client.call(
                 IncrementalAlterConfigsRequest(resources: [
                     .init(
-                        resourceType: 2, resourceName: name,
+                        resourceType: 2, resourceName: ByteString(name),
                         configs: [
                             .init(name: "retention.bytes", operation: 0, value: "0")
                         ])
                 ]))
             #expect(set.responses.map(\.errorCode) == [.none])
-            _ = try client.produce(.batch(["x"]), to: name, partition: 1_499)
+            _ = try client.produce(.batch(["x"]), to: ByteString(name), partition: 1_499)
         }
         cluster.run(milliseconds: 2_000)
         for name in ["a", "b", "c"] {
-            #expect(try client.offset(of: -2, in: name, partition: 1_499).offset == 1)
+            #expect(try client.offset(of: -2, in: ByteString(name), partition: 1_499).offset == 1)
         }
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastTestSupport
@@ -63,7 +64,7 @@ struct AssignmentEpochTests {
             })
         let member = try ConsumerClient(cluster, "one")
         let ids = try ["a-open", "a-secret", "a-later"].map { try member.client.create($0).topicId }
-        let deny = { (name: String) in
+        let deny = { (name: ByteString) in
             let acl = KafkaAcl(
                 resourceType: 2, resourceName: name, patternType: 3, principal: "User:*", host: "*", operation: 2,
                 permissionType: 2)

@@ -1,13 +1,15 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastKafkaGateway
 
 struct AssignorTests {
-    private func member(_ id: String, _ topics: [String], instance: String? = nil) -> ConsumerMember {
+    private func member(_ id: String, _ topics: [ByteString], instance: ByteString? = nil) -> ConsumerMember {
         ConsumerMember(
-            id: id, instance: instance, rack: nil, clientID: "c", clientHost: "/h", rebalanceTimeoutMilliseconds: 1,
+            id: ByteString(id), instance: instance, rack: nil, clientID: "c", clientHost: "/h",
+            rebalanceTimeoutMilliseconds: 1,
             topics: topics, assignor: nil)
     }
 
@@ -16,7 +18,7 @@ struct AssignorTests {
     }
 
     /// Finds the topics "t0", "t1" and so on. `counts`: numbers of their partitions.
-    private func finder(_ counts: [Int]) -> (String) -> (number: UInt32, partitions: Int)? {
+    private func finder(_ counts: [Int]) -> (ByteString) -> (number: UInt32, partitions: Int)? {
         { name in
             guard let number = Int(name.dropFirst()), counts.indices.contains(number) else { return nil }
             return (UInt32(number), counts[number])

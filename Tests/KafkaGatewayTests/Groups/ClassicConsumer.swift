@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastTestSupport
 
@@ -6,15 +7,15 @@ import HoldfastTestSupport
 final class ClassicConsumer {
     let cluster: TestCluster
     private(set) var client: TestClient
-    let instance: String?
+    let instance: ByteString?
     let isCooperative: Bool
-    var topics = ["t"]
-    var id = ""
+    var topics: [ByteString] = ["t"]
+    var id: ByteString = ""
     var generation: Int32 = -1
     /// Partitions of topic "t" that the member owns.
     var partitions: [Int32] = []
 
-    init(_ cluster: TestCluster, instance: String? = nil, isCooperative: Bool = false) throws {
+    init(_ cluster: TestCluster, instance: ByteString? = nil, isCooperative: Bool = false) throws {
         self.cluster = cluster
         self.instance = instance
         self.isCooperative = isCooperative

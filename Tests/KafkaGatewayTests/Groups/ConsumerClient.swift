@@ -5,18 +5,18 @@ import HoldfastKafkaWire
 final class ConsumerClient {
     let cluster: TestCluster
     private(set) var client: TestClient
-    var id: String
+    var id: ByteString
     var epoch: Int32 = 0
-    var topics: [String]? = ["t"]
-    var pattern: String?
-    var assignor: String?
-    let instance: String?
+    var topics: [ByteString]? = ["t"]
+    var pattern: ByteString?
+    var assignor: ByteString?
+    let instance: ByteString?
     /// Partitions that the member owns, by topic id.
     var owned: [KafkaUUID: [Int32]] = [:]
 
-    init(_ cluster: TestCluster, _ id: String, instance: String? = nil) throws {
+    init(_ cluster: TestCluster, _ id: String, instance: ByteString? = nil) throws {
         self.cluster = cluster
-        self.id = id
+        self.id = ByteString(id)
         self.instance = instance
         client = try cluster.connect()
     }

@@ -134,7 +134,7 @@ struct ConsumerProtocolTests {
         add(.invalidRequest) { $0.subscribedTopicNames = nil }
         add(.invalidRequest) { $0.topicPartitions = [.init(topicId: .zero, partitions: [0])] }
         add(.invalidRegularExpression) { $0.subscribedTopicRegex = "t(" }
-        add(.invalidRegularExpression) { $0.subscribedTopicRegex = String(repeating: "t", count: 1_025) }
+        add(.invalidRegularExpression) { $0.subscribedTopicRegex = ByteString(String(repeating: "t", count: 1_025)) }
         add(.unsupportedAssignor) { $0.serverAssignor = "sticky" }
         add(.groupIdNotFound) { $0.memberEpoch = 1 }
         add(.groupIdNotFound) { $0.memberEpoch = -1 }
@@ -249,7 +249,7 @@ struct ConsumerProtocolTests {
 
     @Test func aPatternThatTakesTooLongIsRefused() throws {
         let cluster = try cluster()
-        try cluster.connect().create(String(repeating: "a", count: 200))
+        try cluster.connect().create(ByteString(String(repeating: "a", count: 200)))
         let member = try ConsumerClient(cluster, "a")
         member.topics = nil
         member.pattern = "(a|aa)+[bc]"

@@ -6,12 +6,12 @@ import HoldfastTestSupport
 final class GroupClient {
     let cluster: TestCluster
     let client: TestClient
-    var id = ""
+    var id: ByteString = ""
     var generation: Int32 = -1
-    private let group: String
-    private let instance: String?
+    private let group: ByteString
+    private let instance: ByteString?
 
-    init(_ cluster: TestCluster, group: String = "g", instance: String? = nil, to position: Int? = nil) throws {
+    init(_ cluster: TestCluster, group: ByteString = "g", instance: ByteString? = nil, to position: Int? = nil) throws {
         self.cluster = cluster
         self.group = group
         self.instance = instance
@@ -58,7 +58,7 @@ final class GroupClient {
         _ = try sync([id: "everything"])
     }
 
-    func sendSync(_ assignments: [String: String]) throws {
+    func sendSync(_ assignments: [ByteString: String]) throws {
         try client.send(
             SyncGroupRequest(
                 groupId: group, generationId: generation, memberId: id, groupInstanceId: instance,
@@ -70,7 +70,7 @@ final class GroupClient {
         cluster.settle()
     }
 
-    func sync(_ assignments: [String: String]) throws -> SyncGroupResponse {
+    func sync(_ assignments: [ByteString: String]) throws -> SyncGroupResponse {
         try sendSync(assignments)
         return try client.receive()
     }
@@ -89,7 +89,9 @@ final class GroupClient {
         return response.members.first?.errorCode ?? response.errorCode
     }
 
-    func commit(_ offsets: [Int32: Int64], topic: String = "t", metadata: String? = nil) throws -> [KafkaErrorCode] {
+    func commit(_ offsets: [Int32: Int64], topic: ByteString = "t", metadata: ByteString? = nil) throws
+        -> [KafkaErrorCode]
+    {
         let partitions = offsets.sorted { $0.key < $1.key }.map {
             OffsetCommitRequest.Partition(
                 partitionIndex: $0.key, committedOffset: $0.value, committedLeaderEpoch: 1, committedMetadata: metadata)
@@ -103,7 +105,7 @@ final class GroupClient {
     }
 
     /// Committed offsets of `topic`; of all topics if it is nil.
-    func committed(topic: String? = nil, partitions: [Int32] = [], version: Int16? = nil) throws
+    func committed(topic: ByteString? = nil, partitions: [Int32] = [], version: Int16? = nil) throws
         -> OffsetFetchResponse.Group
     {
         let topics = topic.map { [OffsetFetchRequest.Topic(name: $0, partitions: partitions)] }
@@ -116,7 +118,7 @@ final class GroupClient {
 }
 
 /// Subscription in Kafka's format for consumers: version 0, one topic, no user data.
-func subscription(to topic: String) -> ByteSlice {
+func subscription(to topic: ByteString) -> ByteSlice {
     var writer = ByteWriter()
     writer.int16(0)
     writer.kafkaStringArray([topic], flexible: false)

@@ -15,7 +15,7 @@ struct GroupOffsetTests {
         return member
     }
 
-    private func offsets(_ group: OffsetFetchResponse.Group) -> [String: [Int64]] {
+    private func offsets(_ group: OffsetFetchResponse.Group) -> [ByteString: [Int64]] {
         Dictionary(uniqueKeysWithValues: group.topics.map { ($0.name, $0.partitions.map(\.committedOffset)) })
     }
 
@@ -75,7 +75,7 @@ struct GroupOffsetTests {
         #expect(try member.commit([0: 1, 3: 1]) == [.none, .unknownTopicOrPartition])
         #expect(try member.commit([0: 1], topic: "none") == [.unknownTopicOrPartition])
         let long = String(repeating: "x", count: 4_097)
-        #expect(try member.commit([0: 2], metadata: long) == [.offsetMetadataTooLarge])
+        #expect(try member.commit([0: 2], metadata: ByteString(long)) == [.offsetMetadataTooLarge])
         #expect(offsets(try member.committed()) == ["t": [1]])
     }
 
@@ -84,7 +84,8 @@ struct GroupOffsetTests {
         let cluster = try TestCluster.ready(nodes: 3, node: { $0.maximumProposalBytes = 2_000 })
         let simple = try GroupClient(cluster)
         try simple.client.create("t")
-        #expect(try simple.commit([0: 1], metadata: String(repeating: "x", count: 3_000)) == [.messageTooLarge])
+        #expect(
+            try simple.commit([0: 1], metadata: ByteString(String(repeating: "x", count: 3_000))) == [.messageTooLarge])
         let batch = ByteSlice.batch([String(repeating: "y", count: 3_000)])
         #expect(try simple.client.produce(batch, to: "t").errorCode == .messageTooLarge)
         #expect(try simple.commit([0: 1]) == [.none])
@@ -110,7 +111,9 @@ struct GroupOffsetTests {
         let client = member.client
         func list(_ states: [String], types: [String] = []) throws -> [String] {
             try client.call(
-                ListGroupsRequest(statesFilter: states, typesFilter: types), as: ListGroupsResponse.self
+                ListGroupsRequest(
+                    statesFilter: states.map { ByteString($0) }, typesFilter: types.map { ByteString($0) }),
+                as: ListGroupsResponse.self
             ).groups.map { "\($0.groupId) \($0.protocolType) \($0.groupState) \($0.groupType)" }
         }
         #expect(try list([]) == ["g consumer Stable classic", "simple  Empty classic"])
@@ -129,7 +132,7 @@ struct GroupOffsetTests {
         let member = try member()
         try member.comeUp()
         _ = try member.commit([0: 1])
-        func delete(_ names: [String]) throws -> [KafkaErrorCode] {
+        func delete(_ names: [ByteString]) throws -> [KafkaErrorCode] {
             try member.client.call(DeleteGroupsRequest(groupsNames: names), as: DeleteGroupsResponse.self)
                 .results.map(\.errorCode)
         }

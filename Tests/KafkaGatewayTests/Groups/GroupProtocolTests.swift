@@ -43,8 +43,9 @@ struct GroupProtocolTests {
         try consumer.beat()
         let admin = try cluster.connect()
         for (types, names) in [([], ["c", "g"]), (["Classic"], ["c"]), (["consumer"], ["g"])] {
-            let listed: ListGroupsResponse = try admin.call(ListGroupsRequest(statesFilter: [], typesFilter: types))
-            #expect(listed.groups.map(\.groupId) == names)
+            let listed: ListGroupsResponse = try admin.call(
+                ListGroupsRequest(statesFilter: [], typesFilter: types.map { ByteString($0) }))
+            #expect(listed.groups.map(\.groupId.description) == names)
             #expect(listed.groups.allSatisfy { $0.protocolType == "consumer" && $0.groupState == "Stable" })
         }
         let described: DescribeGroupsResponse = try admin.call(DescribeGroupsRequest(groups: ["g"]))

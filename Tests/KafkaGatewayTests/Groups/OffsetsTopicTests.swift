@@ -9,9 +9,9 @@ import Testing
 
 /// Copy of the committed offsets in the topic `__consumer_offsets` (setting `offsets-topic`).
 struct OffsetsTopicTests {
-    private static let topic = "__consumer_offsets"
+    private static let topic: ByteString = "__consumer_offsets"
 
-    private func commit(_ client: TestClient, _ group: String, _ offset: Int64) throws {
+    private func commit(_ client: TestClient, _ group: ByteString, _ offset: Int64) throws {
         let response: OffsetCommitResponse = try client.call(
             OffsetCommitRequest(
                 groupId: group,
@@ -58,7 +58,7 @@ struct OffsetsTopicTests {
                     .init(
                         name: "t",
                         partitions: (0..<400).map {
-                            .init(partitionIndex: $0, committedOffset: 1, committedMetadata: note)
+                            .init(partitionIndex: $0, committedOffset: 1, committedMetadata: ByteString(note))
                         })
                 ]))
         #expect(response.topics[0].partitions.allSatisfy { $0.errorCode == .none })

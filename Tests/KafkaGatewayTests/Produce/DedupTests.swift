@@ -112,7 +112,7 @@ struct DedupTests {
             configs: [
                 .init(name: "holdfast.dedup.window.ms", value: "60000"),
                 .init(name: "holdfast.dedup.id", value: "KEYS"),
-                .init(name: "message.timestamp.type", value: type),
+                .init(name: "message.timestamp.type", value: ByteString(type)),
             ])
         for time: Int64 in [1, 5] {
             _ = try client.produce(try batch("a", at: time), to: "u")

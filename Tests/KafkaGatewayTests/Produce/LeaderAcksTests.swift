@@ -155,11 +155,12 @@ struct LeaderAcksTests {
     @Test func theSettingIsDescribedAndValidated() throws {
         let setting = try begin()
         for (topic, value) in [("own", "allow"), ("all", "deny")] {
-            let asked = DescribeConfigsRequest.Resource(resourceType: 2, resourceName: topic, configurationKeys: nil)
+            let asked = DescribeConfigsRequest.Resource(
+                resourceType: 2, resourceName: ByteString(topic), configurationKeys: nil)
             let response: DescribeConfigsResponse = try setting.client.call(
                 DescribeConfigsRequest(resources: [asked]))
             let config = response.results[0].configs.first { $0.name == "holdfast.acks.leader" }
-            #expect(config?.value == value)
+            #expect(config?.value == ByteString(value))
         }
         let refused: CreateTopicsResponse = try setting.client.call(
             CreateTopicsRequest(topics: [

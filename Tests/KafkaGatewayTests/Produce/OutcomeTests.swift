@@ -28,7 +28,7 @@ struct OutcomeTests {
     }
 
     private func ask(
-        _ cluster: TestCluster, _ sequence: Int32, _ producer: ProducerIdentity = producer, topic: String = "t",
+        _ cluster: TestCluster, _ sequence: Int32, _ producer: ProducerIdentity = producer, topic: ByteString = "t",
         searchBytes: Int = 1 << 30, at position: Int? = nil
     ) throws -> OutcomeResponse? {
         guard let position = position ?? cluster.leader else { throw TestError("no leader") }

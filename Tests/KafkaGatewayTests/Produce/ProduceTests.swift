@@ -285,7 +285,7 @@ struct ProduceTests {
                 .init(index: 0, records: .batch(["e"])), .init(index: 0, records: .batch(["f", "g"])),
             ])
         let response: ProduceResponse = try client.call(request)
-        #expect(response.topics.map(\.nameText) == ["u", "missing", "\u{fffd}\u{fffd}", "t"])
+        #expect(response.topics.map(\.nameText) == ["u", "missing", ByteString([0xff, 0xfe]), "t"])
         #expect(
             response.partitions.map(\.errorCode) == [
                 .none, .unknownTopicOrPartition, .unknownTopicOrPartition, .unknownTopicOrPartition,

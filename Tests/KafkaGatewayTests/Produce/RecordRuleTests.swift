@@ -35,7 +35,7 @@ struct RecordRuleTests {
             ("strict", try batch([now, old, now], codec)), ("strict", try batch([now, future], codec, claiming: now)),
             ("usual", try batch([now, future, old], codec)), ("usual", try batch([now, future], codec, claiming: -1)),
         ] {
-            let answer = try client.produce(records, to: topic)
+            let answer = try client.produce(records, to: ByteString(topic))
             #expect(answer.errorCode == .invalidTimestamp && answer.recordErrors.map(\.batchIndex) == [1])
         }
         #expect(try client.produce(batch([now, now - 50_000], codec), to: "strict").baseOffset == 0)
@@ -43,7 +43,7 @@ struct RecordRuleTests {
     }
 
     @Test(arguments: ["__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"])
-    func clientsCannotMakeInternalTopics(name: String) throws {
+    func clientsCannotMakeInternalTopics(name: ByteString) throws {
         let cluster = try TestCluster.ready()
         let client = try cluster.connect()
         #expect(throws: TestError.self) { try client.create(name) }
@@ -51,7 +51,7 @@ struct RecordRuleTests {
         #expect(metadata.topics[0].errorCode == .invalidTopicException)
         #expect(try client.produce(.batch(["a"]), to: name).errorCode == .invalidTopicException)
         #expect(cluster.gateways[0].node.replica.broker.topicCount == 0)
-        try client.create(name + "2")
+        try client.create("\(name)2")
     }
 
     @Test func aTopicIDDoesNotReachANewTopicOfTheSameName() throws {

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
@@ -26,7 +27,7 @@ struct RequestOrderTests {
             topics: [.init(name: "t", partitions: [.init(partitionIndex: 0, committedOffset: offset)])])
     }
 
-    private func creation(of name: String) -> CreateTopicsRequest {
+    private func creation(of name: ByteString) -> CreateTopicsRequest {
         CreateTopicsRequest(topics: [
             .init(name: name, numPartitions: 1, replicationFactor: -1, assignments: [], configs: [])
         ])

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import Testing

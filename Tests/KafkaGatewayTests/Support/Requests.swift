@@ -5,22 +5,22 @@ import HoldfastRecords
 
 extension KafkaRequestBody where Self == ProduceRequest {
     static func one(
-        _ records: ByteSlice?, to topic: String, partition: Int32 = 0, acks: Int16 = -1, timeoutMs: Int32 = 5000
+        _ records: ByteSlice?, to topic: ByteString, partition: Int32 = 0, acks: Int16 = -1, timeoutMs: Int32 = 5000
     ) -> ProduceRequest {
         var request = ProduceRequest(acks: acks, timeoutMs: timeoutMs)
-        request.append(topic: ByteSlice(utf8: topic), partitions: [.init(index: partition, records: records)])
+        request.append(topic: ByteSlice(topic), partitions: [.init(index: partition, records: records)])
         return request
     }
 }
 
 extension KafkaRequestBody where Self == FetchRequest {
     static func one(
-        _ topic: String, partition: Int32 = 0, from offset: Int64, maxWaitMs: Int32 = 0, minBytes: Int32 = 1,
+        _ topic: ByteString, partition: Int32 = 0, from offset: Int64, maxWaitMs: Int32 = 0, minBytes: Int32 = 1,
         maxBytes: Int32 = 1 << 20, partitionMaxBytes: Int32 = 1 << 20, leaderEpoch: Int32 = -1
     ) -> FetchRequest {
         var request = FetchRequest(maxWaitMs: maxWaitMs, minBytes: minBytes, maxBytes: maxBytes)
         request.append(
-            topic: ByteSlice(utf8: topic),
+            topic: ByteSlice(topic),
             partitions: [
                 .init(
                     index: partition, currentLeaderEpoch: leaderEpoch, fetchOffset: offset, maxBytes: partitionMaxBytes)
@@ -41,7 +41,7 @@ extension FetchRequest {
 }
 
 extension KafkaRequestBody where Self == ListOffsetsRequest {
-    static func one(_ timestamp: Int64, in topic: String, partition: Int32 = 0) -> ListOffsetsRequest {
+    static func one(_ timestamp: Int64, in topic: ByteString, partition: Int32 = 0) -> ListOffsetsRequest {
         ListOffsetsRequest(
             replicaId: -1,
             topics: [

@@ -18,7 +18,7 @@ final class TestClient {
 
     init(
         _ cluster: TestCluster, _ gateway: KafkaGateway, disk: SimulatedDisk, by door: KafkaListener = .plain,
-        user: String? = nil
+        user: ByteString? = nil
     ) {
         self.cluster = cluster
         self.gateway = gateway
@@ -65,7 +65,7 @@ final class TestClient {
 extension TestClient {
     /// Creates a topic. Throws if that fails.
     @discardableResult func create(
-        _ name: String, partitions: Int32 = 1, configs: [CreateTopicsRequest.Config] = []
+        _ name: ByteString, partitions: Int32 = 1, configs: [CreateTopicsRequest.Config] = []
     ) throws -> CreateTopicsResponse.Topic {
         let request = CreateTopicsRequest(topics: [
             .init(name: name, numPartitions: partitions, replicationFactor: -1, assignments: [], configs: configs)
@@ -79,11 +79,11 @@ extension TestClient {
 
     /// Produces to one partition. Returns the response for that partition.
     func produce(
-        _ records: ByteSlice?, to topic: String, partition: Int32 = 0, acks: Int16 = -1, version: Int16? = nil
+        _ records: ByteSlice?, to topic: ByteString, partition: Int32 = 0, acks: Int16 = -1, version: Int16? = nil
     ) throws -> ProduceResponse.Partition {
         var request = ProduceRequest(acks: acks, timeoutMs: 5000)
         request.append(
-            topic: ByteSlice(utf8: topic), id: version ?? 0 >= 13 ? try topicID(topic) : nil,
+            topic: ByteSlice(topic), id: version ?? 0 >= 13 ? try topicID(topic) : nil,
             partitions: [.init(index: partition, records: records)])
         let response: ProduceResponse = try call(request, version: version)
         guard response.partitions.count == 1 else { throw TestError("\(response)") }
@@ -91,7 +91,7 @@ extension TestClient {
     }
 
     func fetch(
-        _ topic: String, partition: Int32 = 0, from offset: Int64, version: Int16? = nil
+        _ topic: ByteString, partition: Int32 = 0, from offset: Int64, version: Int16? = nil
     ) throws -> FetchResponse.Partition {
         let isByID = (version ?? 0) >= 13
         let request =
@@ -103,13 +103,13 @@ extension TestClient {
         return response.partitions[0]
     }
 
-    func topicID(_ name: String) throws -> KafkaUUID {
+    func topicID(_ name: ByteString) throws -> KafkaUUID {
         let response: MetadataResponse = try call(MetadataRequest(topics: [.init(name: name)]))
         return response.topics[0].topicId
     }
 
     func offset(
-        of timestamp: Int64, in topic: String, partition: Int32 = 0, version: Int16? = nil
+        of timestamp: Int64, in topic: ByteString, partition: Int32 = 0, version: Int16? = nil
     ) throws -> ListOffsetsResponse.Partition {
         let response: ListOffsetsResponse = try call(
             .one(timestamp, in: topic, partition: partition), version: version)

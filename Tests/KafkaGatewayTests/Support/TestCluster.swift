@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastLogStore
@@ -21,7 +22,7 @@ final class TestCluster {
         cluster = try SimulatedCluster(count: nodes, seed: seed, settings: settings)
         for (member, rack) in zip(cluster.members, racks) {
             cluster.crash(member, losesPower: false)
-            try cluster.start(member, advertisement: .simulated(member.id, rack: rack))
+            try cluster.start(member, advertisement: .simulated(member.id, rack: ByteString(rack)))
         }
         var kafkaSettings = KafkaSettings()
         kafka(&kafkaSettings)
@@ -75,7 +76,7 @@ final class TestCluster {
     var leader: Int? { cluster.leader?.number }
 
     func connect(
-        to position: Int? = nil, by door: KafkaListener = .plain, user: String? = nil
+        to position: Int? = nil, by door: KafkaListener = .plain, user: ByteString? = nil
     ) throws -> TestClient {
         guard let position = position ?? leader else { throw TestError("no leader to connect to") }
         return TestClient(self, gateways[position], disk: cluster.members[position].disk, by: door, user: user)

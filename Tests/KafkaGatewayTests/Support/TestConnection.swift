@@ -16,7 +16,7 @@ final class TestConnection: ClientConnection {
     private var backlog: [ByteSlice] = []
     weak var link: ClientLink?
     var queuedBytes = 0
-    let clientHost = "10.0.0.9"
+    let clientHost: ByteString = "10.0.0.9"
 
     init(disk: SimulatedDisk) { self.disk = disk }
 

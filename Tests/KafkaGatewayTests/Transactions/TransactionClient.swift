@@ -7,14 +7,14 @@ import HoldfastTestSupport
 final class TransactionClient {
     let cluster: TestCluster
     var client: TestClient
-    let name: String
+    let name: ByteString
     var producer: Int64 = -1
     var epoch: Int16 = -1
     private var sequence: Int32 = 0
     /// Whether the requests are those of transaction version 2 (KIP-890).
     var usesVersion2 = false
 
-    init(_ cluster: TestCluster, name: String = "x") throws {
+    init(_ cluster: TestCluster, name: ByteString = "x") throws {
         self.cluster = cluster
         self.name = name
         client = try cluster.connect()
@@ -34,7 +34,7 @@ final class TransactionClient {
         return response.errorCode
     }
 
-    func add(_ topic: String, _ partitions: [Int32], version: Int16? = nil) throws -> [KafkaErrorCode] {
+    func add(_ topic: ByteString, _ partitions: [Int32], version: Int16? = nil) throws -> [KafkaErrorCode] {
         let response: AddPartitionsToTxnResponse = try client.call(
             AddPartitionsToTxnRequest(
                 transactionalId: name, producerId: producer, producerEpoch: epoch,
@@ -43,7 +43,7 @@ final class TransactionClient {
         return response.topics.flatMap { $0.partitions.map(\.errorCode) }
     }
 
-    func add(group: String, version: Int16? = nil) throws -> KafkaErrorCode {
+    func add(group: ByteString, version: Int16? = nil) throws -> KafkaErrorCode {
         let response: AddOffsetsToTxnResponse = try client.call(
             AddOffsetsToTxnRequest(
                 transactionalId: name, producerId: producer, producerEpoch: epoch, groupId: group),
@@ -52,7 +52,7 @@ final class TransactionClient {
     }
 
     func commit(
-        _ group: String, _ topic: String, _ offset: Int64, generation: Int32 = -1, member: String = "",
+        _ group: ByteString, _ topic: ByteString, _ offset: Int64, generation: Int32 = -1, member: ByteString = "",
         version: Int16? = nil
     ) throws -> KafkaErrorCode {
         let response: TxnOffsetCommitResponse = try client.call(
@@ -65,7 +65,7 @@ final class TransactionClient {
     }
 
     /// Produces records with keys, which compacted topics need.
-    func produce(keyed records: [(key: String?, value: String?)], to topic: String) throws -> KafkaErrorCode {
+    func produce(keyed records: [(key: String?, value: String?)], to topic: ByteString) throws -> KafkaErrorCode {
         let batch = ByteSlice.batch(
             keyed: records, producer: producer, epoch: epoch, sequence: sequence,
             attributes: RecordBatch.transactionalBit)
@@ -77,19 +77,19 @@ final class TransactionClient {
             values, producer: producer, epoch: epoch, sequence: sequence, attributes: RecordBatch.transactionalBit)
     }
 
-    func request(_ values: [String], to topic: String) -> ProduceRequest { request(batch(values), to: topic) }
+    func request(_ values: [String], to topic: ByteString) -> ProduceRequest { request(batch(values), to: topic) }
 
-    private func request(_ batch: ByteSlice, to topic: String) -> ProduceRequest {
+    private func request(_ batch: ByteSlice, to topic: ByteString) -> ProduceRequest {
         var request = ProduceRequest(transactionalId: name, acks: -1, timeoutMs: 1000)
-        request.append(topic: ByteSlice(utf8: topic), partitions: [.init(index: 0, records: batch)])
+        request.append(topic: ByteSlice(topic), partitions: [.init(index: 0, records: batch)])
         return request
     }
 
-    func produce(_ values: [String], to topic: String) throws -> KafkaErrorCode {
+    func produce(_ values: [String], to topic: ByteString) throws -> KafkaErrorCode {
         try produce(batch(values), count: values.count, to: topic)
     }
 
-    private func produce(_ batch: ByteSlice, count: Int, to topic: String) throws -> KafkaErrorCode {
+    private func produce(_ batch: ByteSlice, count: Int, to topic: ByteString) throws -> KafkaErrorCode {
         let response: ProduceResponse = try client.call(request(batch, to: topic), version: usesVersion2 ? 12 : nil)
         let code = response.partitions[0].errorCode
         if code == .none { sequence += Int32(count) }
@@ -112,12 +112,12 @@ final class TransactionClient {
         get throws {
             let response: DescribeTransactionsResponse = try client.call(
                 DescribeTransactionsRequest(transactionalIds: [name]))
-            return response.transactionStates[0].transactionState
+            return response.transactionStates[0].transactionState.description
         }
     }
 
     /// End offset and last stable offset of partition 0.
-    func offsets(_ topic: String) throws -> [Int64] {
+    func offsets(_ topic: ByteString) throws -> [Int64] {
         var request = ListOffsetsRequest.one(-1, in: topic)
         let end = try client.call(request, as: ListOffsetsResponse.self).topics[0].partitions[0].offset
         request.isolationLevel = 1

@@ -112,7 +112,7 @@ struct TransactionTests {
         }
         for name in ["y", "nobody"] {
             var request = one.request(["a"], to: "t")
-            request.transactionalId = name
+            request.transactionalId = ByteString(name)
             let answer: ProduceResponse = try one.client.call(request)
             #expect(answer.partitions.map(\.errorCode) == [.invalidProducerIdMapping])
         }
@@ -190,14 +190,15 @@ struct TransactionTests {
     @Test(arguments: [("", ["x-1", "x-2", "y"]), ("x-.*", ["x-1", "x-2"]), ("x", []), (".*2|y", ["x-2", "y"])])
     func transactionsAreListedByPattern(pattern: String, names: [String]) throws {
         let cluster = try begin().cluster
-        for name in ["y", "x-2", "x-1"] { try TransactionClient(cluster, name: name).initialize() }
+        for name in ["y", "x-2", "x-1"] { try TransactionClient(cluster, name: ByteString(name)).initialize() }
         let response: ListTransactionsResponse = try cluster.connect().call(
-            ListTransactionsRequest(stateFilters: [], producerIdFilters: [], transactionalIdPattern: pattern))
-        #expect(response.errorCode == .none && response.transactionStates.map(\.transactionalId) == names)
+            ListTransactionsRequest(
+                stateFilters: [], producerIdFilters: [], transactionalIdPattern: ByteString(pattern)))
+        #expect(response.errorCode == .none && response.transactionStates.map(\.transactionalId.description) == names)
     }
 
-    @Test(arguments: ["(", "(a|aa)+[bc]"]) func invalidAndSlowPatternsAreRefused(pattern: String) throws {
-        let one = try TransactionClient(begin().cluster, name: String(repeating: "a", count: 200))
+    @Test(arguments: ["(", "(a|aa)+[bc]"]) func invalidAndSlowPatternsAreRefused(pattern: ByteString) throws {
+        let one = try TransactionClient(begin().cluster, name: ByteString(String(repeating: "a", count: 200)))
         try one.initialize()
         let response: ListTransactionsResponse = try one.client.call(
             ListTransactionsRequest(stateFilters: [], producerIdFilters: [], transactionalIdPattern: pattern))

@@ -41,7 +41,7 @@ extension DescribeAclsResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeAclsResponse {
         let throttleTimeMs = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let resources = values.array { Resource.sample(&$0, version: version) }
         return DescribeAclsResponse(
             throttleTimeMs: throttleTimeMs, errorCode: errorCode, errorMessage: errorMessage, resources: resources)
@@ -88,7 +88,7 @@ extension CreateAclsResponse: Sampled {
 extension CreateAclsResponse.Result: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> CreateAclsResponse.Result {
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         return CreateAclsResponse.Result(errorCode: errorCode, errorMessage: errorMessage)
     }
 }
@@ -111,7 +111,7 @@ extension DeleteAclsResponse: Sampled {
 extension DeleteAclsResponse.Result: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DeleteAclsResponse.Result {
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let matchingAcls = values.array { DeleteAclsResponse.Match.sample(&$0, version: version) }
         return DeleteAclsResponse.Result(errorCode: errorCode, errorMessage: errorMessage, matchingAcls: matchingAcls)
     }
@@ -120,7 +120,7 @@ extension DeleteAclsResponse.Result: Sampled {
 extension DeleteAclsResponse.Match: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DeleteAclsResponse.Match {
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let acl = KafkaAcl.sample(&values, version: version)
         return DeleteAclsResponse.Match(errorCode: errorCode, errorMessage: errorMessage, acl: acl)
     }

@@ -47,7 +47,7 @@ extension ConfigAlterationResponse: Sampled {
 extension ConfigAlterationResponse.Resource: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let resourceType = values.int8()
         let resourceName = values.string()
         return Self(

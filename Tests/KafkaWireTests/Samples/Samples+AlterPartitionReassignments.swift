@@ -27,7 +27,7 @@ extension AlterPartitionReassignmentsResponse: Sampled {
         let throttleTimeMs = values.int32()
         let allowReplicationFactorChange = values.bool()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let responses = values.array { AlterPartitionReassignmentsResponse.Topic.sample(&$0, version: version) }
         return AlterPartitionReassignmentsResponse(
             throttleTimeMs: throttleTimeMs,
@@ -42,7 +42,7 @@ extension AlterPartitionReassignmentsResponse.Partition: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> AlterPartitionReassignmentsResponse.Partition {
         let partitionIndex = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         return AlterPartitionReassignmentsResponse.Partition(
             partitionIndex: partitionIndex,
             errorCode: errorCode,

@@ -41,7 +41,7 @@ extension AlterClientQuotasResponse: Sampled {
 extension AlterClientQuotasResponse.Entry: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> AlterClientQuotasResponse.Entry {
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let entity = values.array { KafkaQuotaEntity.sample(&$0, version: version) }
         return AlterClientQuotasResponse.Entry(errorCode: errorCode, errorMessage: errorMessage, entity: entity)
     }
@@ -67,7 +67,7 @@ extension DescribeClientQuotasResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeClientQuotasResponse {
         let throttleTimeMs = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let entries = values.nullableArray { DescribeClientQuotasResponse.Entry.sample(&$0, version: version) }
         return DescribeClientQuotasResponse(
             throttleTimeMs: throttleTimeMs, errorCode: errorCode, errorMessage: errorMessage, entries: entries)

@@ -46,7 +46,7 @@ extension CreatePartitionsResponse.Topic: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> CreatePartitionsResponse.Topic {
         let name = values.string()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         return CreatePartitionsResponse.Topic(
             name: name,
             errorCode: errorCode,

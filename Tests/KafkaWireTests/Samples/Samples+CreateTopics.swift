@@ -53,7 +53,7 @@ extension CreateTopicsResponse.Topic: Sampled {
         let name = values.string()
         let topicId = values.uuid()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let topicConfigErrorCode = values.errorCode()
         let numPartitions = values.int32()
         let replicationFactor = values.int16()

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 extension DeleteTopicsResponse: Sampled {
@@ -15,7 +16,7 @@ extension DeleteTopicsResponse.Topic: Sampled {
         let name = values.nullableString()
         let topicId = values.uuid()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         return DeleteTopicsResponse.Topic(
             name: name ?? (version >= 6 ? nil : "x"),
             topicId: version >= 6 ? topicId : .zero,

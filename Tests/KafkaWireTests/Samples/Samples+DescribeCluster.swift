@@ -15,7 +15,7 @@ extension DescribeClusterResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeClusterResponse {
         let throttleTimeMs = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let endpointType = values.int8()
         let clusterId = values.string()
         let controllerId = values.int32()

@@ -37,7 +37,7 @@ extension DescribeConfigsResponse: Sampled {
 extension DescribeConfigsResponse.Resource: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeConfigsResponse.Resource {
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let resourceType = values.int8()
         let resourceName = values.string()
         let configs = values.array { DescribeConfigsResponse.Config.sample(&$0, version: version) }
@@ -59,7 +59,7 @@ extension DescribeConfigsResponse.Config: Sampled {
         let isSensitive = values.bool()
         let synonyms = values.array { DescribeConfigsResponse.Synonym.sample(&$0, version: version) }
         let configType = values.int8()
-        let documentation = values.nullableString()
+        let documentation = values.nullableText()
         return DescribeConfigsResponse.Config(
             name: name,
             value: value,

@@ -19,7 +19,7 @@ extension DescribeQuorumRequest.Partition: Sampled {
 extension DescribeQuorumResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeQuorumResponse {
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let topics = values.array { DescribeQuorumResponse.Topic.sample(&$0, version: version) }
         let nodes = values.array { DescribeQuorumResponse.Node.sample(&$0, version: version) }
         return DescribeQuorumResponse(
@@ -34,7 +34,7 @@ extension DescribeQuorumResponse.Partition: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeQuorumResponse.Partition {
         let partitionIndex = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let leaderId = values.int32()
         let leaderEpoch = values.int32()
         let highWatermark = values.int64()

@@ -28,7 +28,7 @@ extension ElectLeadersResponse.Partition: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> ElectLeadersResponse.Partition {
         let partitionId = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         return ElectLeadersResponse.Partition(
             partitionId: partitionId,
             errorCode: errorCode,

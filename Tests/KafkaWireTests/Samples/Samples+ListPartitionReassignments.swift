@@ -14,7 +14,7 @@ extension ListPartitionReassignmentsResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> ListPartitionReassignmentsResponse {
         let throttleTimeMs = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let topics = values.array { ListPartitionReassignmentsResponse.Topic.sample(&$0, version: version) }
         return ListPartitionReassignmentsResponse(
             throttleTimeMs: throttleTimeMs,

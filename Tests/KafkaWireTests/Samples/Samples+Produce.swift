@@ -45,9 +45,9 @@ extension ProduceResponse.Partition: Sampled {
         let logAppendTimeMs = values.int64()
         let logStartOffset = values.int64()
         let recordErrors = values.array {
-            ProduceResponse.RecordError(batchIndex: $0.int32(), message: $0.nullableString())
+            ProduceResponse.RecordError(batchIndex: $0.int32(), message: $0.nullableText())
         }
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let leader =
             values.isPresent() ? KafkaLeader(leaderId: values.int32(), leaderEpoch: values.int32()) : nil
         return Self(

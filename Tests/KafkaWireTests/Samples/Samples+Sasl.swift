@@ -25,7 +25,7 @@ extension SaslAuthenticateRequest: Sampled {
 extension SaslAuthenticateResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> SaslAuthenticateResponse {
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let authBytes = values.bytes()
         let sessionLifetimeMs = values.int64()
         return SaslAuthenticateResponse(
@@ -52,7 +52,7 @@ extension DescribeUserScramCredentialsResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeUserScramCredentialsResponse {
         let throttleTimeMs = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let results = values.array { Result.sample(&$0, version: version) }
         return DescribeUserScramCredentialsResponse(
             throttleTimeMs: throttleTimeMs, errorCode: errorCode, errorMessage: errorMessage, results: results)
@@ -63,7 +63,7 @@ extension DescribeUserScramCredentialsResponse.Result: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeUserScramCredentialsResponse.Result {
         let user = values.string()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let credentialInfos = values.array {
             DescribeUserScramCredentialsResponse.Credential.sample(&$0, version: version)
         }
@@ -120,7 +120,7 @@ extension AlterUserScramCredentialsResponse.Result: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> AlterUserScramCredentialsResponse.Result {
         let user = values.string()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         return AlterUserScramCredentialsResponse.Result(user: user, errorCode: errorCode, errorMessage: errorMessage)
     }
 }

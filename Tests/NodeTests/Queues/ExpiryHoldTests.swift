@@ -44,7 +44,7 @@ import Testing
         _ = try rig.replica.leader?.propose(.backups(.resumeExpiry), waiter: Writer(rig.cluster), ticket: 0)
         rig.cluster.run(milliseconds: 3_000)
         for name in ["ttl", "own"] {
-            let topic = try #require(try rig.replica.broker.topic(named: name))
+            let topic = try #require(try rig.replica.broker.topic(named: ByteString(name)))
             #expect(topic.partitions[0].logStartOffset == 2, "\(name) expires without a client")
         }
         #expect(try !rig.exists("unused") && !rig.exists("auto"))

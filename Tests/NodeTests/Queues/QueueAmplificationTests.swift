@@ -99,7 +99,7 @@ struct QueueAmplificationTests {
     @Test func aFullQueueRefusesKafkaRecords() throws {
         let rig = try QueueRig()
         try rig.declare("q", ["x-max-length": .int32(2), "x-overflow": .text("reject-publish")])
-        for value in ["a", "b", "c"] { try rig.produce(value, to: "q", headers: []) }
+        for value in ["a", "b", "c"] { try rig.produce(ByteString(value), to: "q", headers: []) }
         #expect(try rig.drain("q") == ["a", "b"])
         try rig.produce("d", to: "q", headers: [])
         #expect(try rig.drain("q") == ["d"])
@@ -131,17 +131,20 @@ struct QueueAmplificationTests {
         let rig = try QueueRig(count: 1) { $0.groupStateBytes = 10_000 }
         try rig.declare("q")
         let key = PartitionKey(queue: try #require(try rig.replica.broker.topicNumber(named: "q")))
-        func commit(_ group: String, bytes: Int) throws -> Bool {
-            let offset = CommittedOffset(key: key, offset: 0, metadata: String(repeating: "m", count: bytes))
+        func commit(_ group: ByteString, bytes: Int) throws -> Bool {
+            let offset = CommittedOffset(
+                key: key, offset: 0, metadata: ByteString(String(repeating: "m", count: bytes)))
             return try Self.propose(.offsets(.commit(group: group, offsets: [offset])), rig)
         }
         #expect(try commit("a", bytes: 0) && commit("b", bytes: 5_000) && !commit("c", bytes: 0))
         #expect(try commit("a", bytes: 5_000) && !commit("a", bytes: 5_001) && commit("a", bytes: 5_000))
         #expect(try Self.propose(.groups(.delete("b")), rig) && commit("a", bytes: 0) && commit("c", bytes: 0))
-        func initialize(_ name: String) throws -> Bool {
+        func initialize(_ name: ByteString) throws -> Bool {
             try Self.propose(.transactions(.initialize(name: name, timeoutMilliseconds: 1_000, expected: nil)), rig)
         }
         let long = String(repeating: "t", count: 3_000)
-        #expect(try initialize(long) && initialize(long) && !initialize(long + "2") && initialize("short"))
+        #expect(
+            try initialize(ByteString(long)) && initialize(ByteString(long)) && !initialize(ByteString(long + "2"))
+                && initialize("short"))
     }
 }

@@ -59,7 +59,7 @@ struct SharedBatchTests {
     private func storedBytes(_ rig: QueueRig) throws -> Int {
         var lengths: [[Int]: Int] = [:]
         for name in names {
-            let key = PartitionKey(queue: try #require(try rig.replica.broker.topicNumber(named: name.description)))
+            let key = PartitionKey(queue: try #require(try rig.replica.broker.topicNumber(named: name)))
             let partition = try #require(try rig.replica.broker.partition(key))
             for offset in partition.logStartOffset..<partition.endOffset {
                 var range: StoredRange?

@@ -96,17 +96,17 @@ final class QueueRig {
     }
 
     /// Stores a Kafka client's record, without the checks of the gateway.
-    func produce(_ value: String, to queue: String, headers: [(name: String, value: ByteSlice)]) throws {
+    func produce(_ value: ByteString, to queue: String, headers: [(name: ByteString, value: ByteSlice)]) throws {
         var builder = RecordBatchBuilder()
         let headers = headers.map { RecordHeader(name: $0.name, value: $0.value) }
-        builder.append(key: nil, value: ByteSlice(utf8: value), headers: headers, timestamp: 0)
-        let key = PartitionKey(queue: try #require(try replica.broker.topicNumber(named: queue)))
+        builder.append(key: nil, value: ByteSlice(value), headers: headers, timestamp: 0)
+        let key = PartitionKey(queue: try #require(try replica.broker.topicNumber(named: ByteString(queue))))
         _ = try replica.leader?.admit(builder.finish(), to: key)
         cluster.settle()
     }
 
     /// The header `hf.amqp`, as a Kafka client could write it.
-    func envelope(_ describe: (inout MessageProperties) -> Void = { _ in }) -> (name: String, value: ByteSlice) {
+    func envelope(_ describe: (inout MessageProperties) -> Void = { _ in }) -> (name: ByteString, value: ByteSlice) {
         var properties = MessageProperties()
         describe(&properties)
         let message = QueueMessage(exchange: "forged", routingKey: "", properties: properties.encode(), body: .empty)

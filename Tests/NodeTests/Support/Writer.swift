@@ -15,9 +15,9 @@ final class Writer: CommitWaiter {
     private var created: UInt32?
     private var name = "t"
 
-    init(_ cluster: SimulatedCluster, topic name: String = "t") throws {
+    init(_ cluster: SimulatedCluster, topic name: ByteString = "t") throws {
         self.cluster = cluster
-        self.name = name
+        self.name = name.description
         try #require(cluster.run(until: { cluster.leader != nil }))
         try createTopic()
     }
@@ -32,7 +32,8 @@ final class Writer: CommitWaiter {
         created = nil
         let command = Command.topics(
             .create(
-                name: name, id: TopicID(high: name.utf8.reduce(0) { $0 + UInt64($1) }, low: UInt64(topic) + 1),
+                name: ByteString(name),
+                id: TopicID(high: name.utf8.reduce(0) { $0 + UInt64($1) }, low: UInt64(topic) + 1),
                 partitionCount: 1, configs: []))
         try propose(command)
         topic = try #require(created)

@@ -12,9 +12,10 @@ extension RemotingCommand {
     static func join(
         _ id: String, filter: String = "*", change: (inout Heartbeat.Consumer) -> Void = { _ in }
     ) -> RemotingCommand {
-        var consumer = Heartbeat.Consumer(group: "g", subscriptions: [Subscription(topic: "t", expression: filter)])
+        var consumer = Heartbeat.Consumer(
+            group: "g", subscriptions: [Subscription(topic: "t", expression: ByteString(filter))])
         change(&consumer)
-        return RemotingCommand(.heartbeat, body: Heartbeat(clientID: id, consumers: [consumer]).body)
+        return RemotingCommand(.heartbeat, body: Heartbeat(clientID: ByteString(id), consumers: [consumer]).body)
     }
 
     static var listMembers: RemotingCommand {
@@ -22,7 +23,8 @@ extension RemotingCommand {
     }
 
     static func pull(
-        from offset: Int64, of topic: String = "t", waits: Bool = false, change: (inout PullRequest) -> Void = { _ in }
+        from offset: Int64, of topic: ByteString = "t", waits: Bool = false,
+        change: (inout PullRequest) -> Void = { _ in }
     ) -> RemotingCommand {
         var header = PullRequest()
         (header.group, header.topic, header.offset) = ("g", topic, offset)
@@ -31,7 +33,7 @@ extension RemotingCommand {
         return RemotingCommand(.pullMessage, fields: header.fields)
     }
 
-    static func commit(_ offset: Int64, group: String = "g") -> RemotingCommand {
+    static func commit(_ offset: Int64, group: ByteString = "g") -> RemotingCommand {
         var header = UpdateOffsetRequest()
         (header.group, header.topic, header.offset) = (group, "t", offset)
         return RemotingCommand(.updateConsumerOffset, fields: header.fields)
@@ -65,7 +67,7 @@ extension RocketMQClient {
 
     func offset(_ request: RemotingCommand) throws -> Int64 { try OffsetResponse(try call(request).fields).offset }
 
-    func members() throws -> [String] { try ConsumerList(body: try call(.listMembers).body).clientIDs }
+    func members() throws -> [ByteString] { try ConsumerList(body: try call(.listMembers).body).clientIDs }
 
     /// Takes the notices that the group's members have changed, and returns their number.
     func takeRebalances() throws -> Int { try take { $0.requestCode == .notifyConsumerIDsChanged }.count }
@@ -73,7 +75,7 @@ extension RocketMQClient {
 
 extension RocketMQCluster {
     /// Appends a batch as a Kafka client does.
-    func append(kafka batch: ByteSlice, to topic: String = "t", _ partition: UInt32 = 0) throws {
+    func append(kafka batch: ByteSlice, to topic: ByteString = "t", _ partition: UInt32 = 0) throws {
         var isStored = false
         try hub.partitions.append(batch, to: try key(topic, partition), level: .quorum) {
             if case .success = $0 { isStored = true }

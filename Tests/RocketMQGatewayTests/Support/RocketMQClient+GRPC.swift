@@ -8,7 +8,7 @@ import HoldfastTestSupport
 
 extension RocketMQCluster {
     func connectGRPC(
-        from host: String = "127.0.0.1", by listener: RocketMQListener = .plain, needsLogin: Bool = false
+        from host: ByteString = "127.0.0.1", by listener: RocketMQListener = .plain, needsLogin: Bool = false
     ) throws -> RocketMQClient {
         guard let gateway = (followers.first ?? leader).rocketMQ else { throw TestError("the node is down") }
         let client = RocketMQClient(self, gateway, host: host)
@@ -62,10 +62,10 @@ extension GRPCMethod {
             request.integer(4, 1)
         case .ackMessage, .queryAssignment:
             request.bytes(2, name)
-            request.message(3) { $0.text(2, receipt) }
+            request.message(3) { $0.text(2, ByteString(receipt)) }
         default:
             request.bytes(2, name)
-            request.text(3, receipt)
+            request.text(3, ByteString(receipt))
         }
         return request.finish()
     }

@@ -12,7 +12,7 @@ import HoldfastTestSupport
 final class RocketMQClient: ClientConnection {
     let cluster: RocketMQCluster
     let gateway: RocketMQGateway
-    let clientHost: String
+    let clientHost: ByteString
     weak var link: ClientLink?
     var queuedBytes = 0
     private(set) var isReading = true
@@ -23,7 +23,7 @@ final class RocketMQClient: ClientConnection {
     private var received: [RemotingCommand] = []
     private var lastOpaque: Int32 = 0
 
-    init(_ cluster: RocketMQCluster, _ gateway: RocketMQGateway, host: String) {
+    init(_ cluster: RocketMQCluster, _ gateway: RocketMQGateway, host: ByteString) {
         (self.cluster, self.gateway, clientHost) = (cluster, gateway, host)
     }
 
@@ -87,25 +87,25 @@ final class RocketMQClient: ClientConnection {
 extension RemotingCommand {
     /// A send like that of a Java producer. `change` may set any field.
     static func send(
-        _ body: String, to topic: String = "t", _ properties: KeyValuePairs<String, String> = [:],
+        _ body: String, to topic: ByteString = "t", _ properties: KeyValuePairs<String, String> = [:],
         isOneway: Bool = false, change: (inout SendRequest) -> Void = { _ in }
     ) -> RemotingCommand {
         send(bytes: ByteSlice(utf8: body), to: topic, properties, isOneway: isOneway, change: change)
     }
 
     static func send(
-        bytes: ByteSlice, to topic: String = "t", _ properties: KeyValuePairs<String, String> = [:],
+        bytes: ByteSlice, to topic: ByteString = "t", _ properties: KeyValuePairs<String, String> = [:],
         isOneway: Bool = false, change: (inout SendRequest) -> Void = { _ in }
     ) -> RemotingCommand {
         var (header, list) = (SendRequest(), PropertyWriter())
-        for (name, value) in properties { list.add(name, value) }
+        for (name, value) in properties { list.add(ByteString(name), value) }
         (header.topic, header.properties, header.bornTimestamp) = (topic, list.finish(), 1_699_999_999_000)
         (header.producerGroup, header.defaultTopic) = (ByteSlice(utf8: "p"), ByteSlice(utf8: "TBW102"))
         change(&header)
         return RemotingCommand(header.code, isOneway: isOneway, fields: header.fields, body: bytes)
     }
 
-    static func route(_ topic: String) -> RemotingCommand {
+    static func route(_ topic: ByteString) -> RemotingCommand {
         RemotingCommand(.getRouteInfoByTopic, fields: TopicRequest(topic: topic).fields)
     }
 }

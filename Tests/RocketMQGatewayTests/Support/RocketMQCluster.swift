@@ -49,7 +49,8 @@ final class RocketMQCluster {
 
     /// Connects a client, by default to the first follower. `user` is the subject of its certificate.
     func connect(
-        to machine: Machine? = nil, from host: String = "127.0.0.1", needsLogin: Bool = false, user: String? = nil
+        to machine: Machine? = nil, from host: ByteString = "127.0.0.1", needsLogin: Bool = false,
+        user: ByteString? = nil
     ) throws -> RocketMQClient {
         guard let gateway = (machine ?? followers.first ?? leader).rocketMQ else { throw TestError("the node is down") }
         let client = RocketMQClient(self, gateway, host: host)
@@ -68,26 +69,28 @@ final class RocketMQCluster {
         settle()
     }
 
-    func createTopic(_ name: String, partitions: Int = 1, _ configs: KeyValuePairs<String, String> = [:]) throws {
+    func createTopic(_ name: ByteString, partitions: Int = 1, _ configs: KeyValuePairs<ByteString, ByteString> = [:])
+        throws
+    {
         let changes = configs.map { ConfigChange(name: $0, value: $1) }
         try apply(try hub.topics.planCreation(name, partitions: partitions, configs: changes).command)
     }
 
     /// Declares an AMQP queue, so that no topic can get its name.
-    func declareQueue(_ name: String) throws {
+    func declareQueue(_ name: ByteString) throws {
         let declaration = QueueDeclaration(
-            name: QueueName(host: "/", name: ByteString(Array(name.utf8))), isDurable: true, isAutoDelete: false,
+            name: QueueName(host: "/", name: ByteString(Array(name))), isDurable: true, isAutoDelete: false,
             arguments: [:])
         try apply(.queues(.declare(declaration, id: try hub.topics.makeID())))
     }
 
-    func key(_ topic: String = "t", _ partition: UInt32 = 0) throws -> PartitionKey {
+    func key(_ topic: ByteString = "t", _ partition: UInt32 = 0) throws -> PartitionKey {
         guard let number = try hub.broker.topicNumber(named: topic) else { throw TestError("no topic \(topic)") }
         return PartitionKey(topic: number, partition: partition)
     }
 
     /// The records of a partition, as a Kafka client reads them.
-    func records(_ topic: String = "t", _ partition: UInt32 = 0, from offset: Int64 = 0) throws -> [Record] {
+    func records(_ topic: ByteString = "t", _ partition: UInt32 = 0, from offset: Int64 = 0) throws -> [Record] {
         var fetched: Result<FetchedRecords, OperationError>?
         try hub.partitions.read(
             try key(topic, partition), from: offset, maximumBytes: 64 << 20, isolation: .readCommitted,
@@ -98,7 +101,7 @@ final class RocketMQCluster {
         return try batches.flatMap { try RecordBatch.allRecords(of: $0) }
     }
 
-    func bodies(_ topic: String = "t", _ partition: UInt32 = 0) throws -> [String] {
+    func bodies(_ topic: ByteString = "t", _ partition: UInt32 = 0) throws -> [String] {
         try records(topic, partition).map { $0.value?.text ?? "null" }
     }
 
@@ -108,8 +111,8 @@ final class RocketMQCluster {
     }
 
     /// Lets `user` do `operation`.
-    func allow(_ user: String, _ operation: AclOperation, _ type: AclResourceType, _ name: String) throws {
-        let rule = AclRule(principal: "User:\(user)", host: "*", operation: operation, isDenial: false)
+    func allow(_ user: ByteString, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) throws {
+        let rule = AclRule(principal: .user(user), host: "*", operation: operation, isDenial: false)
         try apply(.access(.add([AclBinding(resource: AclResource(type: type, name: name), rule: rule)])))
     }
 }

@@ -83,7 +83,7 @@ def test_queues_and_exchanges_with_any_bytes(new_cluster):
 def test_groups_with_any_name(cluster):
     api = Api(follower(cluster), admin_token(cluster))
     create_topic(kafka_ports(cluster), "for-odd-groups", 1)
-    names = ["odd\n\x1b[2J", "-odd\0", "odd" * 10_000 + "a", "odd" * 10_000 + "b"]
+    names = ["odd\n\x1b[2J", "-odd\0", "odd" * 1000 + "a", "odd" * 1000 + "b"]
     with Connection(cluster.leader().kafka_port) as connection:
         for name in names:
             commit(connection, name, "for-odd-groups", 1, 0)

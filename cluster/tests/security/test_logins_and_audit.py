@@ -214,6 +214,23 @@ def test_without_authorization_only_a_tag_makes_an_administrator(new_cluster):
     assert metric(eve.node, 'holdfast_audit_events_total{kind="refusedRight"}') == 1
 
 
+def test_a_name_that_looks_like_an_administrators_is_another_user(new_cluster):
+    """Case 202."""
+    cluster, name = new_cluster(nodes=1), "ad\u00e9"
+    twins = ["\u200d" + name, "\u0301" + name, "ade\u0301"]
+    token = Api(cluster.leader(), admin_token(cluster))
+    tool(cluster, "user", "set", name, stdin=PASSWORD + "\n")
+    token("/user/set-tags", name=name, tags=["administrator"])
+    login(token.node, name)("/definitions/export")
+    for twin in twins:
+        tool(cluster, "user", "set", twin, stdin=PASSWORD + "\n")
+        login(token.node, twin)("/definitions/export", 403)
+    shown = r"\xE2\x80\x8D" + name
+    assert shown in tool(cluster, "user", "list")
+    tool(cluster, "user", "delete", shown)
+    assert shown not in tool(cluster, "user", "list")
+
+
 @pytest.mark.parametrize("options", [(), ("--authorization=true", "--allow-without-acl=true")])
 def test_a_user_that_any_client_can_create_does_not_pass_for_a_token(new_cluster, options):
     cluster = new_cluster(nodes=1, serve_options=("--admin-open-reads=false", *options))

@@ -85,7 +85,7 @@ package final class QueueConnection {
         (self.id, self.identity, self.owner, self.delegate) = (id, identity, owner, delegate)
     }
 
-    var user: String { identity.client.principal }
+    var user: Principal { identity.client.principal }
     var hasEnded: Bool { state == .ended }
     var isDetached: Bool { state == .detached }
     var isAttached: Bool { state == .attached }

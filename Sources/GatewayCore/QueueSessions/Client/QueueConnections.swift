@@ -15,7 +15,7 @@ package final class QueueConnections {
     private var hasReportedAll = false
     /// Connections that may have something to send, in round-robin order.
     private var ready = Deque<QueueConnection>()
-    private var usage = SharedUsage<String>()
+    private var usage = SharedUsage<Principal>()
     private var awaitingMemory: [QueueConnection] = []
     private var hasFreedMemory = false
     /// Whether the node needs a channel to the leader. False until its first use.

@@ -108,7 +108,7 @@ package struct SubscriberReport {
     package let acknowledges: Bool
     package let client: ClientIdentity
     /// Name that the client gives itself.
-    package let clientName: String
+    package let clientName: ByteString
     package let prefetch: UInt16
 }
 

@@ -32,7 +32,7 @@ final class SessionServer {
     private var stalled: [LeaderSession] = []
     private var deferred: [() -> Void] = []
     private var consumerTimeouts = ConsumerTimeouts()
-    private var routeUsage = SharedUsage<String>()
+    private var routeUsage = SharedUsage<Principal>()
 
     init(_ hub: GatewayHub) { self.hub = hub }
 

@@ -60,11 +60,11 @@ package struct QueueResponse: Equatable {
 }
 
 extension ConsumerDescription: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(id, tag, options, prefetch) }
+    package func encode(into writer: inout ByteWriter) { writer.write(id, ShortName(tag), options, prefetch) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         id = try reader.read()
-        tag = try reader.read()
+        tag = try reader.shortString()
         options = try reader.read()
         prefetch = try reader.read()
     }

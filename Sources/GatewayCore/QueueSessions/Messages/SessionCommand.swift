@@ -107,7 +107,7 @@ struct Attachment: Equatable {
     var isNew = true
     let client: ClientIdentity
     /// Name that the client gives itself.
-    let clientName: String
+    let clientName: ByteString
     /// Virtual host.
     let host: ByteString
     /// Queue that gets all messages without routing; nil unless the node is a spool.
@@ -201,13 +201,15 @@ extension Claim: BinaryCodable {
 }
 
 extension Attachment: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(isNew, client, clientName, host, outbox, channels) }
+    func encode(into writer: inout ByteWriter) {
+        writer.write(isNew, client, clientName, ShortName(host), outbox, channels)
+    }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         isNew = try reader.read()
         client = try reader.read()
         clientName = try reader.read()
-        host = try reader.read()
+        host = try reader.shortString()
         outbox = try QueueName?(from: &reader)
         channels = try reader.read()
     }

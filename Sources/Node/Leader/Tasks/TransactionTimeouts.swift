@@ -19,11 +19,11 @@ struct TransactionTimeouts {
     }
 
     /// Deadlines of the open transactions that the current scan has seen, by transactional id.
-    private var watches: [String: Watch] = [:]
+    private var watches: [ByteString: Watch] = [:]
     /// Deadlines from the previous scan, for the transactions that the current scan has not reached yet.
-    private var earlier: [String: Watch] = [:]
+    private var earlier: [ByteString: Watch] = [:]
     /// Last transactional id that the current scan has seen.
-    private var cursor: String?
+    private var cursor: ByteString?
 
     /// Continues the scan of all open transactions. Returns the aborts that are due.
     mutating func due(_ broker: Broker, _ leader: Leader, now: Instant) -> [TransactionEnd] {

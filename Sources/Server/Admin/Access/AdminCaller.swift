@@ -7,7 +7,7 @@ import HoldfastSystemIO
 struct AdminCaller {
     static let listener = ClientListener(name: "admin", needsLogin: true)
     /// Start of a path on the `AdminChannel` that names its caller. A JSON object follows.
-    private static let forwardingPrefix = "caller:"
+    private static let forwardingPrefix: ByteString = "caller:"
 
     enum Authority {
         /// No rights at all.
@@ -20,21 +20,21 @@ struct AdminCaller {
     }
 
     /// Name in the audit trail. Without a user, it is in parentheses.
-    private(set) var name = "(no token)"
-    private(set) var host = "unknown"
+    private(set) var name: ByteString = "(no token)"
+    private(set) var host: ByteString = "unknown"
     private(set) var authority = Authority.nothing
     /// Response of `/access` for a caller that is no user.
     private(set) var access: Document = [:]
     /// Makes a session token with the given end; nil unless the request has the password.
-    var makeSession: ((Int64) -> String)?
+    var makeSession: ((Int64) -> ByteString)?
 
     init() {}
 
-    init(scope: AdminToken.Scope?, host: String, access: Document) {
+    init(scope: AdminToken.Scope?, host: ByteString, access: Document) {
         (name, self.host, self.access) = ("(\(scope?.rawValue ?? "no") token)", host, access)
     }
 
-    init(user: String, host: String, _ hub: GatewayHub) {
+    init(user: ByteString, host: ByteString, _ hub: GatewayHub) {
         (name, self.host) = (user, host)
         authority = .user(hub.users.rights(of: user, at: host, listener: Self.listener))
     }
@@ -66,11 +66,11 @@ struct AdminCaller {
     /// Whether the caller may be unable to see something.
     var isLimited: Bool { !may { $0.areUnlimited } }
     /// User whose rights and quota apply to the dead letters of a queue that the caller declares.
-    var owner: ByteString { isUser ? ByteString(name) : "" }
+    var owner: ByteString { isUser ? name : "" }
 
     func may(_ isAllowed: (Rights) -> Bool) -> Bool { rights.map(isAllowed) ?? !hasNoRights }
 
-    func sees(_ type: AclResourceType, _ name: @autoclosure () -> String) -> Bool {
+    func sees(_ type: AclResourceType, _ name: @autoclosure () -> ByteString) -> Bool {
         may { $0.allow(.describe, type, name()) }
     }
 
@@ -79,7 +79,7 @@ struct AdminCaller {
 
     func event(_ kind: AuditEvent.Kind, _ action: String, _ resource: String, _ details: String) -> AuditEvent {
         // A user must not pass for a token.
-        let user = isUser && name.hasPrefix("(") ? "User:" + name : name
+        let user = isUser && name.hasPrefix("(") ? Principal.user(name).text : name
         return AuditEvent(
             kind, user: user, host: host, listener: Self.listener.name, action: action, resource: resource,
             details: details)
@@ -87,7 +87,7 @@ struct AdminCaller {
 
     // MARK: Forwarding
 
-    func forwarding(_ path: String) -> String {
+    func forwarding(_ path: ByteString) -> ByteString {
         let kind =
             switch authority {
             case .nothing: "nothing"
@@ -96,13 +96,15 @@ struct AdminCaller {
             case .anonymous: "anonymous"
             }
         let document: Document = ["path": path, "name": name, "host": host, "authority": kind]
-        return Self.forwardingPrefix + document.jsonValue.encoded
+        return "\(Self.forwardingPrefix)\(document.jsonValue.encoded)"
     }
 
     /// Splits a path from the `AdminChannel`. A path without a caller is the other node's own request.
-    static func split(_ path: String, _ hub: GatewayHub) throws(AdminError) -> (caller: AdminCaller, path: String) {
+    static func split(_ path: ByteString, _ hub: GatewayHub) throws(AdminError) -> (
+        caller: AdminCaller, path: ByteString
+    ) {
         guard path.hasPrefix(forwardingPrefix) else { return (AdminCaller().unlimited, path) }
-        var fields = try Parameters(path: path, body: ByteSlice(utf8: path).dropFirst(forwardingPrefix.utf8.count))
+        var fields = try Parameters(path: path, body: ByteSlice(path).dropFirst(forwardingPrefix.count))
         var caller = AdminCaller(user: try fields.required("name"), host: try fields.required("host"), hub)
         switch try fields.required("authority") {
         case "unlimited": caller = caller.unlimited

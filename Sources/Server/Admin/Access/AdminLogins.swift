@@ -22,7 +22,7 @@ final class AdminLogins: AdminHandler {
     }
 
     /// The caller, if it is known without a comparison of passwords.
-    func knownCaller(of request: HTTPRequest, from host: String) -> AdminCaller? {
+    func knownCaller(of request: HTTPRequest, from host: ByteString) -> AdminCaller? {
         if let login = BasicLogin(request) {
             return passwords.cachedProof(of: login, from: host).map { _ in caller(login.user, host) }
         }
@@ -36,7 +36,7 @@ final class AdminLogins: AdminHandler {
     /// Checks the login. `completion` gets nil if it is refused.
     func check(_ request: HTTPRequest, _ reply: HTTPReply, _ completion: @escaping (AdminCaller?) -> Void) {
         let host = reply.clientHost
-        func refuse(_ user: String?, _ reason: String) {
+        func refuse(_ user: ByteString?, _ reason: String) {
             hub.auditRefusedLogin(of: user, host: host, listener: AdminCaller.listener.name, reason: reason)
             completion(nil)
         }
@@ -53,5 +53,7 @@ final class AdminLogins: AdminHandler {
         }
     }
 
-    private func caller(_ user: String, _ host: String) -> AdminCaller { AdminCaller(user: user, host: host, hub) }
+    private func caller(_ user: ByteString, _ host: ByteString) -> AdminCaller {
+        AdminCaller(user: user, host: host, hub)
+    }
 }

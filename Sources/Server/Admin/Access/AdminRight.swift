@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastGatewayCore
 
 /// Right that a user needs for a route of the admin API. It is the right that the same operation needs over Kafka or
@@ -14,7 +15,7 @@ enum AdminRight: Sendable {
     /// `alter` on the cluster. While clients can create users, also the tag `administrator`.
     case administrator
     /// An operation on the topic that a parameter names.
-    case topic(AclOperation, parameter: String = "name")
+    case topic(AclOperation, parameter: ByteString = "name")
     case group(AclOperation)
     case queue(QueueAction)
     case exchange(QueueAction)
@@ -24,14 +25,16 @@ enum AdminRight: Sendable {
     /// Rights by the route's path. A user needs all of them. No user may use a route that is missing here.
     static let byPath = Dictionary(
         uniqueKeysWithValues: table.flatMap { paths, rights in
-            paths.split(separator: " ").map { (String($0), rights) }
+            paths.split(separator: " ").map { ($0, rights) }
         })
 
     /// Whole paths of the routes with the right `anybody`.
-    static let publicPaths = Set(
-        byPath.compactMap { path, rights in if case .anybody? = rights.first { AdminAPI.prefix + path } else { nil } })
+    static let publicPaths = Set<ByteString>(
+        byPath.compactMap { path, rights in
+            if case .anybody? = rights.first { "\(AdminAPI.prefix)\(path)" } else { nil }
+        })
 
-    private static let table: KeyValuePairs<String, [AdminRight]> = [
+    private static let table: KeyValuePairs<ByteString, [AdminRight]> = [
         "/access /topics /groups /queues": [.anybody],
         "/login /queue/list /exchanges /vhosts /policies": [.login],
         "/overview /digest /connections /channels /history /half-messages /muted /definitions/progress": [.monitor],

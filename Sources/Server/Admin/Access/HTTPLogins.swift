@@ -5,15 +5,15 @@ import HoldfastSystemIO
 
 /// Name and password of HTTP's Basic scheme (RFC 7617).
 struct BasicLogin {
-    let user: String
+    let user: ByteString
     let password: ByteSlice
 
     /// Nil if the request has no such login, or a malformed one.
     init?(_ request: HTTPRequest) {
-        guard let pair = request.credentials("basic").flatMap({ Base64.decode($0) }),
-            let colon = pair.array.firstIndex(of: UInt8(ascii: ":")), colon <= 255
+        guard let pair = request.credentials("basic").flatMap({ Base64.decode($0.description) }),
+            let colon = pair.array.firstIndex(of: UInt8(ascii: ":")), colon <= NameKind.user.maximumBytes
         else { return nil }
-        (user, password) = (pair.slice(0, colon).text, pair.dropFirst(colon + 1))
+        (user, password) = (ByteString(pair.slice(0, colon)), pair.dropFirst(colon + 1))
     }
 
     /// Whether this is RabbitMQ's default login.
@@ -29,12 +29,12 @@ final class HTTPLogins: AdminHandler {
     let context: AdminContext
     private let listener: String
     /// Last accepted login of each host and user. Each request has the password, and a comparison takes milliseconds.
-    private var accepted: [[String]: (hash: ByteString, proof: LoginProof)] = [:]
+    private var accepted: [[ByteString]: (hash: ByteString, proof: LoginProof)] = [:]
 
     init(_ context: AdminContext, listener: String) { (self.context, self.listener) = (context, listener) }
 
     /// Proof of a login that was accepted before, and is still right.
-    func cachedProof(of login: BasicLogin, from host: String) -> LoginProof? {
+    func cachedProof(of login: BasicLogin, from host: ByteString) -> LoginProof? {
         let key = [host, login.user]
         if let last = accepted[key], last.hash == hash(login), hub.users.isCurrent(last.proof, of: login.user) {
             return last.proof
@@ -67,8 +67,8 @@ final class HTTPLogins: AdminHandler {
 
 extension HTTPRequest {
     /// Value of the header Authorization, if it has the scheme, which is given in lower case.
-    func credentials(_ scheme: String) -> String? {
+    func credentials(_ scheme: ByteString) -> ByteString? {
         let parts = header("authorization")?.split(separator: " ") ?? []
-        return parts.count == 2 && parts[0].lowercased() == scheme ? String(parts[1]) : nil
+        return parts.count == 2 && parts[0].lowercased() == scheme ? parts[1] : nil
     }
 }

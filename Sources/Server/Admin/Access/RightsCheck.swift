@@ -19,7 +19,7 @@ struct RightsCheck {
     private var broker: Broker { context.hub.broker }
     private var hasOpenReads: Bool { context.configuration.access.anonymousReads == .everything }
     private var needsTag: Bool { context.hub.users.areOpenToClients }
-    private var tags: [String] { broker.accounts[rights.client.user]?.tags ?? [] }
+    private var tags: [ByteString] { broker.accounts[rights.client.user]?.tags ?? [] }
 
     /// Without access rules, every client can create users. It can neither set this tag nor change a user who has it.
     var isAdministrator: Bool {
@@ -31,7 +31,7 @@ struct RightsCheck {
 
     /// Checks all rights of the request's route. The names are read with the functions that the handler uses.
     func require(for parameters: Parameters) throws(AdminError) {
-        guard let needed = AdminRight.byPath[parameters.path] else { throw refusal("use", parameters.path) }
+        guard let needed = AdminRight.byPath[parameters.path] else { throw refusal("use", parameters.path.description) }
         for right in needed {
             var copy = parameters
             try require(right, &copy)
@@ -93,7 +93,7 @@ struct RightsCheck {
     }
 
     /// A permission for a queue also covers the messages in its topic.
-    func require(_ operation: AclOperation, topic: String) throws(AdminError) {
+    func require(_ operation: AclOperation, topic: ByteString) throws(AdminError) {
         if operation == .create, rights.allowCreating(topic: topic) { return }
         let actions: [AclOperation: QueueAction] = [.describe: .inspect, .read: .read, .write: .publishByName]
         if let action = actions[operation], let queue = broker.topicNumber(named: topic).flatMap(broker.queue),
@@ -104,7 +104,7 @@ struct RightsCheck {
         try require(operation, .topic, topic)
     }
 
-    private func require(_ operation: AclOperation, _ type: AclResourceType, _ name: String) throws(AdminError) {
+    private func require(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) throws(AdminError) {
         if !rights.allow(operation, type, name) { throw refusal("\(operation)", type.label(name)) }
     }
 

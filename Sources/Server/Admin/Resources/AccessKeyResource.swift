@@ -12,12 +12,12 @@ final class AccessKeyResource: AdminHandler {
 
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
-        let document: Document = ["users": JSONValue.array(broker.usersWithAccessKeys.map { .string($0) })]
+        let document: Document = ["users": broker.usersWithAccessKeys]
         respond(document.response)
     }
 
     func set(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        guard let name = try parameters.text("name")?.description, let secret = try parameters.text("secret"),
+        guard let name = try parameters.shortString("name"), let secret = try parameters.text("secret"),
             !secret.isEmpty
         else { throw .badRequest("'name' or 'secret' is missing") }
         try beginChange(parameters)
@@ -25,7 +25,7 @@ final class AccessKeyResource: AdminHandler {
         guard ScramMechanism.allCases.contains(where: { broker.users.credential(of: name, $0) != nil }) else {
             throw AdminError(404, "not-found", "there is no user '\(name)'; create it with 'holdfast user set'")
         }
-        propose(ByteSlice(secret.bytes), for: name, respond)
+        propose(ByteSlice(secret), for: name, respond)
     }
 
     func delete(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -37,7 +37,7 @@ final class AccessKeyResource: AdminHandler {
         propose(nil, for: name, respond)
     }
 
-    private func propose(_ secret: ByteSlice?, for user: String, _ respond: @escaping Responder) {
+    private func propose(_ secret: ByteSlice?, for user: ByteString, _ respond: @escaping Responder) {
         let finish = acknowledge(respond)
         hub.propose([.access(.setAccessKey(user: user, secret: secret))]) { finish(OperationError($0[0])) }
     }

@@ -90,13 +90,13 @@ extension Parameters {
         return start..<start + (try limit())
     }
 
-    mutating func arguments(_ parameter: String = "arguments") throws(AdminError) -> FieldTable {
+    mutating func arguments(_ parameter: ByteString = "arguments") throws(AdminError) -> FieldTable {
         guard case .object(let members) = take(parameter) ?? .object([]) else {
             throw .badRequest("'\(parameter)' is not a JSON object")
         }
         var table = FieldTable()
         for (name, value) in members {
-            let field = ByteString(escaped: name)
+            let field = name.unescaped
             guard field.count <= 255 else { throw .badRequest("the name of an argument has more than 255 bytes") }
             switch value {
             case .bool(let flag): table[field] = .bool(flag)
@@ -110,7 +110,7 @@ extension Parameters {
 }
 
 extension AdminError {
-    static func missing(_ kind: String, _ name: QueueName) -> AdminError {
+    static func missing(_ kind: ByteString, _ name: QueueName) -> AdminError {
         AdminError(404, "not-found", "no \(kind) '\(name.name.escaped)' in vhost '\(name.host.escaped)'")
     }
 

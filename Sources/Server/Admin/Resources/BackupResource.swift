@@ -71,7 +71,7 @@ final class BackupResource: AdminHandler {
 
 extension Parameters {
     /// Reads a required unsigned 64-bit integer. It may be given as a string, because `JSONValue` holds only `Int64`.
-    fileprivate mutating func unsigned(_ name: String) throws(AdminError) -> UInt64 {
+    fileprivate mutating func unsigned(_ name: ByteString) throws(AdminError) -> UInt64 {
         let value = take(name)
         guard let number = value?.int.flatMap({ UInt64(exactly: $0) }) ?? value?.text.flatMap({ UInt64($0) }) else {
             throw .badRequest("\(path) needs a number in the parameter '\(name)'")

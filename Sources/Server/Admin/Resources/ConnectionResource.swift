@@ -17,11 +17,11 @@ final class ConnectionResource: AdminHandler {
         let isByName = try parameters.choice("sort", "count", "name") == "name"
         try parameters.finish()
         let nodes = nodes
-        context.channel.gather("/clients", ["search": search.text], from: nodes) { [self] documents in
+        context.channel.gather("/clients", ["search": JSONValue.name(search.text)], from: nodes) { [self] documents in
             let all = documents.flatMap { $0?["rows"]?.elements ?? [] }
             let missing = zip(nodes, documents).filter { $0.1 == nil }.map { $0.0 }
             let isCut = documents.contains { $0?["cut"]?.flag == true }
-            replica.compute({ all.sorted { ($0["client"]?.text ?? "") < ($1["client"]?.text ?? "") } }) { [self] rows in
+            replica.compute({ all.sorted { ($0["client"]?.name ?? "") < ($1["client"]?.name ?? "") } }) { [self] rows in
                 let weigh = { (position: Int) -> Int64? in isByName ? 0 : rows[position]["count"]?.int }
                 makePage(rows.count, paging, weigh: weigh, row: { Document(rows[$0]) }) {
                     self.send(["total": $0, "missing": missing, "cut": isCut, "connections": $1], respond)
@@ -35,10 +35,10 @@ final class ConnectionResource: AdminHandler {
         let search = try NameSearch(&parameters)
         let links = hub.clients { _ in true }
         var rows: [[ClientLink]] = []
-        var indexes: [[String]: Int] = [:]
+        var indexes: [[ByteString]: Int] = [:]
         scans.run(links) { link in
             let (client, summary) = (link.client, link.summary)
-            let fields = [summary.name ?? "", client.user, client.host, client.listener.name]
+            let fields = [summary.name ?? "", client.user, client.host, ByteString(client.listener.name)]
             guard fields.contains(where: { search.matches($0) }) else { return }
             if let index = indexes[fields] { return rows[index].append(link) }
             indexes[fields] = rows.count

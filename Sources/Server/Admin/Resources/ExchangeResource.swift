@@ -16,7 +16,7 @@ final class ExchangeResource: AdminHandler {
             try AdminError.converting { () throws(QueueError) in try manager.requireVirtualHost(host) }
             var names: [QueueName] = []
             scans.run(manager.exchangeNames(host: host)) {
-                if search.matches($0.name.description), caller.sees($0) { names.append($0) }
+                if search.matches($0.name), caller.sees($0) { names.append($0) }
             } then: { [self] in
                 guard manager.isOpen else { return respond(AdminError.notReady.response) }
                 let reports = names[rows.clamped(to: names.indices)].compactMap {
@@ -71,7 +71,7 @@ final class ExchangeResource: AdminHandler {
 
 extension Parameters {
     fileprivate mutating func exchangeType() throws(AdminError) -> ExchangeType {
-        let name = try text("type")?.description
+        let name = try text("type")
         guard let type = ExchangeType.allCases.first(where: { $0.name == name }) else {
             throw .badRequest("'type' is not one of \(ExchangeType.allCases.map(\.name).joined(separator: ", "))")
         }

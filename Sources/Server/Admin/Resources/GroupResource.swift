@@ -8,22 +8,22 @@ import HoldfastSystemIO
 /// Partitions of a group and the members that read them. A worker thread builds the layout, because a group may have
 /// many partitions.
 private struct GroupLayout: Sendable {
-    typealias Member = (id: String, document: Document, partitions: [PartitionKey])
+    typealias Member = (id: ByteString, document: Document, partitions: [PartitionKey])
 
-    private let names: [UInt32: String]
+    private let names: [UInt32: ByteString]
     /// Partitions of the group, sorted by topic name.
     let keys: [PartitionKey]
-    private(set) var owners: [PartitionKey: String] = [:]
+    private(set) var owners: [PartitionKey: ByteString] = [:]
     private(set) var members = JSONValue.null
 
-    init(_ keys: [PartitionKey], _ members: [Member], names: [UInt32: String]) {
+    init(_ keys: [PartitionKey], _ members: [Member], names: [UInt32: ByteString]) {
         self.names = names
         self.keys = Set(keys).map { (names[$0.topic] ?? "", $0) }.sorted { $0 < $1 }.map { $0.1 }
         var rows: [Document] = []
         for member in members {
             let id = member.id.abbreviated
             for key in member.partitions { owners[key] = id }
-            let texts = member.document.members.map { ($0.0, $0.1.text.map { .string($0.abbreviated) } ?? $0.1) }
+            let texts = member.document.members.map { ($0.0, $0.1.name.map { .name($0.abbreviated) } ?? $0.1) }
             rows.append(Document(texts) + ["id": id, "partitions": member.partitions.map(document(for:))])
         }
         self.members = rows.jsonValue
@@ -64,11 +64,12 @@ final class GroupResource: AdminHandler {
             }
         }
         var expanded = parameters
-        guard let name = expanded.take("name")?.text, broker.group(named: name) == nil, name.mayBeAbbreviated else {
+        guard let name = expanded.take("name")?.name?.unescaped, broker.group(named: name) == nil, name.mayBeAbbreviated
+        else {
             return run(parameters)
         }
         replica.compute({ [names = broker.groupNames] in names.first { $0.abbreviated == name } }) { full in
-            expanded.put("name", .string(full ?? name))
+            expanded.put("name", (full ?? name).jsonValue)
             run(expanded)
         }
     }
@@ -81,11 +82,11 @@ final class GroupResource: AdminHandler {
         let caller = parameters.caller
         var only: UInt32?
         if let name = try parameters.text("topic", maximumBytes: 8000) {
-            try RightsCheck(caller, context)?.require(.describe, topic: name.description)
-            only = try topic(named: name.description).number
+            try RightsCheck(caller, context)?.require(.describe, topic: name)
+            only = try topic(named: name).number
         }
         try parameters.finish()
-        let offsets = { [self] (name: String) in
+        let offsets = { [self] (name: ByteString) in
             positions(ofGroup: name).filter { (only == nil || $0.key.topic == only) && shows($0.key, to: caller) }
         }
         lags.sortGroupNames { [self] names in
@@ -124,7 +125,7 @@ final class GroupResource: AdminHandler {
         let assignor = group.stored.flatMap { $0.membership?.assignor ?? $0.generation.protocolName }
         let head = listing(of: group) + ["assignor": assignor ?? ""] + subscriptionSettings(ofGroup: name)
         let keys = offsets.map { $0.key } + members.flatMap { $0.partitions } + locked.map(\.key)
-        var names: [UInt32: String] = [:]
+        var names: [UInt32: ByteString] = [:]
         var sum = GroupLag()
         scans.run(keys.indices) { [self] position in
             names[keys[position].topic] = broker.name(ofTopic: keys[position].topic)
@@ -141,7 +142,7 @@ final class GroupResource: AdminHandler {
         }
     }
 
-    private func progress(of group: String, at key: PartitionKey) -> Document {
+    private func progress(of group: ByteString, at key: PartitionKey) -> Document {
         let subscription =
             showsSubscriptions(ofGroup: group)
             ? broker.subscriptions.find(group: group, topic: key.topic) : nil
@@ -160,7 +161,7 @@ final class GroupResource: AdminHandler {
         var kind = group.stored.map { $0.membership == nil ? $0.generation.protocolType : "consumer" } ?? ""
         var state = group.stored.flatMap { stored in firstReport { $0.state(of: stored) } }
         if let report = group.report, group.stored?.memberCount ?? 0 == 0 {
-            kind = group.hasSubscriptions ? "share" : group.gateways.first?.descriptor.name ?? ""
+            kind = group.hasSubscriptions ? "share" : ByteString(group.gateways.first?.descriptor.name ?? "")
             state = report.memberCount > 0 ? "Stable" : "Empty"
         }
         return ["name": group.name.abbreviated, "state": state, "protocol": kind.abbreviated] + group.failures()
@@ -176,7 +177,7 @@ final class GroupResource: AdminHandler {
                 ["topic": $0.topic.abbreviated, "filter": $0.filter.abbreviated] as Document
             }
             let fields: Document = [
-                "instance": String?.none, "client": member.id, "host": member.host, "mode": member.mode,
+                "instance": ByteString?.none, "client": member.id, "host": member.host, "mode": member.mode,
                 "subscriptions": subscriptions,
             ]
             return (member.id, fields, held[member.id]?.map(\.key) ?? [])
@@ -279,7 +280,7 @@ final class GroupResource: AdminHandler {
 
     /// Resets the group's subscription of the topic, its committed offsets, or both if it has both.
     private func reset(
-        _ offsets: [CommittedOffset], of group: String, in topic: UInt32,
+        _ offsets: [CommittedOffset], of group: ByteString, in topic: UInt32,
         _ completion: @escaping (OperationError?) -> Void
     ) {
         // A group that has only subscriptions gets one more. Share consumers would ignore committed offsets.
@@ -323,8 +324,8 @@ final class GroupResource: AdminHandler {
         _ target: JSONValue, in state: PartitionState, _ number: Int
     ) throws(AdminError) -> Int64 {
         let (start, end) = (state.logStartOffset, state.endOffset)
-        if target.text == "earliest" { return start }
-        if target.text == "latest" { return end }
+        if target.name == "earliest" { return start }
+        if target.name == "latest" { return end }
         guard let offset = target.int else { throw .badRequest("'to' is neither earliest, latest nor an offset") }
         if (start...end).contains(offset) { return offset }
         throw .badRequest("partition \(number) has offsets \(start) to \(end), not \(offset)")

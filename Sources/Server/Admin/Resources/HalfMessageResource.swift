@@ -53,7 +53,7 @@ final class HalfMessageResource: AdminHandler {
     private func end(
         _ parameters: inout Parameters, _ decision: HalfMessageDecision, _ respond: @escaping Responder
     ) throws(AdminError) {
-        guard let offset = try parameters.integer("offset"), let id = try parameters.text("transactionId")?.description
+        guard let offset = try parameters.integer("offset"), let id = try parameters.text("transactionId")?.unescaped
         else { throw .badRequest("give 'offset' and 'transactionId'") }
         try beginChange(parameters)
         let deadline = hub.now + Self.endTimeout

@@ -16,7 +16,7 @@ final class HistoryResource: AdminHandler {
     private let lags: GroupLagReader
     /// Samples one after the other, oldest first.
     private var topics: [UInt32: [Int64]] = [:]
-    private var groups: [String: [Int64]] = [:]
+    private var groups: [ByteString: [Int64]] = [:]
     private var isSampling = false
 
     init(_ context: AdminContext, _ lags: GroupLagReader) { (self.context, self.lags) = (context, lags) }
@@ -28,7 +28,7 @@ final class HistoryResource: AdminHandler {
         func extended(_ old: [Int64]?, by values: [Int64]) -> [Int64] {
             Array((old ?? []).suffix(Self.columns * (count - 1))) + [time] + values
         }
-        var (newTopics, newGroups, budget) = ([UInt32: [Int64]](), [String: [Int64]](), Self.maximumOffsets)
+        var (newTopics, newGroups, budget) = ([UInt32: [Int64]](), [ByteString: [Int64]](), Self.maximumOffsets)
         scans.run(Array(broker.topicNumbers.prefix(Self.maximumNames))) { [self] number in
             let sum = traffic(ofTopic: number)
             let values = [sum.recordsIn, sum.recordsOut, sum.bytesIn, sum.bytesOut].map { Int64(clamping: $0) }

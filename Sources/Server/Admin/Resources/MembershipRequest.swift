@@ -33,7 +33,7 @@ enum MembershipRequest {
         case "/cluster/upgrade": (self, known) = (.upgrade, [])
         default: throw .unknownPath(path)
         }
-        if let other = members.first(where: { !known.contains($0.0) }) {
+        if let other = members.first(where: { member in !known.contains { ByteString($0) == member.0 } }) {
             throw .badRequest("unknown member '\(other.0)'")
         }
     }
@@ -47,7 +47,9 @@ enum MembershipRequest {
 
     private static func endpoint(_ name: String, _ document: JSONValue) throws(AdminError) -> Endpoint {
         guard let text = document[name]?.text else { throw .badRequest("'\(name)' is missing") }
-        guard let address = Address(text) else { throw .badRequest("'\(name)' is '\(text)', not HOST:PORT") }
+        guard text.utf8.allSatisfy({ $0 < 0x80 }), let address = Address(text) else {
+            throw .badRequest("'\(name)' is '\(text)', not HOST:PORT")
+        }
         guard address.isReachable else { throw .badRequest("'\(name)' is \(address): nobody can connect to that") }
         return address.endpoint
     }

@@ -7,7 +7,7 @@ import HoldfastRecords
 struct MessageDetails {
     var fields: Document = [:]
     /// Record headers that the protocol has decoded into `fields`. They are not listed as headers.
-    var hiddenHeaders: [String] = []
+    var hiddenHeaders: [ByteString] = []
 }
 
 /// One message as `/messages` shows it.
@@ -46,7 +46,7 @@ struct MessageDocument {
     var headers: [RecordHeader]? { headers(maximumBytes: query.headerBytes) }
 
     /// Keys and ids by which clients of any protocol know the message.
-    var names: (keys: [String], ids: [String]) {
+    var names: (keys: [ByteString], ids: [ByteString]) {
         var whole = record
         whole.headers = headers(maximumBytes: MessageQuery.maximumHeaderBytes) ?? []
         let all = Protocols.all.map { $0.names(of: whole, topic: query.topic) }

@@ -27,7 +27,7 @@ final class MessageResource: AdminHandler {
         let key = try parameters.bytes("key", isBase64: isBase64)
         let value = try parameters.bytes("value", isBase64: isBase64)
         let headers = try parameters.stringMap("headers").map {
-            RecordHeader(name: $0.name, value: $0.value.map { ByteSlice(utf8: $0) })
+            RecordHeader(name: $0.name, value: $0.value.map { ByteSlice($0) })
         }
         try beginChange(parameters)
         let topic = try topic(named: name)
@@ -55,7 +55,7 @@ final class MessageResource: AdminHandler {
     }
 
     func search(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        var name = try parameters.text("topic", maximumBytes: Int(Int16.max))?.description ?? ""
+        var name = try parameters.text("topic", maximumBytes: NameKind.resource.maximumBytes) ?? ""
         var number = try parameters.integer("partition")
         var (from, before) = (try parameters.offsets("from"), try parameters.offsets("before"))
         var query = try MessageQuery(&parameters)
@@ -105,7 +105,7 @@ final class MessageResource: AdminHandler {
         if searches.count == 1 { searches[0].run() }
     }
 
-    private func place(ofMessageID id: String) -> (key: PartitionKey, offset: Int64)? {
+    private func place(ofMessageID id: ByteString) -> (key: PartitionKey, offset: Int64)? {
         Protocols.all.compactMap { $0.place(ofMessageID: id, in: broker) }.first
     }
 
@@ -125,7 +125,7 @@ final class MessageResource: AdminHandler {
             "settled": topic.queue.map { isDeleted || $0.settled.contains(offset) },
         ]
         guard !isDeleted, offset < partition.endOffset else {
-            return traceEntry(nil, head + ["transaction": String?.none], respond)
+            return traceEntry(nil, head + ["transaction": ByteString?.none], respond)
         }
         replica.reader.browse(key, offset..<offset + 1, fromEnd: false, count: 1) { [self] found in
             guard let found, let batches = found.split(), let transactions = broker.partition(key)?.transactions else {
@@ -167,7 +167,7 @@ final class MessageResource: AdminHandler {
 
 extension Parameters {
     /// Decodes a key or a value; nil if the parameter is missing or null.
-    fileprivate mutating func bytes(_ name: String, isBase64: Bool) throws(AdminError) -> ByteSlice? {
+    fileprivate mutating func bytes(_ name: ByteString, isBase64: Bool) throws(AdminError) -> ByteSlice? {
         guard let value = take(name), value != .null else { return nil }
         guard let text = value.text, let bytes = isBase64 ? Base64.decode(text) : ByteSlice(utf8: text) else {
             throw .badRequest("'\(name)' is not \(isBase64 ? "Base64" : "a text")")
@@ -176,8 +176,8 @@ extension Parameters {
     }
 
     /// Reads a comma-separated list of offsets; empty if the parameter is missing.
-    fileprivate mutating func offsets(_ name: String) throws(AdminError) -> [Int64] {
-        let parts = try text(name, maximumBytes: 2000)?.description.split(
+    fileprivate mutating func offsets(_ name: ByteString) throws(AdminError) -> [Int64] {
+        let parts = try text(name, maximumBytes: 2000)?.split(
             separator: ",", omittingEmptySubsequences: false)
         let offsets = (parts ?? []).map { Int64($0) ?? -1 }
         if offsets.contains(where: { $0 < 0 }) { throw .badRequest("'\(name)' is not a list of offsets, with commas") }

@@ -13,9 +13,9 @@ struct MessageQuery: Sendable {
     static let maximumHeaderBytes = 256 << 10
 
     /// Name of the topic that is searched.
-    var topic = ""
+    var topic: ByteString = ""
     /// Id that a message must have.
-    var id: String?
+    var id: ByteString?
     let isNewestFirst: Bool
     let limit: Int
     /// Size to which keys and values are truncated, in bytes.
@@ -32,7 +32,7 @@ struct MessageQuery: Sendable {
         time = try parameters.integer("time").map { Int64($0) }
         key = try parameters.text("key", maximumBytes: 4096).map { ByteSlice($0.bytes) }
         text = try parameters.text("contains")?.bytes ?? []
-        id = try parameters.text("id")?.description
+        id = try parameters.text("id")
     }
 
     /// Whether the query filters by key, id or text. Few records may then match, so the search reads many at once.
@@ -47,11 +47,11 @@ struct MessageQuery: Sendable {
         // The raw bytes are searched first, so that few records have their headers decoded.
         if let key, record.key != key {
             guard record.key?.withUnsafeBytes({ $0.contains(bytes: key.array) }) == true,
-                message.names.keys.contains(key.text)
+                message.names.keys.contains(ByteString(key))
             else { return false }
         }
         if let id {
-            guard message.bytes.withUnsafeBytes({ $0.contains(bytes: Array(id.utf8)) }), message.names.ids.contains(id)
+            guard message.bytes.withUnsafeBytes({ $0.contains(bytes: Array(id)) }), message.names.ids.contains(id)
             else { return false }
         }
         if text.isEmpty { return true }
@@ -61,7 +61,7 @@ struct MessageQuery: Sendable {
         guard hasText(message.bytes) else { return false }
         return hasText(record.key) || hasText(record.value)
             || message.headers?.contains {
-                hasText($0.value) || $0.name != QueueMessage.envelopeHeader && hasText(ByteSlice(utf8: $0.name))
+                hasText($0.value) || $0.name != QueueMessage.envelopeHeader && hasText(ByteSlice($0.name))
             } == true
     }
 }

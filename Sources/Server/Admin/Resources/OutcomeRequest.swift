@@ -4,16 +4,16 @@ import HoldfastBytes
 /// Parameters of `/outcome`: a record, and how far to search for it.
 struct OutcomeRequest {
     static let defaultSearchBytes = 64 << 20
-    private static let names = ["producer-id", "epoch", "sequence", "topic", "partition", "search-bytes"]
+    private static let names: [ByteString] = ["producer-id", "epoch", "sequence", "topic", "partition", "search-bytes"]
 
     let producer: ProducerIdentity
     let sequence: Int32
-    let topic: String
+    let topic: ByteString
     let partition: UInt32
     let searchBytes: Int
 
     init(_ parameters: Parameters) throws(AdminError) {
-        let query = parameters.unread.map { (name: $0.0, value: $0.1.text ?? "") }
+        let query = parameters.unread.map { (name: $0.0, value: $0.1.name ?? "") }
         for (position, item) in query.enumerated() {
             guard Self.names.contains(item.name) else { throw .badRequest("unknown parameter '\(item.name)'") }
             if query[..<position].contains(where: { $0.name == item.name }) {
@@ -34,7 +34,7 @@ struct OutcomeRequest {
     }
 
     private static func number(
-        _ name: String, _ query: [(name: String, value: String)], _ range: ClosedRange<Int64>,
+        _ name: ByteString, _ query: [(name: ByteString, value: ByteString)], _ range: ClosedRange<Int64>,
         default defaultValue: Int64? = nil
     ) throws(AdminError) -> Int64 {
         guard let text = query.first(where: { $0.name == name })?.value else {

@@ -35,7 +35,7 @@ final class OutcomeResource: AdminHandler {
     }
 
     private func findByID(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        let (name, id) = (try parameters.required("topic"), ByteString(escaped: try parameters.required("message-id")))
+        let (name, id) = (try parameters.required("topic"), try parameters.required("message-id"))
         try parameters.finish()
         replica.readBarrier { [self] isCurrent in
             respondToErrors(respond) { () throws(AdminError) in
@@ -62,7 +62,7 @@ final class OutcomeResource: AdminHandler {
 
 extension RecordOutcome {
     /// Members of the JSON response. Unknown values are left out.
-    fileprivate var members: [(String, JSONValue)] {
+    fileprivate var members: [(ByteString, JSONValue)] {
         switch self {
         case .committed(let offset, let entry):
             [
@@ -80,7 +80,7 @@ extension RecordOutcome {
 }
 
 extension SearchEnd {
-    fileprivate var members: [(String, JSONValue)] {
+    fileprivate var members: [(ByteString, JSONValue)] {
         switch self {
         case .deleted(let start): [("reason", .string("deleted")), ("from", .integer(start))]
         case .bound(let offset): [("reason", .string("search-bytes")), ("from", .integer(offset))]

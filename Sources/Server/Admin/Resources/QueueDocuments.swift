@@ -7,7 +7,7 @@ import HoldfastRecords
 // Queues and exchanges as the admin port shows them.
 
 extension QueueName {
-    fileprivate var members: [(String, JSONValue)] { [("name", name.jsonValue), ("vhost", host.jsonValue)] }
+    fileprivate var members: [(ByteString, JSONValue)] { [("name", name.jsonValue), ("vhost", host.jsonValue)] }
 }
 
 /// Statistics that exist both for one queue and for the sum of all queues.
@@ -23,39 +23,41 @@ protocol QueueStatistics {
 }
 
 extension QueueStatistics {
-    var statistics: [(String, JSONValue)] {
-        let gauges = [
+    var statistics: [(ByteString, JSONValue)] {
+        let gauges: [(ByteString, Int)] = [
             ("ready", ready), ("unacked", unacked), ("deadLettersWaiting", deadLettersWaiting),
             ("consumers", consumers),
             ("publishedPerSecond", publishedPerSecond), ("deliveredPerSecond", deliveredPerSecond),
         ]
-        let counts = [
+        let counts: [(ByteString, UInt64)] = [
             ("published", counters.published), ("delivered", counters.delivered), ("acked", counters.acked),
             ("redelivered", counters.redelivered), ("deadLettered", counters.deadLettered),
             ("dropped", counters.dropped),
         ]
-        return gauges.map { ($0.0, .integer(Int64($0.1))) } + counts.map { ($0.0, .integer(Int64(clamping: $0.1))) }
-            + [
-                ("drops", counters.drops.json),
-                ("oldestMilliseconds", oldestMilliseconds.map { .integer($0) } ?? .null),
-            ]
+        let numbers = gauges.map { ($0.0, $0.1.jsonValue) } + counts.map { ($0.0, $0.1.jsonValue) }
+        return numbers + [
+            ("drops", counters.drops.json),
+            ("oldestMilliseconds", oldestMilliseconds.map { .integer($0) } ?? .null),
+        ]
     }
 }
 
 extension [DropReason: UInt64] {
     var json: JSONValue {
-        .object(DropReason.allCases.compactMap { reason in self[reason].map { (reason.rawValue, $0.jsonValue) } })
+        .object(
+            DropReason.allCases.compactMap { reason in self[reason].map { (ByteString(reason.rawValue), $0.jsonValue) }
+            })
     }
 }
 
 extension QueueTotals: QueueStatistics {}
 
 extension QueueReport: QueueStatistics {
-    var members: [(String, JSONValue)] { members(with: declaration.arguments) }
+    var members: [(ByteString, JSONValue)] { members(with: declaration.arguments) }
 
-    private func members(with arguments: FieldTable) -> [(String, JSONValue)] {
+    private func members(with arguments: FieldTable) -> [(ByteString, JSONValue)] {
         declaration.name.members + [
-            ("topic", isExclusive ? .null : .string(declaration.name.topicName)),
+            ("topic", isExclusive ? .null : .name(declaration.name.topicName)),
             ("durable", .bool(declaration.isDurable)), ("autoDelete", .bool(declaration.isAutoDelete)),
             ("exclusive", .bool(isExclusive)), ("arguments", arguments.json), ("policy", (policy?.name).jsonValue),
             ("muted", .bool(isMuted)),
@@ -88,9 +90,9 @@ extension QueueManager {
 }
 
 extension ExchangeDeclaration {
-    var members: [(String, JSONValue)] {
+    var members: [(ByteString, JSONValue)] {
         name.members + [
-            ("type", .string(type.name)), ("durable", .bool(isDurable)), ("autoDelete", .bool(isAutoDelete)),
+            ("type", .name(type.name)), ("durable", .bool(isDurable)), ("autoDelete", .bool(isAutoDelete)),
             ("internal", .bool(isInternal)), ("arguments", arguments.json),
         ]
     }
@@ -98,8 +100,9 @@ extension ExchangeDeclaration {
 
 extension BindingRequest {
     var json: JSONValue {
-        .object([
-            ("source", source.name.jsonValue), (target == .queue ? "queue" : "exchange", destination.jsonValue),
+        let kind = target == .queue ? "queue" : "exchange"
+        return .object([
+            ("source", source.name.jsonValue), (kind, destination.jsonValue),
             ("key", key.jsonValue), ("arguments", arguments.json),
         ])
     }
@@ -132,7 +135,7 @@ extension Collection {
 }
 
 extension FieldTable {
-    var json: JSONValue { .object(fields.map { ($0.name.escaped, $0.value.json) }) }
+    var json: JSONValue { .object(fields.map { (ByteString($0.name.escaped), $0.value.json) }) }
 }
 
 extension FieldValue {

@@ -26,7 +26,7 @@ final class QueueResource: AdminHandler {
         let name = { [self] (position: Int) in broker.queue(ofTopic: numbers[position])?.declaration.name }
         var messages: Int64 = 0
         makePage(numbers.count, paging) { [self] position in
-            guard let name = name(position), search.matches(name.host.escaped + " " + name.name.escaped) else {
+            guard let name = name(position), search.matches("\(name.host.escaped) \(name.name.escaped)") else {
                 return nil
             }
             guard caller.sees(name) else { return nil }
@@ -45,7 +45,7 @@ final class QueueResource: AdminHandler {
     /// queue.
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let host = try parameters.shortString("vhost")
-        let (from, limit) = (try parameters.text("from", maximumBytes: 2000)?.description ?? "", try parameters.limit())
+        let (from, limit) = (try parameters.text("from", maximumBytes: 2000) ?? "", try parameters.limit())
         try readQueues(parameters, respond) { [self, caller = parameters.caller] manager in
             var (reports, cursor) = ([QueueReport](), from)
             let step = caller.isLimited ? 100 : limit + 1

@@ -68,7 +68,7 @@ final class TopicResource: AdminHandler {
         }
         let rest: Document = [
             "total": topic.partitions.count, "partitions": partitions, "dedup": dedupDocument(ofTopic: topic.number),
-            "settings": Document(overrides.map { ($0.name, .string($0.value)) }), "allSettings": all,
+            "settings": Document(overrides.map { ($0.name, .name($0.value)) }), "allSettings": all,
         ]
         addTraffic(of: [topic.number], to: [summary(of: topic) + rest]) { [self] in send($0[0], respond) }
     }
@@ -156,7 +156,7 @@ extension Traffic: JSONConvertible {
     /// Adds up one report for each of `nodes`, and names the nodes whose report is not nil.
     static func sum(_ reports: [JSONValue?], of nodes: [NodeID]) -> Document {
         let sums = Document(Traffic().jsonValue).members.map { name, _ in
-            (name, reports.reduce(Int64.zero) { $0 &+ ($1?[name]?.int ?? 0) }.jsonValue)
+            (name, reports.reduce(Int64.zero) { $0 &+ ($1?.member(named: name)?.int ?? 0) }.jsonValue)
         }
         return Document(sums) + ["nodes": zip(nodes, reports).filter { $0.1 != nil }.map(\.0)]
     }

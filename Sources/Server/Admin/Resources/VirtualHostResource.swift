@@ -33,7 +33,7 @@ final class VirtualHostResource: AdminHandler {
 
     func set(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (name, description) = (try parameters.hostName(), try parameters.shortString("description"))
-        let type = try parameters.choice("defaultQueueType", of: QueueType.allCases, by: \.name)
+        let type = try parameters.choice("defaultQueueType", of: QueueType.allCases, by: \.name.description)
         let change = { (options: inout VirtualHost.Options) in
             options.defaultQueueType = type ?? options.defaultQueueType
             options.description = description ?? options.description
@@ -78,9 +78,9 @@ final class VirtualHostResource: AdminHandler {
             throw .badRequest("'pattern' is missing")
         }
         let policy = Policy(
-            name: name.name, pattern: pattern.description,
+            name: name.name, pattern: pattern,
             priority: Int64(try parameters.integer("priority", in: Int(Int32.min)...Int(Int32.max)) ?? 0),
-            target: try parameters.choice("applyTo", of: Policy.Target.allCases, by: \.name) ?? .all,
+            target: try parameters.choice("applyTo", of: Policy.Target.allCases, by: \.name.description) ?? .all,
             definition: try parameters.arguments("definition"))
         try change(.set(policy), in: name.host, ["policy": policy.document(in: name.host)], &parameters, respond)
     }
@@ -123,7 +123,8 @@ extension AdminHandler {
 extension Policy {
     func document(in host: ByteString) -> Document {
         [
-            "name": name, "vhost": host, "pattern": pattern, "priority": priority, "applyTo": target.name,
+            "name": name, "vhost": host, "pattern": JSONValue.name(pattern), "priority": priority,
+            "applyTo": target.name,
             "definition": definition.json, "queueTypes": queueTypes.map(\.name), "ignoredKeys": ignoredKeys,
         ]
     }

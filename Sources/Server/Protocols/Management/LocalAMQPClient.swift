@@ -16,7 +16,7 @@ final class LocalAMQPClient: ClientConnection {
         var body: [UInt8] = []
     }
 
-    let clientHost: String
+    let clientHost: ByteString
     /// Whether a published message has come back because no queue took it.
     private(set) var wasReturned = false
     /// Called at most once, if the server closes the channel or takes too long.

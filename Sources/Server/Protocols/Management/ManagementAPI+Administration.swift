@@ -20,7 +20,7 @@ extension ManagementAPI {
             guard call.has(.monitoring) || call.mayOpen(name) else { return nil }
             let options = broker.virtualHosts[name]?.options ?? VirtualHost.Options()
             let metadata: Document = [
-                "description": options.description, "tags": [String](),
+                "description": options.description, "tags": [ByteString](),
                 "default_queue_type": options.defaultQueueType.name,
             ]
             return Item(name: name) { metadata + ["name": name, "metadata": metadata, "tracing": false] }
@@ -60,7 +60,8 @@ extension ManagementAPI {
                 guard policy.name == call.names.first ?? policy.name, call.mayOpen(host) else { return nil }
                 return Item(name: policy.name) { () -> Document in
                     [
-                        "vhost": host, "name": policy.name, "pattern": policy.pattern, "apply-to": policy.target.name,
+                        "vhost": host, "name": policy.name, "pattern": JSONValue.name(policy.pattern),
+                        "apply-to": policy.target.name,
                         "definition": policy.definition.json, "priority": policy.priority,
                     ]
                 }
@@ -110,7 +111,7 @@ extension ManagementAPI {
 
     func deleteUsers(_ call: ManagementCall) throws(AdminError) {
         guard case .array(let list) = call.fields["users"] else { throw .badRequest("'users' is not a list") }
-        var names = Set(list.compactMap(\.text).filter(broker.users.contains))
+        var names = Set(list.compactMap(\.name?.unescaped).filter(broker.users.contains))
         func deleteNext(after result: Result<Bool, UserError>) {
             guard case .success = result, let name = names.popFirst() else {
                 return call.finish(result.mapError(AdminError.init))
@@ -121,11 +122,11 @@ extension ManagementAPI {
     }
 
     func listPermissions(_ call: ManagementCall) throws(AdminError) {
-        let user = call.names.first?.description
+        let user = call.names.first
         if let user, !broker.users.contains(user) { throw .objectNotFound }
         let items = broker.accounts.permissions.listItems { one in
             guard one.user == user ?? one.user, one.host == call.host ?? one.host else { return nil }
-            return Item(name: ByteString(one.user)) { one.definition }
+            return Item(name: one.user) { one.definition }
         }
         try list(call, isSingle: user != nil && call.host != nil, items)
     }

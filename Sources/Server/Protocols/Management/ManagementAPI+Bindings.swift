@@ -83,8 +83,8 @@ extension ManagementAPI {
         try LocalAMQPClient(call, self).request(method) { _ in
             let made = BindingRequest(source: source, target: .queue, destination: name, key: key, arguments: arguments)
             var response = HTTPResponse.json("", status: 201)
-            let location = [name, ByteString(made.propertiesKey)].map { $0.percentEncoded(keeping: "-._~") }
-            response.headers = [("Location", location.joined(separator: "/"))]
+            let location = [name, made.propertiesKey].map { $0.percentEncoded(keeping: "-._~") }
+            response.headers = [("Location", location.joined(separator: "/").description)]
             call.respond(response)
         }
     }
@@ -101,13 +101,13 @@ extension ManagementAPI {
 
 extension BindingRequest {
     /// Name that tells this binding from the others with the same source and destination.
-    fileprivate var propertiesKey: String {
+    fileprivate var propertiesKey: ByteString {
         let text = key.percentEncoded(keeping: "-._")
         if arguments.isEmpty { return text.isEmpty ? "~" : text }
         var (sorted, writer) = (arguments, ByteWriter())
         sorted.fields.sort { $0.name < $1.name }
         sorted.encode(into: &writer)
-        return text + "~" + String(Digest.sha256.hash(writer.finish()).uint64(at: 0), radix: 36)
+        return "\(text)~\(String(Digest.sha256.hash(writer.finish()).uint64(at: 0), radix: 36))"
     }
 
     fileprivate var item: ManagementList.Item {
@@ -123,11 +123,12 @@ extension BindingRequest {
 
 extension ByteString {
     /// Escapes all bytes but ASCII letters, digits and `marks`.
-    func percentEncoded(keeping marks: String) -> String {
-        bytes.map { byte in
+    func percentEncoded(keeping marks: ByteString) -> ByteString {
+        let parts = bytes.map { byte -> String in
             let character = Character(Unicode.Scalar(byte))
-            let isKept = character.isASCII && (character.isLetter || character.isNumber || marks.contains(character))
+            let isKept = character.isASCII && (character.isLetter || character.isNumber || marks.contains(byte))
             return isKept ? String(character) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-        }.joined()
+        }
+        return ByteString(parts.joined())
     }
 }

@@ -34,8 +34,8 @@ extension ManagementAPI {
             guard let node = items.first(where: { $0?.name == call.names[0] })??.node else { throw .objectNotFound }
             let reason = call.http?.request.header("x-reason") ?? "Closed via management plugin"
             let request: Document = [
-                "connection": Self.address(in: call.names[0].description),
-                "reason": String(reason.unicodeScalars.prefix(reason.utf8.count > 255 ? 63 : 255)),
+                "connection": Self.address(in: call.names[0]),
+                "reason": ByteString(reason.description).clipped(to: 255).description,
             ]
             context.channel.gather("/client/close", request, from: [node], timeout: Self.leaderTimeout) {
                 $0[0] == nil ? call.fail(.noResponse) : call.finish()
@@ -49,8 +49,8 @@ extension ManagementAPI {
     ) {
         let question: Document = [
             "level": level.rawValue, "vhost": call.host,
-            "address": call.names.first.map { Self.address(in: $0.description) },
-            "user": call.has(call.method == "GET" ? .monitoring : .administrator) ? nil : ByteString(call.user),
+            "address": call.names.first.map { Self.address(in: $0) },
+            "user": call.has(call.method == "GET" ? .monitoring : .administrator) ? nil : call.user,
         ]
         ask(nodes, for: "clients", question) { [nodes] reports in
             if reports.values.contains(where: { $0["cut"]?.flag == true }) {
@@ -70,7 +70,7 @@ extension ManagementAPI {
         }
     }
 
-    private static func address(in name: String) -> String { String(name.prefix { $0 != " " }) }
+    private static func address(in name: ByteString) -> ByteString { name.split(separator: " ").first ?? "" }
 
     private static func lines(of key: JSONValue) -> [String] {
         Array((key.text ?? "").utf8).split(separator: 0x0a, maxSplits: 2, omittingEmptySubsequences: false)
@@ -119,10 +119,11 @@ extension ManagementAPI {
 
     /// Makes the function that builds the row for a key.
     func clientRows() -> (JSONValue) -> Document? {
-        let connections = Dictionary((amqp?.connections ?? []).map { ($0.address, $0) }) { first, _ in first }
+        let connections = Dictionary((amqp?.connections ?? []).map { (ByteString($0.address), $0) }) { first, _ in first
+        }
         return { [self] key in
             let lines = Self.lines(of: key)
-            guard let one = connections[Self.address(in: lines[0])] else { return nil }
+            guard let one = connections[Self.address(in: ByteString(lines[0]))] else { return nil }
             let peer: Document = ["peer_host": one.link.client.host, "peer_port": Address(one.address)?.port]
             let owner: Document = ["node": Self.name(of: localID), "user": one.user, "vhost": one.host]
             let details = peer + ["name": lines[0]]

@@ -48,15 +48,15 @@ extension ManagementAPI {
         properties.priority = try given.number("priority", in: 0...255).map { UInt8($0) }
         properties.timestamp = try given.number("timestamp").map { UInt64($0) }
         let (payload, encoding) = (try fields.text("payload"), try fields.text("payload_encoding"))
-        if encoding == "string" { return (properties.encode(), ByteSlice(utf8: payload)) }
-        if encoding == "base64", let body = Base64.decode(payload) { return (properties.encode(), body) }
+        if encoding == "string" { return (properties.encode(), ByteSlice(payload)) }
+        if encoding == "base64", let body = Base64.decode(payload.description) { return (properties.encode(), body) }
         throw .badRequest("'payload_encoding' must be string or base64, and fit the payload")
     }
 
     /// Takes messages, and settles all of them at the end. After an earlier failure, they return to their queue.
     func getMessages(_ call: ManagementCall) throws(AdminError) {
         let requeue = AMQPMethod.nack(tag: 0, multiple: true, requeue: true)
-        let modes = [
+        let modes: [ByteString: AMQPMethod] = [
             "ack_requeue_true": requeue, "reject_requeue_true": requeue,
             "ack_requeue_false": .ack(tag: 0, multiple: true),
             "reject_requeue_false": .nack(tag: 0, multiple: true, requeue: false),
@@ -113,7 +113,7 @@ extension ManagementAPI {
             "headers": properties.headers?.json, "delivery_mode": properties.deliveryMode,
             "priority": properties.priority, "timestamp": properties.timestamp,
         ]
-        let texts = textProperties.map { ($0.name, properties[keyPath: $0.path].jsonValue) }
+        let texts = textProperties.map { (ByteString($0.name), properties[keyPath: $0.path].jsonValue) }
         return Document((others.members + texts).filter { $0.1 != .null })
     }
 }

@@ -15,6 +15,8 @@ extension ManagementAPI {
         "stream_queue", "virtual_host_metadata",
     ]
 
+    private static let protocolAliases: [ByteString: ByteString] = ["amqps": "amqp/ssl", "amqp091": "amqp"]
+
     static func name(of node: NodeID) -> String { "holdfast@node-\(node)" }
 
     func identify(_ call: ManagementCall) {
@@ -98,7 +100,7 @@ extension ManagementAPI {
     func checkHealth(_ call: ManagementCall) throws(AdminError) {
         let (status, voters) = (node.status, nodes.filter(isVoter))
         let (isHealthy, reason): (Bool, String) =
-            switch (call.names[0].description, call.names.dropFirst().first?.description) {
+            switch (call.names[0], call.names.dropFirst().first) {
             case ("alarms", nil): (!status.areWritesBlocked && status.diskSpace?.isLow != true, "disk space is low")
             case ("local-alarms", nil): (status.diskSpace?.isLow != true, "disk space is low")
             case ("virtual-hosts", nil), ("is-in-service", nil), ("ready-to-serve-clients", nil):
@@ -111,7 +113,7 @@ extension ManagementAPI {
             case ("port-listener", let port?): (listeners.contains { $0.address.port == UInt16(port) }, "no listener")
             case ("protocol-listener", let given?):
                 (
-                    listeners.contains { $0.name == ["amqps": "amqp/ssl", "amqp091": "amqp"][given] ?? given },
+                    listeners.contains { ByteString($0.name) == Self.protocolAliases[given] ?? given },
                     "no listener"
                 )
             default: throw .objectNotFound

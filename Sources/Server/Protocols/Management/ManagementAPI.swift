@@ -9,7 +9,7 @@ import HoldfastSystemIO
 /// Translates RabbitMQ's management HTTP API into our own operations. Only the event loop uses it.
 final class ManagementAPI: AdminHandler {
     /// Start of a path on the `AdminChannel`. The rest is a JSON list: the user, the method, the path's parts.
-    static let peerPrefix = "management:"
+    static let peerPrefix: ByteString = "management:"
     static let headers = [(name: "Cache-Control", value: "no-store"), ("X-Content-Type-Options", "nosniff")]
     static let leaderTimeout = Duration.seconds(12)
     /// Maximum size of a body, in bytes. Only messages and definitions may be larger.
@@ -24,7 +24,7 @@ final class ManagementAPI: AdminHandler {
     /// Open ports for RabbitMQ's clients and tools, with RabbitMQ's names of their protocols.
     var listeners: [(name: String, address: Address)] = []
     /// Time at which each user has the whole burst of `changeLimit` again.
-    private var burstRestoredAt: [String: Instant] = [:]
+    private var burstRestoredAt: [ByteString: Instant] = [:]
 
     init(_ context: AdminContext, _ totals: QueueTotalsReader) {
         (self.context, self.totals) = (context, totals)
@@ -40,7 +40,7 @@ final class ManagementAPI: AdminHandler {
         let tag = call.has(.management) ? call.route.tag : .management
         if call.has(tag) { return }
         let advice =
-            call.tags.contains(tag.rawValue)
+            call.tags.contains(ByteString(tag.rawValue))
             ? "; an access rule must also allow this user to alter the cluster"
             : context.configuration.management.needsLogin ? "" : "; see the setting management-guest-tags"
         throw .notAuthorised("Not \(tag.rawValue) user" + advice)
@@ -75,7 +75,7 @@ final class ManagementAPI: AdminHandler {
     }
 
     /// Reads the body and runs the request. The user may have changed by then, so the tags are checked again.
-    func serve(_ call: ManagementCall, currentTags: @escaping () -> [String]) {
+    func serve(_ call: ManagementCall, currentTags: @escaping () -> [ByteString]) {
         let proceed = { [self] (isCurrent: Bool) in
             call.attempt { () throws(AdminError) in
                 guard isCurrent else { throw .noLeader(localID) }
@@ -94,7 +94,7 @@ final class ManagementAPI: AdminHandler {
     /// Logs a change. A suppressed line could hide one, so a user who makes very many is slowed down instead. That does
     /// not apply to administrators.
     private func audit(_ call: ManagementCall) {
-        let path = "/api/" + call.segments.map { ByteString($0).percentEncoded(keeping: "-._~") }.joined(separator: "/")
+        let path = "/api/\(call.segments.map { $0.percentEncoded(keeping: "-._~") }.joined(separator: "/"))"
         let (account, host) = (call.rights?.client.user ?? "", call.rights?.client.host ?? "")
         let hasFields = call.method != "DELETE" && call.segments[0] != "definitions"
         let body = hasFields ? HTTPResponse(contentType: "application/json", body: call.body).document : nil
@@ -118,7 +118,7 @@ final class ManagementAPI: AdminHandler {
     private func dispatch(_ call: ManagementCall) {
         if call.method == "DELETE" || call.route.target == .leader { audit(call) }
         guard call.route.target == .leader else { return run(call) }
-        let words = [call.rights?.client.user ?? "", call.method] + call.segments
+        let words = [call.rights?.client.user ?? "", ByteString(call.method)] + call.segments
         send(words, call.body, to: replica.leaderID, Self.leaderTimeout) { [self] response in
             guard let response else { return call.fail(.noResponse) }
             // A new user can then log in at this node at once.
@@ -158,19 +158,20 @@ final class ManagementAPI: AdminHandler {
 
     /// Runs a request on `node`, which may be this one. `completion` gets nil if that node does not respond.
     private func send(
-        _ words: [String], _ body: ByteSlice, to node: NodeID?, _ timeout: Duration,
+        _ words: [ByteString], _ body: ByteSlice, to node: NodeID?, _ timeout: Duration,
         _ completion: @escaping (HTTPResponse?) -> Void
     ) {
-        let path = Self.peerPrefix + words.jsonValue.encoded
+        let path = ByteString("\(Self.peerPrefix)\(words.jsonValue.encoded)")
         if node == localID { return servePeer(path, body, completion) }
         if !context.channel.send(path, body, to: node, timeout: timeout, completion) { completion(nil) }
     }
 
-    private func servePeer(_ path: String, _ body: ByteSlice, _ respond: @escaping Responder) {
+    private func servePeer(_ path: ByteString, _ body: ByteSlice, _ respond: @escaping Responder) {
         do {
-            let list = try JSONValue(parsing: String(path.dropFirst(Self.peerPrefix.count)))
-            let words = list.elements.compactMap(\.text)
-            let call = try ManagementCall(words.dropFirst().first ?? "", Array(words.dropFirst(2)), respond)
+            let list = try JSONValue(parsing: path.dropFirst(Self.peerPrefix.count).description)
+            let words = list.elements.compactMap(\.name?.unescaped)
+            let call = try ManagementCall(
+                words.dropFirst().first?.description ?? "", Array(words.dropFirst(2)), respond)
             (call.user, call.body) = (words[0], body)
             run(call)
         } catch {
@@ -180,14 +181,14 @@ final class ManagementAPI: AdminHandler {
 
     /// Asks `nodes` for a report, in parallel. `completion` gets the reports of those that have responded.
     func ask(
-        _ nodes: [NodeID], for report: String, _ question: Document = [:], within timeout: Duration = .seconds(3),
+        _ nodes: [NodeID], for report: ByteString, _ question: Document = [:], within timeout: Duration = .seconds(3),
         _ completion: @escaping ([NodeID: JSONValue]) -> Void
     ) {
         var (reports, missing) = ([NodeID: JSONValue](), nodes.count)
         if nodes.isEmpty { completion(reports) }
         let body = question.members.isEmpty ? .empty : question.response.body
         for node in nodes {
-            send(["", ManagementRoute.peerMethod, report], body, to: node, timeout) { [self] response in
+            send(["", ByteString(ManagementRoute.peerMethod), report], body, to: node, timeout) { [self] response in
                 replica.compute({ response?.status == 200 ? response?.document : nil }) {
                     (reports[node], missing) = ($0, missing - 1)
                     if missing == 0 { completion(reports) }

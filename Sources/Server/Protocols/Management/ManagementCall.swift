@@ -11,7 +11,7 @@ enum ManagementTag: String, CaseIterable {
 final class ManagementCall {
     let method: String
     /// Parts of the path after "/api".
-    let segments: [String]
+    let segments: [ByteString]
     let route: ManagementRoute
     /// Virtual host in the path; nil if the path has none.
     private(set) var host: ByteString?
@@ -20,19 +20,19 @@ final class ManagementCall {
     var respond: Responder
     var body = ByteSlice.empty
     var fields = DefinitionFields(.null)
-    var user = ""
+    var user: ByteString = ""
 
     // A request from another node has none of the following. That node has checked the rights.
     var http: (request: HTTPRequest, reply: HTTPReply)?
-    var tags: [String] = []
+    var tags: [ByteString] = []
     var rights: Rights?
 
-    init(_ method: String, _ segments: [String], _ respond: @escaping Responder) throws(AdminError) {
+    init(_ method: String, _ segments: [ByteString], _ respond: @escaping Responder) throws(AdminError) {
         (self.method, self.segments, self.respond) = (method, segments, respond)
         let found = try ManagementRoute.find(method, segments)
         route = found.route
         for (part, text) in zip(found.pattern, segments) where part == "*" || part == "V" {
-            let name = ByteString(escaped: text)
+            let name = text.unescaped
             // The fourth name is the key of a binding, with escapes and a hash.
             guard name.count <= 255 || names.count == 3 else { throw .badRequest("a name has more than 255 bytes") }
             if part == "V" { host = name } else { names.append(name) }
@@ -43,15 +43,15 @@ final class ManagementCall {
     var name: QueueName { QueueName(host: host ?? "", name: names[0]) }
     var exchange: QueueName { name.sibling(names[0] == "amq.default" ? "" : names[0]) }
 
-    func query(_ name: String) -> String? { http?.request.query(name).flatMap { $0.isEmpty ? nil : $0 } }
-    var sortField: String? { query("sort") ?? (query("sort_reverse") == "true" ? "name" : nil) }
+    func query(_ name: ByteString) -> ByteString? { http?.request.query(name).flatMap { $0.isEmpty ? nil : $0 } }
+    var sortField: ByteString? { query("sort") ?? (query("sort_reverse") == "true" ? "name" : nil) }
 
     // MARK: Rights
 
     /// Whether the user has `tag` or a higher one. An administrator can take over any user, so the access rules must
     /// allow the same: to alter the cluster.
     func has(_ tag: ManagementTag) -> Bool {
-        let own = tags.compactMap(ManagementTag.init)
+        let own = tags.compactMap { ManagementTag(named: $0) }
         guard own.contains(.administrator) || own.contains(tag) else { return tag == .management && !own.isEmpty }
         return tag != .administrator || rights?.allow(.alter, .cluster, AclResource.clusterName) == true
     }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastSystemIO
 
 /// Settings of the ports for RabbitMQ's management HTTP API.
@@ -10,12 +11,12 @@ struct ManagementConfiguration: Sendable {
 
     private(set) var ports: [(address: Address, tls: TLSFiles?, isOptional: Bool)] = []
     let needsLogin: Bool
-    let guestTags: [String]
+    let guestTags: [ByteString]
 
     init(_ values: SettingValues, needsLogin: Bool) throws(ConfigurationError) {
         self.needsLogin = needsLogin
-        guestTags = try values.text("management-guest-tags").split(separator: ";").map(String.init)
-        if let unknown = guestTags.first(where: { ManagementTag(rawValue: $0) == nil }) {
+        guestTags = try values.text("management-guest-tags").split(separator: ";").map { ByteString($0.utf8) }
+        if let unknown = guestTags.first(where: { ManagementTag(named: $0) == nil }) {
             let known = ManagementTag.allCases.map(\.rawValue).joined(separator: ", ")
             throw ConfigurationError("management-guest-tags: '\(unknown)' is not one of \(known)")
         }

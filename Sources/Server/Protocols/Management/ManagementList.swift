@@ -28,19 +28,19 @@ final class ManagementList {
     private var matches: (ByteString) -> Bool? = { _ in true }
     private var page: (number: Int, size: Int)?
     /// Paths of the requested fields; empty for all fields.
-    private let columns: [[String]]
+    private let columns: [[ByteString]]
     private var counts = (visible: 0, matching: 0, sent: 0)
     private var unsorted: [Item] = []
-    private var sortKeys: [(number: Double, text: String)] = []
+    private var sortKeys: [(number: Double, text: ByteString)] = []
     /// Path of the field to sort by; nil if `items` has the right order.
-    private var sortPath: [String]?
+    private var sortPath: [ByteString]?
 
     init(_ api: ManagementAPI, _ call: ManagementCall, _ items: Items) throws(AdminError) {
         (self.api, self.call, self.items) = (api, call, items.makeIterator())
-        let path = { (text: Substring) in text.split(separator: ".").map(String.init) }
+        let path = { (text: ByteString) in text.split(separator: ".") }
         columns = call.query("columns")?.split(separator: ",").map(path) ?? []
         guard columns.count <= 100 else { throw .badRequest("there are more than 100 columns") }
-        sortPath = call.sortField.map { path($0[...]) }
+        sortPath = call.sortField.map(path)
         // As in RabbitMQ, only a request for a page is filtered.
         guard let text = call.query("page") else { return }
         guard let number = Int32(text), number > 0, let size = Int(call.query("page_size") ?? "100"),
@@ -49,7 +49,9 @@ final class ManagementList {
         page = (Int(number), size)
         guard let name = call.query("name") else { return }
         let pattern: SearchPattern
-        do { pattern = try SearchPattern((call.query("use_regex") == "true" ? "(?i)" : "(?i)\\Q") + name) } catch {
+        do {
+            pattern = try SearchPattern((call.query("use_regex") == "true" ? "(?i)" : "(?i)\\Q") + name.description)
+        } catch {
             throw .badRequest("wrong pattern in 'name': \(error)")
         }
         let searcher = SearchPattern.Searcher()
@@ -75,9 +77,9 @@ final class ManagementList {
                 guard let sortPath else { return write(rows.filter { $0 != .null }, isLast: isLast) }
                 unsorted += batch
                 sortKeys += rows.map { row in
-                    let value = sortPath.reduce(row) { $0[$1] ?? .null }
+                    let value = sortPath.reduce(row) { $0.member(named: $1) ?? .null }
                     if case .double(let number) = value { return (number, "") }
-                    return (Double(value.int ?? (value.flag == true ? 1 : 0)), String(value.text?.prefix(255) ?? ""))
+                    return (Double(value.int ?? (value.flag == true ? 1 : 0)), value.name?.prefix(255) ?? "")
                 }
                 if isLast { sort() } else { send() }
             }
@@ -162,7 +164,7 @@ final class ManagementList {
         }
     }
 
-    private static func select(_ columns: [[String]], of value: JSONValue) -> JSONValue {
+    private static func select(_ columns: [[ByteString]], of value: JSONValue) -> JSONValue {
         guard !columns.isEmpty, !columns.contains([]), case .object(let members) = value else { return value }
         return .object(
             members.compactMap { name, member in

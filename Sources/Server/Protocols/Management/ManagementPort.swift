@@ -15,7 +15,7 @@ final class ManagementPort: AdminHandler {
     private var servers: [HTTPServer] = []
     private lazy var logins = HTTPLogins(context, listener: Self.listenerName)
     /// Running and waiting requests of each user that has some. All guests count as one user.
-    private var users: [String: (small: FairQueue, large: FairQueue, count: Int)] = [:]
+    private var users: [ByteString: (small: FairQueue, large: FairQueue, count: Int)] = [:]
     /// Requests that can take many MiB of memory. One user has at most one of them, and so cannot block the others.
     private let largeRequests = FairQueue(concurrency: 2)
     /// Number of responses by the first digit of their status.
@@ -113,10 +113,10 @@ final class ManagementPort: AdminHandler {
 
     /// Starts a request when it is its turn. `proof` is nil for a guest.
     private func enqueue(
-        _ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener, user: String, proof: LoginProof?
+        _ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener, user: ByteString, proof: LoginProof?
     ) {
         let (host, account) = (reply.clientHost, proof == nil ? "ANONYMOUS" : user)
-        let tags = { [self] () -> [String] in
+        let tags = { [self] () -> [ByteString] in
             guard let proof else { return settings.guestTags }
             return hub.users.isCurrent(proof, of: user) ? broker.accounts[user]?.tags ?? [] : []
         }
@@ -127,7 +127,7 @@ final class ManagementPort: AdminHandler {
                 context.audit.record(
                     AuditEvent(
                         .refusedRight, user: account, host: host, listener: listener.name, action: request.method,
-                        resource: request.path, details: response.document?["reason"]?.text ?? ""))
+                        resource: request.path.description, details: response.document?["reason"]?.text ?? ""))
             }
             send(response, reply)
         }
@@ -168,7 +168,7 @@ final class ManagementPort: AdminHandler {
         }
     }
 
-    private func closeIfSlow(_ reply: HTTPReply, of user: String, within time: Duration) {
+    private func closeIfSlow(_ reply: HTTPReply, of user: ByteString, within time: Duration) {
         let step = Self.slowClientTime / 10
         context.loop.schedule(after: step) { [self, weak reply] in
             guard let reply, reply.isConnected else { return }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// One operation of the management API.
 struct ManagementRoute: Sendable {
     typealias Handler = (ManagementCall) throws(AdminError) -> Void
@@ -14,9 +16,9 @@ struct ManagementRoute: Sendable {
     /// Method of the requests between nodes. The HTTP server does not accept it.
     static let peerMethod = "PEER"
 
-    private let method: Substring
+    private let method: String
     /// Paths after "/api". "V" stands for a virtual host, and "*" for any other name.
-    private let patterns: [[String]]
+    private let patterns: [[ByteString]]
     let tag: ManagementTag
     let target: Target
     let handler: @Sendable (ManagementAPI) -> Handler
@@ -26,12 +28,14 @@ struct ManagementRoute: Sendable {
         _ text: String, _ tag: ManagementTag = .management, on target: Target = .current,
         _ handler: @escaping @Sendable (ManagementAPI) -> Handler
     ) {
-        let words = text.split(separator: " ")
-        (method, patterns) = (words[0], words.dropFirst().map { $0.split(separator: "/").map(String.init) })
+        let words = ByteString(text).split(separator: " ")
+        (method, patterns) = (words[0].description, words.dropFirst().map { $0.split(separator: "/") })
         (self.tag, self.target, self.handler) = (tag, target, handler)
     }
 
-    static func find(_ method: String, _ segments: [String]) throws(AdminError) -> (route: Self, pattern: [String]) {
+    static func find(_ method: String, _ segments: [ByteString]) throws(AdminError) -> (
+        route: Self, pattern: [ByteString]
+    ) {
         var error = AdminError.objectNotFound
         for route in all where (route.method == peerMethod) == (method == peerMethod) {
             for pattern in route.patterns where pattern.elementsEqual(segments, by: { [$1, "*", "V"].contains($0) }) {

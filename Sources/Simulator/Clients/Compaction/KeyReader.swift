@@ -109,7 +109,7 @@ final class KeyReader: KafkaClient {
         var request = FetchRequest(
             maxWaitMs: Int32(random.below(100)), minBytes: 1, maxBytes: maximum, isolationLevel: 1)
         request.append(
-            topic: ByteSlice(utf8: SimulatedCompaction.topic),
+            topic: ByteSlice(SimulatedCompaction.topic),
             partitions: [.init(index: Int32(state.partition), fetchOffset: state.position, maxBytes: maximum)])
         call(request, to: state.machine, extraTime: 100_000, as: FetchResponse.self) { [unowned self] response in
             guard let result = response?.partitions.first, response?.errorCode == KafkaErrorCode.none,

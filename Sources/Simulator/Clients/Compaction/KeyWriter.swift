@@ -7,7 +7,7 @@ import HoldfastSimulatedIO
 /// Client that writes records and tombstones to the compacted topic, with or without transactions.
 final class KeyWriter: KafkaClient {
     private unowned let compaction: SimulatedCompaction
-    private let transactionalId: String?
+    private let transactionalId: ByteString?
     private var identity: (id: Int64, epoch: Int16) = (-1, -1)
     /// Next sequence number, by partition.
     private var sequences: [Int32] = []
@@ -79,7 +79,7 @@ final class KeyWriter: KafkaClient {
         }
     }
 
-    private func add(_ partition: Int, to name: String) {
+    private func add(_ partition: Int, to name: ByteString) {
         let request = AddPartitionsToTxnRequest(
             transactionalId: name, producerId: identity.id, producerEpoch: identity.epoch,
             topics: [.init(name: SimulatedCompaction.topic, partitions: [Int32(partition)])])
@@ -101,7 +101,7 @@ final class KeyWriter: KafkaClient {
         var request = ProduceRequest(
             transactionalId: transactionalId, acks: -1, timeoutMs: timeoutMs)
         request.append(
-            topic: ByteSlice(utf8: SimulatedCompaction.topic),
+            topic: ByteSlice(SimulatedCompaction.topic),
             partitions: [.init(index: Int32(partition), records: batch(numbers, partition))])
         // A deposed leader may lack the previous batch and report a sequence gap. Retry, as real producers do.
         let code = { (response: ProduceResponse) in
@@ -129,7 +129,7 @@ final class KeyWriter: KafkaClient {
             let (key, isTombstone) = compaction.history.record(number)
             var writer = ByteWriter(capacity: 8)
             writer.uint64(UInt64(number))
-            let header = RecordHeader(name: Self.numberHeader, value: writer.finish())
+            let header = RecordHeader(name: ByteString(Self.numberHeader), value: writer.finish())
             var value = ByteWriter()
             value.zeros(random.skewed(below: simulation.plan.maximumValueBytes))
             builder.append(

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
@@ -11,7 +12,7 @@ final class SimulatedCompaction {
     private var reader: KeyReader?
     private(set) var isClosing = false
 
-    static let topic = "compacted"
+    static let topic: ByteString = "compacted"
 
     init(simulation: Simulation, plan: CompactionPlan) {
         self.simulation = simulation

@@ -20,8 +20,10 @@ final class DedupReader: KafkaClient {
             read()
             return then()
         }
-        let settings = [(DedupSettings.windowName, "\(target.windowMilliseconds)"), ("retention.ms", "-1")]
-        createTopic(target.rawValue, partitions: 2, configs: settings) { [unowned self] in
+        let settings: [(name: ByteString, value: ByteString)] = [
+            (DedupSettings.windowName, "\(target.windowMilliseconds)"), ("retention.ms", "-1"),
+        ]
+        createTopic(ByteString(target.rawValue), partitions: 2, configs: settings) { [unowned self] in
             workload.targets.append(target)
             positions += [(target, 0, 0), (target, 1, 0)]
             create(targets.dropFirst(), then: then)
@@ -62,7 +64,7 @@ final class DedupReader: KafkaClient {
     func deleteTargets() {
         isStopped = true
         for target in workload.targets {
-            let request = DeleteTopicsRequest(topics: [.init(name: target.rawValue)], timeoutMs: timeoutMs)
+            let request = DeleteTopicsRequest(topics: [.init(name: ByteString(target.rawValue))], timeoutMs: timeoutMs)
             let code = { (response: DeleteTopicsResponse) -> KafkaErrorCode in
                 let code = response.responses.first?.errorCode ?? .networkException
                 return code == .unknownTopicOrPartition ? .none : code

@@ -24,7 +24,9 @@ final class DedupRocketMQProducer: RemotingClient {
         var properties = PropertyWriter()
         properties.add("UNIQ_KEY", dedup.id(of: attempt))
         if isDelayed { properties.add("DELAY", "3") }
-        var header = SendRequest.with { ($0.producerGroup, $0.topic) = (ByteSlice(utf8: name), target.rawValue) }
+        var header = SendRequest.with {
+            ($0.producerGroup, $0.topic) = (ByteSlice(utf8: name), ByteString(target.rawValue))
+        }
         (header.partition, header.properties) = (target.isQueue ? 0 : Int32(random.below(2)), properties.finish())
         call(RemotingCommand(header.code, fields: header.fields, body: ByteSlice(utf8: "\(attempt)")), at: machine) {
             [unowned self] in if $0?.responseCode == .success { dedup.acknowledge(attempt, isDelayed: isDelayed) }

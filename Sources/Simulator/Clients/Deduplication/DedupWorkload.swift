@@ -96,7 +96,9 @@ final class DedupWorkload {
 
     private func hasCommitted(_ attempt: Int, _ broker: Broker) -> Bool {
         // The audit deletes the topics.
-        guard let topic = broker.topicNumber(named: history.attempts[attempt].target.rawValue) else { return true }
+        guard let topic = broker.topicNumber(named: ByteString(history.attempts[attempt].target.rawValue)) else {
+            return true
+        }
         guard let key = broker.dedup.stamp?.key else { return false }
         let digest = IDHasher(MessageIDSource(setting: ""), topic: topic, key: key).digest(ByteString(id(of: attempt)))
         var admission = Admission(leading: broker, term: 1)
@@ -129,23 +131,27 @@ final class DedupWorkload {
             return "I17: the queues with deduplication are not served"
         }
         for target in targets {
-            let records = broker.topicNumber(named: target.rawValue).map { broker.size(ofTopic: $0).records }
+            let records = broker.topicNumber(named: ByteString(target.rawValue)).map {
+                broker.size(ofTopic: $0).records
+            }
             if records != reader.offsetsRead(of: target) { return "I17: \(target.rawValue) is not consumed" }
         }
-        let brief = broker.topicNumber(named: Target.brief.rawValue).flatMap { broker.dedup[$0]?.count }
+        let brief = broker.topicNumber(named: ByteString(Target.brief.rawValue)).flatMap { broker.dedup[$0]?.count }
         return DedupHistory.checkMemory(
             bytes: broker.dedup.bytes, limit: simulation.plan.settings.dedupBytes, briefIDs: brief ?? 0)
     }
 }
 
 extension DedupWorkload: BatchSource {
-    func chooseTarget() -> (topic: String, partition: Int32) {
+    func chooseTarget() -> (topic: ByteString, partition: Int32) {
         let target = random.pick(targets.filter { $0 != .small })
-        return (target.rawValue, target.isQueue ? 0 : Int32(random.below(2)))
+        return (ByteString(target.rawValue), target.isQueue ? 0 : Int32(random.below(2)))
     }
 
-    func add(to builder: inout RecordBatchBuilder, topic: String, partition: Int32, by producer: BatchProducer) -> Int {
-        let message = message(to: Target(rawValue: topic) ?? .topic)
+    func add(to builder: inout RecordBatchBuilder, topic: ByteString, partition: Int32, by producer: BatchProducer)
+        -> Int
+    {
+        let message = message(to: Target(rawValue: topic.description) ?? .topic)
         let attempt = send(message, by: producer.name, isTransactional: producer.style == .transactional)
         append(attempt, to: &builder)
         return attempt

@@ -1,11 +1,12 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Fetches and checks the committed offsets of a group, through any client.
 struct CommittedOffsets {
-    let group: String
+    let group: ByteString
     /// Index of the group in `GroupHistory`.
     let number: Int
-    let topic: String
+    let topic: ByteString
     let partitions: Int
 
     /// Sends an OffsetFetch request through `client`, and checks the offsets. Calls `then` with one result per

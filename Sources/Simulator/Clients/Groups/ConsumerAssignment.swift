@@ -3,16 +3,16 @@ import HoldfastKafkaWire
 
 /// Subscriptions and assignments that members of the classic protocol exchange, in version 0.
 enum ConsumerAssignment {
-    static func subscription(to topic: String) -> ByteSlice {
+    static func subscription(to topic: ByteString) -> ByteSlice {
         ConsumerProtocolSubscription(version: 0, topics: [topic]).encoded()
     }
 
-    static func encode(_ partitions: [Int], of topic: String) -> ByteSlice {
+    static func encode(_ partitions: [Int], of topic: ByteString) -> ByteSlice {
         let partitions = ConsumerProtocolPartitions(topic: topic, partitions: partitions.map(Int32.init))
         return ConsumerProtocolAssignment(version: 0, partitions: [partitions]).encoded()
     }
 
-    static func decode(_ bytes: ByteSlice, topic: String) throws -> [Int] {
+    static func decode(_ bytes: ByteSlice, topic: ByteString) throws -> [Int] {
         let assignment = try ConsumerProtocolAssignment(from: bytes)
         if let other = assignment.partitions.first(where: { $0.topic != topic }) {
             throw ViolationError("an assignment of \(other.topic)")

@@ -16,12 +16,12 @@ final class ConsumerMemberClient: GroupMemberClient {
     /// Time until which the member delays giving up partitions, in microseconds.
     private var revocationTime: UInt64 = 0
 
-    override init(name: String, random: SimulationRandom, group: SimulatedGroup, instance: String?) {
+    override init(name: String, random: SimulationRandom, group: SimulatedGroup, instance: ByteString?) {
         var random = random
         let id = KafkaUUID(high: random.next(), low: random.next())
         hasPattern = random.chance(perMille: group.plan.patternPerMille)
         super.init(name: name, random: random, group: group, instance: instance)
-        memberId = id.description
+        memberId = "\(id)"
     }
 
     override var isClassic: Bool { false }

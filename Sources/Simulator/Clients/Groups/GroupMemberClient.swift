@@ -6,12 +6,12 @@ import HoldfastSimulatedIO
 class GroupMemberClient: KafkaClient {
     unowned let group: SimulatedGroup
     /// Instance id of a static member; nil for a dynamic one.
-    let instance: String?
+    let instance: ByteString?
     /// Separate client for fetches. As in real consumers, a fetch does not wait for a coordinator request to finish.
     private let fetcher: KafkaClient
     private var transactions: OffsetTransactions?
     private var coordinator: Int?
-    var memberId = ""
+    var memberId: ByteString = ""
     /// Generation, or member epoch (KIP-848).
     var generation: Int32 = -1
     private(set) var isEnded = false
@@ -37,7 +37,7 @@ class GroupMemberClient: KafkaClient {
         var isDone: Bool { position != nil && position == end && (committed == position || position == 0) }
     }
 
-    init(name: String, random: SimulationRandom, group: SimulatedGroup, instance: String?) {
+    init(name: String, random: SimulationRandom, group: SimulatedGroup, instance: ByteString?) {
         self.group = group
         self.instance = instance
         var random = random
@@ -276,7 +276,7 @@ class GroupMemberClient: KafkaClient {
         let maximum = Int32(256 << random.below(8))
         var request = FetchRequest(maxWaitMs: Int32(random.below(200)), minBytes: 1, maxBytes: maximum)
         request.append(
-            topic: ByteSlice(utf8: group.topic),
+            topic: ByteSlice(group.topic),
             partitions: partitions.map {
                 .init(index: Int32($0), fetchOffset: partitionStates[$0]?.position ?? 0, maxBytes: maximum)
             })

@@ -50,7 +50,7 @@ final class GroupWriter: KafkaClient {
             }
             var request = ProduceRequest(acks: -1, timeoutMs: self.timeoutMs)
             request.append(
-                topic: ByteSlice(utf8: self.group.topic),
+                topic: ByteSlice(self.group.topic),
                 partitions: [.init(index: Int32(partition), records: builder.finish())])
             self.call(request, to: leader, as: ProduceResponse.self) { [unowned self] response in
                 let result = response?.partitions.first

@@ -1,10 +1,11 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
 /// Commits a member's offsets in transactions (KIP-447). After an abort, the member rewinds to its committed offsets.
 final class OffsetTransactions: KafkaClient {
     private unowned let member: GroupMemberClient
-    private let transactionalId: String
+    private let transactionalId: ByteString
     private var producerIdentity: TransactionHistory.Identity?
     private var isBusy = false
     private var finish: () -> Void = {}

@@ -25,14 +25,14 @@ final class SimulatedGroup {
 
     /// Member of the group, whose process can be replaced. It is a static member if it has an instance id.
     private struct Member {
-        let instance: String?
+        let instance: ByteString?
         var process: GroupMemberClient?
     }
 
     private static let maximumProcesses = 60
 
-    var name: String { "readers-\(number)" }
-    var topic: String { "read-\(number)" }
+    var name: ByteString { "readers-\(number)" }
+    var topic: ByteString { "read-\(number)" }
     var offsets: CommittedOffsets {
         .init(group: name, number: number, topic: topic, partitions: plan.partitions)
     }
@@ -135,7 +135,7 @@ final class SimulatedGroup {
     private func changeProtocol() {
         isClassic.toggle()
         isChanging = true
-        simulation.logEvent(name, "changes", "to the \(isClassic ? "classic" : "consumer") protocol")
+        simulation.logEvent(name.description, "changes", "to the \(isClassic ? "classic" : "consumer") protocol")
         for index in memberSlots.indices where !plan.mixesProtocols {
             guard let process = memberSlots[index].process, !process.isEnded else { continue }
             if random.chance(perMille: 800) { process.leave() } else { kill(process) }

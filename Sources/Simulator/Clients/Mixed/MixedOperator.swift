@@ -75,7 +75,7 @@ final class MixedOperator {
         if workload.isClosing, replica.membership.activeVoterCount < minimumCopies { workload.strictStores = [] }
         if workload.strictStores.isEmpty {
             for policy in policies { changePolicy(.delete(policy.name), manager) }
-            guard let topic = replica.broker.topicNumber(named: MixedStore.topic.rawValue),
+            guard let topic = replica.broker.topicNumber(named: MixedStore.topic.name),
                 replica.broker.settings(ofTopic: topic).minimumInsyncReplicas > 1
             else { return }
             let change = ConfigChange(name: "min.insync.replicas", value: nil)
@@ -159,7 +159,7 @@ final class MixedOperator {
     }
 
     private func redriveGroup(at machine: Machine) {
-        simulation.logEvent(Self.name, "redrives", MixedPlan.retryGroup)
+        simulation.logEvent(Self.name, "redrives", MixedPlan.retryGroup.description)
         machine.rocketMQ?.redrive(group: MixedPlan.retryGroup, limit: random.pick([1, 100])) { [weak self] in
             if case .success(let counts) = $0 { self?.simulation.coverage[.groupRedriven] += Int(counts.moved) }
         }

@@ -9,7 +9,7 @@ import HoldfastSimulatedIO
 /// messages. In runs with the feature `kafka`, it also looks into the queues.
 final class MixedReader: KafkaClient {
     private struct Partition: Hashable {
-        let topic: String
+        let topic: ByteString
         var index: Int32 = 0
     }
 
@@ -26,13 +26,13 @@ final class MixedReader: KafkaClient {
 
     /// Offset up to which the reader has read.
     func position(in store: MixedStore, partition: Int32) -> Int64 {
-        positions[Partition(topic: store.rawValue, index: partition)] ?? 0
+        positions[Partition(topic: store.name, index: partition)] ?? 0
     }
 
     /// Partitions that must be read completely.
     private var partitions: [Partition] {
-        (0..<Int32(workload.plan.partitions)).map { Partition(topic: MixedStore.topic.rawValue, index: $0) }
-            + [MixedStore.stream.rawValue, RocketMQPlan.parkedTopic].map { Partition(topic: $0) }
+        (0..<Int32(workload.plan.partitions)).map { Partition(topic: MixedStore.topic.name, index: $0) }
+            + [MixedStore.stream.name, RocketMQPlan.parkedTopic].map { Partition(topic: $0) }
     }
 
     private func state(of partition: Partition, _ broker: Broker) -> PartitionState? {
@@ -52,8 +52,9 @@ final class MixedReader: KafkaClient {
         guard !isStopped else { return }
         guard let machine = workload.leader, let broker = machine.node?.replica.broker else { return pause() }
         let queues =
-            workload.plan.has(.kafka) ? [MixedStore.queue, .copies, .dead].map { Partition(topic: $0.rawValue) } : []
-        let stream = Partition(topic: MixedStore.stream.rawValue)
+            workload.plan.has(.kafka)
+            ? [MixedStore.queue, .copies, .dead].map { Partition(topic: ByteString($0.rawValue)) } : []
+        let stream = Partition(topic: MixedStore.stream.name)
         if workload.plan.streamBytes != nil {
             streamStart = max(streamStart, state(of: stream, broker)?.logStartOffset ?? 0)
         }
@@ -66,7 +67,7 @@ final class MixedReader: KafkaClient {
         var request = FetchRequest(maxWaitMs: 0, minBytes: 1, maxBytes: 1 << 18, isolationLevel: 1)
         for partition in wanted {
             request.append(
-                topic: ByteSlice(utf8: partition.topic),
+                topic: ByteSlice(partition.topic),
                 partitions: [.init(index: partition.index, fetchOffset: positions[partition] ?? 0, maxBytes: 1 << 16)])
         }
         call(request, to: machine.number, as: FetchResponse.self) { [unowned self] response in
@@ -92,8 +93,8 @@ final class MixedReader: KafkaClient {
     }
 
     private func take(_ record: Record, of partition: Partition) throws {
-        guard let store = MixedStore(rawValue: partition.topic) else {
-            guard record.parkedTarget == MixedStore.topic.rawValue else { return }
+        guard let store = MixedStore(rawValue: partition.topic.description) else {
+            guard record.parkedTarget == MixedStore.topic.name else { return }
             guard let number = record.value.flatMap(workload.number) else {
                 throw ViolationError("M2: a parked message is unknown")
             }
@@ -102,7 +103,7 @@ final class MixedReader: KafkaClient {
         let features: [Feature] = workload.plan.has(.kafka) ? [.kafka] : []
         let copy: MixedHistory.Copy
         if store == .topic {
-            copy = try workload.receive(record.value, id: record.header("message-id"), features: features)
+            copy = try workload.receive(record.value, id: record.header("message-id")?.description, features: features)
         } else {
             let (message, properties) = QueueMessage.read(record, of: store.queueName.name)
             copy = try workload.receive(message.body, properties, from: store, features: features)

@@ -17,7 +17,8 @@ final class MixedRemotingProducer: RemotingClient {
         step()
         guard workload.plan.has(.halfMessage) else { return }
         // Only a node that has got a heartbeat sends checks.
-        let heartbeat = RemotingCommand(.heartbeat, body: Heartbeat(clientID: name, producerGroups: [name]).body)
+        let heartbeat = RemotingCommand(
+            .heartbeat, body: Heartbeat(clientID: ByteString(name), producerGroups: [ByteString(name)]).body)
         every(500_000) { [unowned self] in call(heartbeat, at: random.below(connections.count)) }
     }
 
@@ -35,14 +36,14 @@ final class MixedRemotingProducer: RemotingClient {
         message.mayBeStored = way != .halfMessage && !isForbidden
         var header = SendRequest.with {
             $0.producerGroup = ByteSlice(utf8: name)
-            $0.topic = store.rawValue
+            $0.topic = store.name
             $0.partition = partition
         }
-        var extras: [(name: String, value: String)] = []
+        var extras: [(name: ByteString, value: ByteString)] = []
         switch way {
         case .halfMessage:
             header.systemFlags = SystemFlags(.prepared)
-            extras = [("TRAN_MSG", "true"), ("PGROUP", name)]
+            extras = [("TRAN_MSG", "true"), ("PGROUP", ByteString(name))]
         case .delayedMessage:
             let level = random.below(RocketMQPlan.delayLevels.count)
             message.due = simulation.now + RocketMQPlan.delayLevels[level]
@@ -93,7 +94,7 @@ final class MixedRemotingProducer: RemotingClient {
 
     private func end(_ number: Int, offset: Int64, locator: Int64, at machine: Int) {
         let header = EndTransactionRequest.with {
-            $0.producerGroup = name
+            $0.producerGroup = ByteString(name)
             $0.messageID = workload.message(number).uniqueKey
             $0.offset = offset
             $0.locator = locator
@@ -142,7 +143,7 @@ final class MixedGRPCProducer: GRPCClient {
     private func encode(
         _ message: MixedMessage, for store: MixedStore, delay: UInt64?, into writer: inout ProtobufWriter
     ) {
-        writer.message(1) { $0.text(2, store.rawValue) }
+        writer.message(1) { $0.text(2, store.name) }
         for (name, value) in message.headers {
             writer.message(2) {
                 $0.text(1, name)

@@ -62,7 +62,7 @@ package final class MixedWorkload {
     func begin() {
         let settings = plan.topicSettings(isRelaxed: simulation.plan.hasRelaxed, minimumCopies: minimumCopies)
         if minimumCopies != nil { strictStores = [.topic] }
-        reader.createTopic(MixedStore.topic.rawValue, partitions: plan.partitions, configs: settings) {
+        reader.createTopic(MixedStore.topic.name, partitions: plan.partitions, configs: settings) {
             [unowned self] in
             admin.step()
             if plan.beginsWithImport { return }
@@ -191,7 +191,9 @@ package final class MixedWorkload {
     func message(_ number: Int) -> MixedMessage {
         var random = SimulationRandom(seed: UInt64(number))
         let body = "\(number) " + String(repeating: "x", count: random.skewed(below: plan.maximumBodyBytes))
-        var headers = [("message-id", "\(history.messages[number].id)"), ("rest", "\(number % 4)")]
+        var headers: [(name: ByteString, value: ByteString)] = [
+            ("message-id", "\(history.messages[number].id)"), ("rest", "\(number % 4)"),
+        ]
         // The header has no effect until the message is a dead letter.
         if plan.delaysDeadLetters, number % 2 == 0 { headers.append(("x-delay", "300")) }
         return MixedMessage(
@@ -295,14 +297,16 @@ package final class MixedWorkload {
 }
 
 extension MixedWorkload: BatchSource {
-    func chooseTarget() -> (topic: String, partition: Int32) {
+    func chooseTarget() -> (topic: ByteString, partition: Int32) {
         let (store, partition) = chooseLog()
-        return (store.rawValue, partition)
+        return (store.name, partition)
     }
 
-    func add(to builder: inout RecordBatchBuilder, topic: String, partition: Int32, by producer: BatchProducer) -> Int {
+    func add(to builder: inout RecordBatchBuilder, topic: ByteString, partition: Int32, by producer: BatchProducer)
+        -> Int
+    {
         var message = MixedHistory.Message(
-            targets: [MixedStore(rawValue: topic) ?? .topic], lane: "\(producer.name) \(producer.restarts)",
+            targets: [MixedStore(named: topic) ?? .topic], lane: "\(producer.name) \(producer.restarts)",
             features: [.kafka])
         if producer.style == .transactional {
             message.transaction = "\(producer.name) \(producer.epoch)"

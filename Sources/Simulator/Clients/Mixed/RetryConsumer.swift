@@ -9,8 +9,8 @@ import HoldfastSimulatedIO
 /// It fails on each multiple of 3 in the topic, and on the retry of each even one. That makes a dead letter, on which
 /// it does not fail after a redrive.
 final class RetryConsumer: RemotingClient {
-    private static let retries = RocketMQPartition(topic: "%RETRY%" + MixedPlan.retryGroup)
-    private static let deadLetters = RocketMQPartition(topic: "%DLQ%" + MixedPlan.retryGroup)
+    private static let retries = RocketMQPartition(topic: "%RETRY%\(MixedPlan.retryGroup)")
+    private static let deadLetters = RocketMQPartition(topic: "%DLQ%\(MixedPlan.retryGroup)")
 
     private unowned let workload: MixedWorkload
     private var positions: [RocketMQPartition: Int64] = [:]
@@ -25,7 +25,7 @@ final class RetryConsumer: RemotingClient {
     }
 
     private var partitions: [RocketMQPartition] {
-        (0..<Int32(workload.plan.partitions)).map { RocketMQPartition(topic: MixedStore.topic.rawValue, index: $0) }
+        (0..<Int32(workload.plan.partitions)).map { RocketMQPartition(topic: MixedStore.topic.name, index: $0) }
             + [Self.retries, Self.deadLetters]
     }
 
@@ -72,7 +72,7 @@ final class RetryConsumer: RemotingClient {
     }
 
     private func take(_ message: StoredMessage, of partition: RocketMQPartition) throws {
-        let isOriginal = partition.topic == MixedStore.topic.rawValue
+        let isOriginal = partition.topic == MixedStore.topic.name
         let isRedriven = partition == Self.retries && message.reconsumeTimes == 0
         let features: [Feature] = [.rocketmq] + (isOriginal ? [] : [.retry]) + (isRedriven ? [.redrive] : [])
         let copy = try workload.receive(message.body, id: message.properties["message-id"]?.text, features: features)
@@ -98,7 +98,7 @@ final class RetryConsumer: RemotingClient {
             $0.group = MixedPlan.retryGroup
             $0.locator = message.locator
             $0.maxReconsumeTimes = RocketMQPlan.maximumRetries
-            $0.originTopic = MixedStore.topic.rawValue
+            $0.originTopic = MixedStore.topic.name
         }
         call(RemotingCommand(.consumerSendMessageBack, fields: header.fields), at: random.below(connections.count)) {
             [unowned self] in

@@ -56,7 +56,8 @@ final class PolicyOperator {
             let keys: [ByteString] = ["max-length", "max-length-bytes", "message-ttl"]
             for _ in 0..<2 { definition[random.pick(keys)] = .int64(random.pick([0, 2, 50, 3_000])) }
             let pattern = "^(\(names.joined(separator: "|")))$"
-            policy = Policy(name: Self.name, pattern: pattern, priority: 0, target: .queues, definition: definition)
+            policy = Policy(
+                name: Self.name, pattern: ByteString(pattern), priority: 0, target: .queues, definition: definition)
             queues.history.onPolicySent()
         }
         confirmed = nil

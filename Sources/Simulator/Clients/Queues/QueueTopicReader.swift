@@ -35,7 +35,7 @@ final class QueueTopicReader: KafkaClient {
 
     private func findStart() {
         let topic = ListOffsetsRequest.Topic(
-            name: queues.plan[.work].name, partitions: [.init(partitionIndex: 0, timestamp: -2)])
+            name: ByteString(queues.plan[.work].name), partitions: [.init(partitionIndex: 0, timestamp: -2)])
         let code = { (response: ListOffsetsResponse) in
             response.topics.first?.partitions.first?.errorCode ?? .networkException
         }

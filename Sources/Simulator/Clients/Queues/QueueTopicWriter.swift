@@ -19,10 +19,10 @@ final class QueueTopicWriter: KafkaClient {
         super.init(name: "Kafka writer to work", simulation: queues.simulation, random: random)
     }
 
-    private var topic: String { queues.plan[.work].name }
+    private var topic: ByteString { ByteString(queues.plan[.work].name) }
 
     func begin() {
-        let request = InitProducerIdRequest(transactionalId: Self.id, transactionTimeoutMs: 2_000)
+        let request = InitProducerIdRequest(transactionalId: ByteString(Self.id), transactionTimeoutMs: 2_000)
         sendRequest(
             request, code: { (response: InitProducerIdResponse) in response.errorCode },
             then: { [unowned self] in
@@ -56,7 +56,7 @@ final class QueueTopicWriter: KafkaClient {
         isIdle = queues.isClosing
         guard !isIdle else { return }
         let request = AddPartitionsToTxnRequest(
-            transactionalId: Self.id, producerId: identity.id, producerEpoch: identity.epoch,
+            transactionalId: ByteString(Self.id), producerId: identity.id, producerEpoch: identity.epoch,
             topics: [.init(name: topic, partitions: [0])])
         let code = { (response: AddPartitionsToTxnResponse) in response.topics.first?.partitions.first?.errorCode }
         sendRequest(request, code: code) { [unowned self] _ in self.produce(in: self.queues.history.begin()) }
@@ -73,8 +73,8 @@ final class QueueTopicWriter: KafkaClient {
             simulation.logEvent(name, "publishes", "message \(message)")
             builder.append(key: nil, value: queues.body(of: message), timestamp: 0)
         }
-        var request = ProduceRequest(transactionalId: Self.id, acks: -1, timeoutMs: timeoutMs)
-        request.append(topic: ByteSlice(utf8: topic), partitions: [.init(index: 0, records: builder.finish())])
+        var request = ProduceRequest(transactionalId: ByteString(Self.id), acks: -1, timeoutMs: timeoutMs)
+        request.append(topic: ByteSlice(topic), partitions: [.init(index: 0, records: builder.finish())])
         let code = { (response: ProduceResponse) in response.partitions.first?.errorCode }
         sendRequest(request, code: code) { [unowned self] _ in
             self.sequence += Int32(count)
@@ -88,7 +88,8 @@ final class QueueTopicWriter: KafkaClient {
         let commits = random.chance(perMille: 600)
         if commits { queues.history.willCommit(transaction) }
         let request = EndTxnRequest(
-            transactionalId: Self.id, producerId: identity.id, producerEpoch: identity.epoch, committed: commits)
+            transactionalId: ByteString(Self.id), producerId: identity.id, producerEpoch: identity.epoch,
+            committed: commits)
         sendRequest(
             request, code: { (response: EndTxnResponse) in response.errorCode },
             then: { [unowned self] _ in

@@ -94,7 +94,7 @@ final class SimulatedQueues {
     /// Place of the last byte of the oldest entry that `archive` needs. Shared batches are at the end of their entry.
     func oldestSharedByte(at machine: Machine) -> (path: String, byte: Int)? {
         guard plan.fanOut.contains(.archive), let replica = machine.node?.replica,
-            let topic = replica.broker.topicNumber(named: plan[.archive].name),
+            let topic = replica.broker.topicNumber(named: ByteString(plan[.archive].name)),
             let index = replica.broker.partition(PartitionKey(queue: topic))?.lowestLiveIndex,
             let location = replica.log.location(of: index)
         else { return nil }
@@ -106,7 +106,7 @@ final class SimulatedQueues {
     /// Counts the events that meet the batches of `archive`, which shares them with other queues.
     func countCoverage(of event: ReplicaEvent) {
         guard plan.fanOut.contains(.archive), let broker = leader?.broker,
-            let topic = broker.topicNumber(named: plan[.archive].name),
+            let topic = broker.topicNumber(named: ByteString(plan[.archive].name)),
             let partition = broker.partition(PartitionKey(queue: topic)), let oldest = partition.lowestLiveIndex
         else { return }
         switch event {
@@ -170,7 +170,8 @@ final class SimulatedQueues {
     private func damageSharedBatch() {
         guard plan.fanOut.contains(.archive),
             let machine = simulation.machines.first(where: \.isLeader), let replica = machine.node?.replica,
-            let key = replica.broker.topicNumber(named: plan[.archive].name).map({ PartitionKey(queue: $0) }),
+            let key = replica.broker.topicNumber(named: ByteString(plan[.archive].name)).map({ PartitionKey(queue: $0) }
+            ),
             let partition = replica.broker.partition(key)
         else { return }
         let intactLogs = simulation.members.filter { $0 !== machine && !$0.health.isDamaged && !$0.health.hasBadEntry }

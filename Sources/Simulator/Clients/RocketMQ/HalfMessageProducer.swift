@@ -38,7 +38,7 @@ final class HalfMessageProducer: RocketMQProducer {
     override func onSent(_ message: Int, _ response: SendResponse, at machine: Int) throws {
         guard let locator = response.messageIDs.ids.first?.locator else { throw ViolationError("a send gets no id") }
         sent[message] = (simulation.now, interruptions)
-        workload.intruder?.onHalfMessage(message, of: name, offset: response.offset, locator: locator)
+        workload.intruder?.onHalfMessage(message, of: ByteString(name), offset: response.offset, locator: locator)
         var outcomes = Self.courses[message % Self.courses.count].own
         outcomes.shuffle(using: &random)
         if outcomes.count > 1 { simulation.coverage[.halfEndedTwice] += 1 }
@@ -63,7 +63,7 @@ final class HalfMessageProducer: RocketMQProducer {
     private func end(_ message: Int, _ outcome: TransactionType, offset: Int64, locator: Int64, at machine: Int) {
         if isAway { return }
         let header = EndTransactionRequest.with {
-            ($0.producerGroup, $0.offset, $0.locator, $0.outcome) = (name, offset, locator, outcome)
+            ($0.producerGroup, $0.offset, $0.locator, $0.outcome) = (ByteString(name), offset, locator, outcome)
             $0.messageID = SimulatedRocketMQ.uniqueKey(of: message)
         }
         simulation.logEvent(name, "says \(outcome)", "message \(message)")

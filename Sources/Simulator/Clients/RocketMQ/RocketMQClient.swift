@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastRocketMQWire
 import HoldfastSimulatedIO
 
@@ -6,9 +7,9 @@ class RocketMQClient: RemotingClient {
     unowned let workload: SimulatedRocketMQ
     private var nameServer: Int
     /// The brokers of each topic, according to its last route.
-    private(set) var routes: [String: [TopicRoute.Broker]] = [:]
+    private(set) var routes: [ByteString: [TopicRoute.Broker]] = [:]
     /// Machine of each broker name, according to the last route of any topic.
-    private(set) var addresses: [String: Int] = [:]
+    private(set) var addresses: [ByteString: Int] = [:]
 
     init(name: String, workload: SimulatedRocketMQ, random: SimulationRandom) {
         var random = random
@@ -22,8 +23,8 @@ class RocketMQClient: RemotingClient {
 
     // MARK: For subclasses
 
-    var topics: [String] { [RocketMQPlan.topic] }
-    var heartbeat: Heartbeat { Heartbeat(clientID: name) }
+    var topics: [ByteString] { [RocketMQPlan.topic] }
+    var heartbeat: Heartbeat { Heartbeat(clientID: ByteString(name)) }
     func sendsHeartbeats(to machine: Int) -> Bool { addresses.values.contains(machine) }
 
     func begin() {
@@ -36,7 +37,7 @@ class RocketMQClient: RemotingClient {
 
     // MARK: Routes and heartbeats
 
-    private func requestRoute(of topic: String, template: String? = nil, attempt: Int = 1) {
+    private func requestRoute(of topic: ByteString, template: ByteString? = nil, attempt: Int = 1) {
         let request = RemotingCommand(.getRouteInfoByTopic, fields: TopicRequest(topic: template ?? topic).fields)
         call(request, at: nameServer) { [unowned self] response in
             if response?.responseCode == .topicNotExist, template == nil, self is RocketMQProducer,

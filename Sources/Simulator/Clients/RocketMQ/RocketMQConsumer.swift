@@ -26,9 +26,9 @@ final class RocketMQConsumer: RocketMQClient {
 
     /// Machine of the broker name that consumers read from; nil before the first route.
     var broker: Int? { brokerName.flatMap { addresses[$0] } }
-    var brokerName: String? { routes[RocketMQPlan.topic]?.first { $0.permission.contains(.read) }?.name }
+    var brokerName: ByteString? { routes[RocketMQPlan.topic]?.first { $0.permission.contains(.read) }?.name }
 
-    override var topics: [String] { group.topics }
+    override var topics: [ByteString] { group.topics }
 
     override func sendsHeartbeats(to machine: Int) -> Bool {
         reachesOneNode ? machine == broker : super.sendsHeartbeats(to: machine)
@@ -38,7 +38,8 @@ final class RocketMQConsumer: RocketMQClient {
         let subscriptions = topics.map {
             Subscription(topic: $0, expression: $0 == RocketMQPlan.topic ? group.tag ?? "*" : "*")
         }
-        return Heartbeat(clientID: name, consumers: [.init(group: group.name, subscriptions: subscriptions)])
+        return Heartbeat(
+            clientID: ByteString(name), consumers: [.init(group: group.name, subscriptions: subscriptions)])
     }
 
     override func begin() {
@@ -59,7 +60,7 @@ final class RocketMQConsumer: RocketMQClient {
     func shutDown() {
         assign([])
         if let broker {
-            let header = UnregisterRequest.with { ($0.clientID, $0.consumerGroup) = (name, group.name) }
+            let header = UnregisterRequest.with { ($0.clientID, $0.consumerGroup) = (ByteString(name), group.name) }
             call(RemotingCommand(.unregisterClient, fields: header.fields), at: broker)
         }
         stop()
@@ -70,7 +71,7 @@ final class RocketMQConsumer: RocketMQClient {
         isRebalancing = true
         let (expected, start) = (workload.steadyMembers(of: group), simulation.now)
         // A node knows who is asking only after a heartbeat on the same connection.
-        let asker = connect(to: broker).registeredAt == nil ? [] : [name]
+        let asker = connect(to: broker).registeredAt == nil ? [] : [ByteString(name)]
         let request = RemotingCommand(.getConsumerListByGroup, fields: GroupRequest(group: group.name).fields)
         call(request, at: broker) { [unowned self] response in
             isRebalancing = false
@@ -85,7 +86,7 @@ final class RocketMQConsumer: RocketMQClient {
                 let count = routes[topic]?.first { $0.permission.contains(.read) }?.partitionCount ?? 0
                 return (0..<count).map { RocketMQPartition(topic: topic, index: $0) }
             }
-            assign(partitions.filter { isGreedy || members[Int($0.index) % members.count] == name })
+            assign(partitions.filter { isGreedy || members[Int($0.index) % members.count] == ByteString(name) })
         }
     }
 
@@ -111,7 +112,7 @@ final class RocketMQConsumer: RocketMQClient {
 
     private func lockBody(_ partitions: [RocketMQPartition]) -> ByteSlice {
         let queues = partitions.map { MessageQueue(topic: $0.topic, brokerName: brokerName ?? "", partition: $0.index) }
-        return LockRequest(group: group.name, clientID: name, queues: queues).body
+        return LockRequest(group: group.name, clientID: ByteString(name), queues: queues).body
     }
 
     /// Makes the consumer fall silent if it holds locks. The result wakes it, and it renews them at `machine` first.

@@ -11,8 +11,12 @@ final class RocketMQIntruder: RocketMQClient {
     private var anyMachine: Int { random.below(connections.count) }
 
     private func sendDamagedFrame() {
-        let pull = PullRequest.with { ($0.group, $0.topic, $0.flags) = (name, RocketMQPlan.topic, .suspends) }
-        let heartbeat = Heartbeat(clientID: name, consumers: [.init(group: name, subscriptions: [.init(topic: name)])])
+        let pull = PullRequest.with {
+            ($0.group, $0.topic, $0.flags) = (ByteString(name), RocketMQPlan.topic, .suspends)
+        }
+        let heartbeat = Heartbeat(
+            clientID: ByteString(name),
+            consumers: [.init(group: ByteString(name), subscriptions: [.init(topic: ByteString(name))])])
         var command = random.pick([
             RemotingCommand(.pullMessage, fields: pull.fields), RemotingCommand(.heartbeat, body: heartbeat.body),
         ])
@@ -26,15 +30,15 @@ final class RocketMQIntruder: RocketMQClient {
     }
 
     /// Misuses the numbers that a producer has got for a half message. `RocketMQHistory` notices a false commit.
-    func onHalfMessage(_ message: Int, of group: String, offset: Int64, locator: Int64) {
+    func onHalfMessage(_ message: Int, of group: ByteString, offset: Int64, locator: Int64) {
         let knowsGroup = random.chance(perMille: 500)
         let end = EndTransactionRequest.with {
             ($0.offset, $0.locator, $0.outcome) = (offset, locator, .commit)
-            $0.producerGroup = knowsGroup ? group : name
+            $0.producerGroup = knowsGroup ? group : ByteString(name)
             $0.messageID = SimulatedRocketMQ.uniqueKey(of: knowsGroup ? message + 1 : message)
         }
         call(RemotingCommand(.endTransaction, isOneway: true, fields: end.fields), at: anyMachine)
-        let sendBack = SendBackRequest.with { ($0.group, $0.locator, $0.delayLevel) = (name, locator, -1) }
+        let sendBack = SendBackRequest.with { ($0.group, $0.locator, $0.delayLevel) = (ByteString(name), locator, -1) }
         let request = random.pick([
             RemotingCommand(.consumerSendMessageBack, fields: sendBack.fields),
             RemotingCommand(.viewMessageByID, fields: ["offset": locator]),
@@ -49,12 +53,12 @@ final class RocketMQIntruder: RocketMQClient {
 
 /// Kafka client that looks for the internal queues, and tries to read and write them.
 final class KafkaIntruder: KafkaClient {
-    private static let names = ["half", "delay-1", "parked", ""]
+    private static let names: [ByteString] = ["half", "delay-1", "parked", ""]
 
     func step() {
         guard !simulation.workload.isClosing else { return }
         simulation.after(random.between(200_000...1_000_000)) { [unowned self] in step() }
-        let (machine, topic) = (random.below(simulation.machines.count), ByteSlice(utf8: random.pick(Self.names)))
+        let (machine, topic) = (random.below(simulation.machines.count), ByteSlice(random.pick(Self.names)))
         call(MetadataRequest(topics: nil), to: machine, as: MetadataResponse.self) { [unowned self] response in
             if response?.topics.contains(where: { Self.names.contains($0.name ?? "") }) == true { fail("listed") }
         }

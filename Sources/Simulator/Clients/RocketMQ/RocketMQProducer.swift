@@ -31,7 +31,7 @@ class RocketMQProducer: RocketMQClient {
         super.init(name: name, workload: workload, random: random)
     }
 
-    override var heartbeat: Heartbeat { Heartbeat(clientID: name, producerGroups: [name]) }
+    override var heartbeat: Heartbeat { Heartbeat(clientID: ByteString(name), producerGroups: [ByteString(name)]) }
 
     override func begin() {
         super.begin()
@@ -53,7 +53,7 @@ class RocketMQProducer: RocketMQClient {
         }
     }
 
-    private func send(attempt: Int = 1, avoiding failed: String? = nil, then: @escaping () -> Void) {
+    private func send(attempt: Int = 1, avoiding failed: ByteString? = nil, then: @escaping () -> Void) {
         let writable = (routes[RocketMQPlan.topic] ?? []).filter { $0.permission.contains(.write) }
         let others = writable.filter { $0.name != failed }
         let queues = (others.isEmpty ? writable : others).flatMap { broker in
@@ -86,9 +86,11 @@ class RocketMQProducer: RocketMQClient {
     }
 
     /// Returns the kind of the next message, and the properties that request this kind.
-    private func chooseKind() -> (RocketMQHistory.Kind, [(String, String)]) {
+    private func chooseKind() -> (RocketMQHistory.Kind, [(ByteString, ByteString)]) {
         if style == .half {
-            return (.half(simulation.now + RocketMQPlan.firstCheck), [("TRAN_MSG", "true"), ("PGROUP", name)])
+            return (
+                .half(simulation.now + RocketMQPlan.firstCheck), [("TRAN_MSG", "true"), ("PGROUP", ByteString(name))]
+            )
         }
         guard style == .delayed else { return (.plain, []) }
         let level = random.below(RocketMQPlan.delayLevels.count)
@@ -100,7 +102,9 @@ class RocketMQProducer: RocketMQClient {
         return (.delayed(simulation.now + wait), [("TIMER_DELIVER_MS", "\(due)")])
     }
 
-    private func request(for batch: Range<Int>, partition: Int32, _ extras: [(String, String)]) -> RemotingCommand {
+    private func request(for batch: Range<Int>, partition: Int32, _ extras: [(ByteString, ByteString)])
+        -> RemotingCommand
+    {
         var header = SendRequest.with {
             ($0.producerGroup, $0.topic, $0.partition) = (ByteSlice(utf8: name), RocketMQPlan.topic, partition)
             ($0.defaultTopic, $0.hasShortNames) = (ByteSlice(utf8: "TBW102"), language == .java)

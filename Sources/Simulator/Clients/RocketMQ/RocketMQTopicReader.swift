@@ -22,7 +22,7 @@ final class RocketMQTopicReader: KafkaClient {
         var request = FetchRequest(maxWaitMs: 200, minBytes: 1, maxBytes: 1 << 18, isolationLevel: 1)
         for partition in partitions {
             request.append(
-                topic: ByteSlice(utf8: SimulatedRocketMQ.storedName(of: partition.topic)),
+                topic: ByteSlice(SimulatedRocketMQ.storedName(of: partition.topic)),
                 partitions: [.init(index: partition.index, fetchOffset: positions[partition] ?? 0, maxBytes: 1 << 18)])
         }
         callLeader(request, as: FetchResponse.self, code: \.firstErrorCode) { [unowned self] response, code in
@@ -57,7 +57,7 @@ final class RocketMQTopicReader: KafkaClient {
                 }
                 positions[partition] = record.offset + 1
                 // The `MixedWorkload` has parked messages, too.
-                if record.parkedTarget == MixedStore.topic.rawValue { continue }
+                if record.parkedTarget == MixedStore.topic.name { continue }
                 let tag = record.headers.first { $0.name == "TAGS" }?.value
                 let id = try workload.identify(body: record.value ?? .empty, key: record.key, tag: tag)
                 if let wrong = workload.history.read(id, at: record.offset, in: partition, time: simulation.now) {

@@ -56,7 +56,8 @@ final class SimulatedRocketMQ {
             kafkaIntruder?.step()
         }
         guard let count = plan.partitions else { return startClients() }
-        let configs = simulation.plan.hasRelaxed ? [(name: "holdfast.flush", value: "async")] : []
+        let configs: [(name: ByteString, value: ByteString)] =
+            simulation.plan.hasRelaxed ? [(name: "holdfast.flush", value: "async")] : []
         reader.createTopic(RocketMQPlan.topic, partitions: count, configs: configs) { [unowned self] in startClients() }
     }
 
@@ -116,7 +117,7 @@ final class SimulatedRocketMQ {
 
     /// Names of the consumers that a list of the members must have if it was requested at `time`. They have sent a
     /// heartbeat well before, and no fault other than a transfer of the leadership has happened since.
-    func steadyMembers(of group: RocketMQPlan.Group, at time: UInt64? = nil) -> [String] {
+    func steadyMembers(of group: RocketMQPlan.Group, at time: UInt64? = nil) -> [ByteString] {
         let time = time ?? simulation.now
         guard let calmSince = weather.calmSince, calmSince + Self.reportTime < time else { return [] }
         return consumers.filter { consumer in
@@ -125,7 +126,7 @@ final class SimulatedRocketMQ {
                     guard let socket = connection?.socket, let since = connection?.registeredAt else { return false }
                     return !socket.isClosed && !socket.hasSessionEnded && since + Self.reportTime < time
                 }
-        }.map(\.name)
+        }.map { ByteString($0.name) }
     }
 
     // MARK: Messages
@@ -139,7 +140,7 @@ final class SimulatedRocketMQ {
         return writer.finish()
     }
 
-    static func uniqueKey(of message: Int) -> String { "U\(message)" }
+    static func uniqueKey(of message: Int) -> ByteString { "U\(message)" }
 
     static func properties(of message: Int) -> PropertyWriter {
         var writer = PropertyWriter()
@@ -156,17 +157,17 @@ final class SimulatedRocketMQ {
     /// Returns the id of the message that has this body, key and tag.
     func identify(body: ByteSlice, key: ByteSlice?, tag: ByteSlice?) throws -> Int {
         guard let message = key.flatMap(Int.init(field:)), message >= 0, body == self.body(of: message),
-            tag?.text == RocketMQHistory.tag(of: message)
+            tag.map({ ByteString($0) }) == RocketMQHistory.tag(of: message)
         else { throw ViolationError("T1: nobody has sent this message with the key \(key?.text ?? "nil")") }
         return message
     }
 
     // MARK: Replicated state
 
-    static func storedName(of topic: String) -> String { String(topic.map { $0 == "%" ? "." : $0 }) }
+    static func storedName(of topic: ByteString) -> ByteString { topic.replacing("%", with: ".") }
 
-    private lazy var topics =
-        [RocketMQPlan.topic, RocketMQPlan.parkedTopic] + plan.groups.flatMap { [$0.retryTopic, "%DLQ%" + $0.name] }
+    private lazy var topics: [ByteString] =
+        [RocketMQPlan.topic, RocketMQPlan.parkedTopic] + plan.groups.flatMap { [$0.retryTopic, $0.deadLetterTopic] }
 
     /// End offset of a partition on a machine; nil if the machine does not have the partition.
     func end(of partition: RocketMQPartition, at machine: Machine) -> Int64? {
@@ -223,10 +224,10 @@ final class SimulatedRocketMQ {
         if let wrong = groupHistories.compactMap({ $0.audit() }).first { simulation.fail(wrong) }
         simulation.coverage[.failedSendStored] += history.storedFailures
         let events: [(String, FaultClass)] = [
-            (RocketMQPlan.parkedTopic, .halfParked), ("%RETRY%", .messageRetried), ("%DLQ%", .deadLettered),
+            (RocketMQPlan.parkedTopic.description, .halfParked), ("%RETRY%", .messageRetried), ("%DLQ%", .deadLettered),
         ]
         for (partition, end) in reader.positions {
-            for (prefix, event) in events where partition.topic.hasPrefix(prefix) {
+            for (prefix, event) in events where partition.topic.hasPrefix(ByteString(prefix)) {
                 simulation.coverage[event] += Int(end)
             }
         }

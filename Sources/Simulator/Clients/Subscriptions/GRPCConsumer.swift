@@ -69,7 +69,7 @@ final class GRPCConsumer: GRPCClient, Subscriber {
     }
 
     /// Sends an acknowledgement until it has an answer, often through another node than the message came from.
-    private func send(_ type: AckType, of delivery: SubscribedGroup.Delivery, _ receipt: String, delay: UInt64) {
+    private func send(_ type: AckType, of delivery: SubscribedGroup.Delivery, _ receipt: ByteString, delay: UInt64) {
         let method: GRPCMethod =
             type == .accept
             ? .ackMessage : type == .reject ? .forwardMessageToDeadLetterQueue : .changeInvisibleDuration

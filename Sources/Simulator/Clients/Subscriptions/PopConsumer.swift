@@ -42,7 +42,7 @@ final class PopConsumer: RemotingClient, Subscriber {
         }
         let answer = try StoredMessage.list(from: response.body).map { message in
             let place = SubscriptionHistory.Place(partition: message.partition, offset: message.offset)
-            receipts.add(message.properties["POP_CK"]?.text ?? "", of: place, token: take.token)
+            receipts.add(ByteString(message.properties["POP_CK"] ?? .empty), of: place, token: take.token)
             let count = Int(message.reconsumeTimes) + 1
             return group.receive(place, body: message.body, count: count, take, by: name, meeting: [.rocketmq, .pop])
         }
@@ -59,13 +59,13 @@ final class PopConsumer: RemotingClient, Subscriber {
     }
 
     /// Sends an acknowledgement until it has an answer, often through another node than the message came from.
-    private func send(_ type: AckType, of delivery: SubscribedGroup.Delivery, _ receipt: String, delay: UInt64) {
+    private func send(_ type: AckType, of delivery: SubscribedGroup.Delivery, _ receipt: ByteString, delay: UInt64) {
         var header = PopAckRequest()
         header.group = group.plan.name
         header.topic = SubscriptionPlan.topic
         header.partition = delivery.place.partition
         header.offset = delivery.place.offset
-        header.receipt = ByteSlice(utf8: receipt)
+        header.receipt = ByteSlice(receipt)
         if type != .accept { header.invisibleMilliseconds = Duration.microseconds(delay).wholeMilliseconds }
         let record = group.send(type, of: delivery, delay: delay, by: name)
         let request = RemotingCommand(type == .accept ? .ackMessage : .changeInvisibleTime, fields: header.fields)

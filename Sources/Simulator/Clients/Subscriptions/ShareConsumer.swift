@@ -27,7 +27,7 @@ final class ShareConsumer: KafkaClient, Subscriber {
     func begin() {
         (session, held, unsent) = ((group.nextNumber(), 0), [:], [])
         let request = ShareGroupHeartbeatRequest(
-            groupId: group.plan.name, memberId: name, subscribedTopicNames: [SubscriptionPlan.topic])
+            groupId: group.plan.name, memberId: ByteString(name), subscribedTopicNames: [SubscriptionPlan.topic])
         let isWanted = { [unowned self] in !isStopped }
         callLeader(request, as: ShareGroupHeartbeatResponse.self, while: isWanted, code: \.content.errorCode) {
             [unowned self] response, code in
@@ -58,7 +58,8 @@ final class ShareConsumer: KafkaClient, Subscriber {
         session.epoch += 1
         if renews || !unanswered.isEmpty && random.chance(perMille: 300) {
             let request = ShareAcknowledgeRequest(
-                groupId: group.plan.name, memberId: name, shareSessionEpoch: epoch, isRenewAck: renews, topics: topics)
+                groupId: group.plan.name, memberId: ByteString(name), shareSessionEpoch: epoch, isRenewAck: renews,
+                topics: topics)
             return call(request, to: leader, version: version, as: ShareAcknowledgeResponse.self) { [unowned self] in
                 let partitions = $0?.topics.first?.partitions ?? []
                 end([$0?.errorCode ?? .networkException], partitions.map { ($0.index, $0.errorCode) })
@@ -67,7 +68,8 @@ final class ShareConsumer: KafkaClient, Subscriber {
         var take = group.beginTake(token: group.nextNumber(), holdTime: group.plan.holdTime)
         take.session = session.number
         let request = ShareFetchRequest(
-            groupId: group.plan.name, memberId: name, shareSessionEpoch: epoch, maxWaitMs: held.isEmpty ? 300 : 100,
+            groupId: group.plan.name, memberId: ByteString(name), shareSessionEpoch: epoch,
+            maxWaitMs: held.isEmpty ? 300 : 100,
             minBytes: 1, maxBytes: random.pick([100, .max, .max]), maxRecords: random.pick([1, 3, 50]), topics: topics)
         call(request, to: leader, version: version, extraTime: 300_000, as: ShareFetchResponse.self) {
             [unowned self] response in

@@ -25,7 +25,7 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         super.init(name: "job operator", simulation: workload.simulation, random: random)
     }
 
-    private var topics: [String] { workload.plan.groups.map(\.deadLetterTopic) + [SubscriptionPlan.topic] }
+    private var topics: [ByteString] { workload.plan.groups.map(\.deadLetterTopic) + [SubscriptionPlan.topic] }
 
     var isRedriving: Bool {
         runningRedrive.map { $0.machine.isUp && $0.machine.incarnation == $0.incarnation } ?? false
@@ -75,7 +75,7 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
             group.subscription > 0
         else { return }
         (runningReset, resetCount) = (leader.term, resetCount + 1)
-        simulation.logEvent(name, "resets", group.plan.name)
+        simulation.logEvent(name, "resets", group.plan.name.description)
         let start = random.pick([SubscriptionStart.earliest, .timestamp(0)])
         leader.queues?.subscriptions.reset(group: group.plan.name, topic: topic, group.plan.kind, to: start) {
             [weak self] _ in self?.runningReset = nil
@@ -89,7 +89,7 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
             case let key = PartitionKey(topic: topic, partition: 0), let state = broker.partition(key),
             state.endOffset > state.logStartOffset, positions[key] == state.endOffset
         else { return }
-        simulation.logEvent(name, "redrives", group.plan.name)
+        simulation.logEvent(name, "redrives", group.plan.name.description)
         runningRedrive = (machine, machine.incarnation)
         group.history.onRedrive()
         machine.rocketMQ?.redrive(group: group.plan.name, limit: random.pick([1, 100])) { [weak self] result in
@@ -123,21 +123,21 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
 
     // MARK: Reading
 
-    func unread(_ broker: Broker) -> [(topic: String, key: PartitionKey)] {
-        topics.flatMap { name -> [(topic: String, key: PartitionKey)] in
+    func unread(_ broker: Broker) -> [(topic: ByteString, key: PartitionKey)] {
+        topics.flatMap { name -> [(topic: ByteString, key: PartitionKey)] in
             guard let topic = broker.topicNumber(named: name) else { return [] }
             let numbers = 0..<UInt32(broker.partitionCount(ofTopic: topic) ?? 0)
             return numbers.map { (name, PartitionKey(topic: topic, partition: $0)) }
         }.filter { positions[$0.key] ?? 0 != broker.partition($0.key)?.endOffset }
     }
 
-    private func read(_ partitions: [(topic: String, key: PartitionKey)], at machine: Machine) {
+    private func read(_ partitions: [(topic: ByteString, key: PartitionKey)], at machine: Machine) {
         if partitions.isEmpty { return }
         var request = FetchRequest(maxWaitMs: 0, minBytes: 1, maxBytes: 1 << 18, isolationLevel: 1)
         for (topic, key) in partitions {
             let wanted = FetchRequest.Partition(
                 index: Int32(key.partition), fetchOffset: positions[key] ?? 0, maxBytes: 1 << 16)
-            request.append(topic: ByteSlice(utf8: topic), partitions: [wanted])
+            request.append(topic: ByteSlice(topic), partitions: [wanted])
         }
         isReading = true
         call(request, to: machine.number, as: FetchResponse.self) { [unowned self] response in
@@ -161,9 +161,9 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         }
     }
 
-    private func add(_ record: Record, of topic: String, _ key: PartitionKey, isAborted: Bool) {
-        func text(_ name: String) -> String { record.header(name) ?? "" }
-        func number(_ name: String) -> Int { Int(text(name)) ?? -1 }
+    private func add(_ record: Record, of topic: ByteString, _ key: PartitionKey, isAborted: Bool) {
+        func text(_ name: ByteString) -> ByteString { record.header(name) ?? "" }
+        func number(_ name: ByteString) -> Int { Int(text(name)) ?? -1 }
         let value = record.value.flatMap(workload.mixed.number) ?? -1
         for group in workload.groups where topic == SubscriptionPlan.topic {
             let place = SubscriptionHistory.Place(partition: Int32(key.partition), offset: record.offset)

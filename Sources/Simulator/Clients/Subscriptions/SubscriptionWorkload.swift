@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastNode
 import HoldfastSimulatedIO
 
@@ -49,7 +50,7 @@ final class SubscriptionWorkload {
             }
             let stored = replica.broker.subscriptions.all(ofGroup: group.plan.name).first
             guard let id = stored?.id, id != group.subscription else { continue }
-            simulation.logEvent(group.plan.name, "has subscription", "\(id)")
+            simulation.logEvent(group.plan.name.description, "has subscription", "\(id)")
             group.history.subscriptions.append((id, simulation.now))
         }
     }

@@ -37,7 +37,7 @@ extension ConsumerGroupHeartbeatResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> ConsumerGroupHeartbeatResponse {
         let throttleTimeMs = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let memberId = values.nullableString()
         let memberEpoch = values.int32()
         let heartbeatIntervalMs = values.int32()
@@ -73,7 +73,7 @@ extension ConsumerGroupDescribeResponse: Sampled {
 extension ConsumerGroupDescribeResponse.Group: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let groupId = values.string()
         let groupState = values.string()
         let groupEpoch = values.int32()

@@ -23,7 +23,7 @@ extension DescribeGroupsResponse: Sampled {
 extension DescribeGroupsResponse.Group: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeGroupsResponse.Group {
         let errorCode = values.errorCode()
-        let errorMessage = version >= 6 ? values.nullableString() : nil
+        let errorMessage = version >= 6 ? values.nullableText() : nil
         let groupId = values.string()
         let groupState = values.string()
         let protocolType = values.string()

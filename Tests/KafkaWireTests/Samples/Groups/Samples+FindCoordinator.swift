@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 extension FindCoordinatorRequest: Sampled {
@@ -15,7 +16,7 @@ extension FindCoordinatorResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> FindCoordinatorResponse {
         let throttleTimeMs = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let nodeId = values.int32()
         let host = values.string()
         let port = values.int32()
@@ -38,6 +39,6 @@ extension FindCoordinatorResponse.Coordinator: Sampled {
         let errorCode = values.errorCode()
         return Self(
             key: key, nodeId: nodeId, host: host, port: port, errorCode: errorCode,
-            errorMessage: values.nullableString())
+            errorMessage: values.nullableText())
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 extension JoinGroupRequest: Sampled {
@@ -9,7 +10,7 @@ extension JoinGroupRequest: Sampled {
         let groupInstanceId = values.nullableString()
         let protocolType = values.string()
         let protocols = values.array { JoinGroupRequest.GroupProtocol.sample(&$0, version: version) }
-        let reason = values.nullableString()
+        let reason = values.nullableText()
         return JoinGroupRequest(
             groupId: groupId,
             sessionTimeoutMs: sessionTimeoutMs,

@@ -15,7 +15,7 @@ extension LeaveGroupRequest.Member: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> LeaveGroupRequest.Member {
         let memberId = values.string()
         let groupInstanceId = values.nullableString()
-        let reason = values.nullableString()
+        let reason = values.nullableText()
         return LeaveGroupRequest.Member(
             memberId: memberId,
             groupInstanceId: groupInstanceId,

@@ -37,7 +37,7 @@ extension ShareGroupDescribeResponse: Sampled {
 extension DescribedShareGroup: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         Self(
-            errorCode: values.errorCode(), errorMessage: values.nullableString(), groupId: values.string(),
+            errorCode: values.errorCode(), errorMessage: values.nullableText(), groupId: values.string(),
             groupState: values.string(), groupEpoch: values.int32(), assignmentEpoch: values.int32(),
             assignorName: values.string(), members: values.samples(version), authorizedOperations: values.int32())
     }
@@ -68,7 +68,7 @@ extension ShareFetchRequest: Sampled {
 extension ShareFetchResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         Self(
-            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableText(),
             acquisitionLockTimeoutMs: values.int32(), topics: values.samples(version),
             nodeEndpoints: values.endpoints())
     }
@@ -77,8 +77,8 @@ extension ShareFetchResponse: Sampled {
 extension ShareFetchPartition: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         Self(
-            index: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
-            acknowledgeErrorCode: values.errorCode(), acknowledgeErrorMessage: values.nullableString(),
+            index: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableText(),
+            acknowledgeErrorCode: values.errorCode(), acknowledgeErrorMessage: values.nullableText(),
             currentLeader: KafkaLeader(leaderId: values.int32(), leaderEpoch: values.int32()),
             records: values.bytes(), acquiredRecords: values.samples(version))
     }
@@ -115,7 +115,7 @@ extension ShareAcknowledgementBatch: Sampled {
 extension ShareAcknowledgeResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         var sample = Self(
-            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableText(),
             acquisitionLockTimeoutMs: values.int32(), topics: values.samples(version),
             nodeEndpoints: values.endpoints())
         if version < 2 { sample.acquisitionLockTimeoutMs = 0 }
@@ -126,7 +126,7 @@ extension ShareAcknowledgeResponse: Sampled {
 extension ShareAcknowledgePartition: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         Self(
-            index: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            index: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableText(),
             currentLeader: KafkaLeader(leaderId: values.int32(), leaderEpoch: values.int32()))
     }
 }
@@ -155,7 +155,7 @@ extension ShareGroupOffsets: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         Self(
             groupId: values.string(), topics: values.samples(version), errorCode: values.errorCode(),
-            errorMessage: values.nullableString())
+            errorMessage: values.nullableText())
     }
 }
 
@@ -163,7 +163,7 @@ extension SharePartitionOffset: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         var sample = Self(
             index: values.int32(), startOffset: values.int64(), leaderEpoch: values.int32(), lag: values.int64(),
-            errorCode: values.errorCode(), errorMessage: values.nullableString())
+            errorCode: values.errorCode(), errorMessage: values.nullableText())
         if version < 1 { sample.lag = -1 }
         return sample
     }
@@ -186,14 +186,14 @@ extension ShareStartOffset: Sampled {
 extension AlterShareGroupOffsetsResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         Self(
-            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableText(),
             topics: values.samples(version))
     }
 }
 
 extension AlteredSharePartition: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
-        Self(index: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString())
+        Self(index: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableText())
     }
 }
 
@@ -212,7 +212,7 @@ extension ShareTopicName: Sampled {
 extension DeleteShareGroupOffsetsResponse: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         Self(
-            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableString(),
+            throttleTimeMs: values.int32(), errorCode: values.errorCode(), errorMessage: values.nullableText(),
             topics: values.samples(version))
     }
 }
@@ -221,7 +221,7 @@ extension DeletedShareTopic: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> Self {
         Self(
             name: values.string(), topicId: values.uuid(), errorCode: values.errorCode(),
-            errorMessage: values.nullableString())
+            errorMessage: values.nullableText())
     }
 }
 

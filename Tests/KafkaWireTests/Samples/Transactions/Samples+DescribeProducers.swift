@@ -22,7 +22,7 @@ extension DescribeProducersResponse.Partition: Sampled {
     static func sample(_ values: inout TestValues, version: Int16) -> DescribeProducersResponse.Partition {
         let partitionIndex = values.int32()
         let errorCode = values.errorCode()
-        let errorMessage = values.nullableString()
+        let errorMessage = values.nullableText()
         let activeProducers = values.array { DescribeProducersResponse.Producer.sample(&$0, version: version) }
         return DescribeProducersResponse.Partition(
             partitionIndex: partitionIndex,

@@ -1,0 +1,20 @@
+import HoldfastBytes
+import HoldfastDigests
+
+extension ByteString {
+    /// Maximum size in bytes of a text that is shown in full. The names of Kafka clients can have 4 KiB.
+    private static let longestShown = 1024
+    private static let abbreviationMark = "…#"
+
+    /// The text itself or, if it is too long, a prefix followed by a hash. The result is short enough for a URL.
+    var abbreviated: ByteString {
+        guard count > Self.longestShown else { return self }
+        let hash = Digest.sha256.hash(ByteSlice(self)).uint64(at: 0)
+        return "\(clipped(to: 200))\(Self.abbreviationMark)\(String(hash, radix: 16))"
+    }
+
+    /// Whether the text contains the mark that `abbreviated` inserts.
+    var mayBeAbbreviated: Bool {
+        withUnsafeBytes { $0.contains(bytes: Array(Self.abbreviationMark.utf8)) }
+    }
+}

@@ -1,0 +1,42 @@
+import HoldfastBytes
+import Testing
+
+@Suite struct ByteStringTests {
+    private let composed: ByteString = "\u{e9}"
+    private let decomposed: ByteString = "e\u{301}"
+
+    @Test func twoEncodingsOfALetterDiffer() {
+        #expect(composed != decomposed && decomposed < composed)
+        #expect(Set([composed, decomposed]).count == 2)
+        #expect(decomposed.hasPrefix("e") && !composed.hasPrefix("e"))
+    }
+
+    @Test(arguments: ["", "a", "\u{e9}", "fifteen letters", "sixteen letters.", "a long name with \u{e9} in it"])
+    func theOriginOfTheBytesDoesNotMatter(text: String) {
+        let forms = [ByteString(text), ByteString(Array(text.utf8)), ByteString(ByteSlice(utf8: text))]
+        #expect(Set(forms).count == 1)
+        for form in forms { #expect(Array(form) == Array(text.utf8) && form.compare(forms[0]) == 0) }
+    }
+
+    @Test func invalidBytesSurvive() {
+        let (first, second) = (ByteString([0xfe]), ByteString([0xff]))
+        let joined: ByteString = "a\(first)\(1)\(second)"
+        #expect(joined.bytes == [0x61, 0xfe, 0x31, 0xff])
+        #expect(first.description != second.description && first.validText == nil)
+    }
+
+    @Test func partsAreCutByBytes() {
+        let text: ByteString = "a,\u{301}b,,\u{212a}"
+        let parts: [ByteString] = ["a", "\u{301}b", "\u{212a}"]
+        #expect(text.split(separator: ",") == parts)
+        #expect(text.dropFirst(2).hasPrefix("\u{301}") && text.hasSuffix(",\u{212a}"))
+        #expect(text.uppercased().lowercased() == text)
+        #expect(text.clipped(to: 3) == "a," && text.prefix(3).count == 3)
+    }
+
+    @Test func membersOfJSONAreFoundByBytes() throws {
+        let json = try JSONValue(parsing: "{\"\u{e9}\": 1, \"e\u{301}\": 2}")
+        #expect(json["\u{e9}"]?.int == 1 && json["e\u{301}"]?.int == 2)
+        #expect(JSONValue.string("\u{e9}") != JSONValue.string("e\u{301}"))
+    }
+}
