@@ -9,7 +9,7 @@ import HoldfastRaft
 /// Request: node id u32, incarnation u64, 1 if the directory has never been a member's (u8), port u16, length of the
 /// host u16, host.
 package final class Joining {
-    private static let protocolID = ProtocolID(rawValue: 3)
+    static let protocolID = ProtocolID(rawValue: 3)
     private static let requestMilliseconds = 100
 
     /// Called on the leader when a change that a node has requested is committed.
@@ -74,8 +74,11 @@ package final class Joining {
     private func onRequest(_ request: ByteSlice) throws(DecodeError) {
         var reader = ByteReader(request)
         let (member, incarnation, isNew) = (try reader.uint32(), try reader.uint64(), try reader.uint8() == 1)
-        let port = try reader.uint16()
-        let address = Endpoint(host: try reader.text(Int(try reader.uint16())), port: port)
+        let (port, length) = (try reader.uint16(), try reader.uint16())
+        // The log cannot hold any other address.
+        guard port > 0 else { throw .badValue("port", 0) }
+        guard 1...255 ~= length else { throw .badValue("length of the host", Int64(length)) }
+        let address = Endpoint(host: try reader.text(Int(length)), port: port)
         guard node.replica.leader != nil, node.connectedPeers.contains(NodeID(member)),
             let change = Self.nextChange(of: member, incarnation, isNew: isNew, node.replica.membership.configuration)
         else { return }
