@@ -57,7 +57,7 @@ extension Admin {
             let group = try response.groups.first.required("group '\(name)'")
             try Self.check(group.errorCode, group: name)
             var offsets: [TopicPartition: Int64] = [:]
-            for topic in group.topics {
+            for topic in group.topics where topic.name.isPossibleTopic {
                 for entry in topic.partitions where entry.committedOffset >= 0 {
                     offsets[TopicPartition(topic: topic.name.description, partition: entry.partitionIndex)] =
                         entry.committedOffset
@@ -168,7 +168,7 @@ extension Admin {
                 let group = try response.groups.first.required("group '\(name)'")
                 try Self.check(group.errorCode, group: name, group.errorMessage)
                 var offsets: [TopicPartition: SharePartitionOffset] = [:]
-                for topic in group.topics {
+                for topic in group.topics where topic.name.isPossibleTopic {
                     for offset in topic.partitions where offset.startOffset >= 0 {
                         offsets[TopicPartition(topic: topic.name.description, partition: offset.index)] = offset
                     }

@@ -79,7 +79,7 @@ public struct Admin: Sendable {
             [engine = runtime.engine] (response: MetadataResponse, loop) in
             // The first attempt may reach a former controller.
             try engine.metadata.update(response, isLastAttempt: loop.failures >= 2 && !engine.mayMissPartitions)
-            return response.topics.compactMap(\.name).sorted().compactMap { name in
+            return response.topics.compactMap(\.name).filter(\.isPossibleTopic).sorted().compactMap { name in
                 engine.metadata.topics[name.description].map { TopicDescription(name.description, $0) }
             }
         }

@@ -74,19 +74,21 @@ extension GroupDescription.Member {
         instance = member.instanceId?.description
         client = member.clientId.description
         host = member.clientHost.description
-        partitions = member.assignment.flatMap { topic in
+        partitions = member.assignment.filter(\.topicName.isPossibleTopic).flatMap { topic in
             topic.partitions.map { TopicPartition(topic: topic.topicName.description, partition: $0) }
         }.sorted()
     }
 
     /// Decodes Kafka's ConsumerProtocolAssignment. Returns [] for the formats of members that are not Kafka consumers.
-    private static func partitions(of assignment: ByteSlice) -> [TopicPartition] {
+    /// Another client has written these bytes, and the broker does not check them.
+    static func partitions(of assignment: ByteSlice) -> [TopicPartition] {
         do throws(DecodeError) {
             var reader = ByteReader(assignment)
             _ = try reader.int16()
             var found: [TopicPartition] = []
             for _ in 0..<(try reader.kafkaCount(flexible: false, minimumSize: 6)) {
                 let topic = try reader.kafkaString(flexible: false)
+                guard topic.isPossibleTopic else { return [] }
                 for _ in 0..<(try reader.kafkaCount(flexible: false, minimumSize: 4)) {
                     found.append(TopicPartition(topic: topic.description, partition: try reader.int32()))
                 }

@@ -46,7 +46,7 @@ extension BrokerConnection {
     }
 
     private func requireOwnCluster(_ found: String?) throws(HoldfastError) {
-        guard let known = engine.clusterID, let found, known != found else { return }
+        guard let known = engine.clusterID, let found, !known.utf8.elementsEqual(found.utf8) else { return }
         throw .unreachable("\(address) belongs to the cluster \(found), not to \(known)")
     }
 

@@ -29,7 +29,7 @@ struct ClusterMetadata {
         for broker in response.brokers { add(broker.nodeId, broker.host.description, broker.port) }
         controller = response.controllerId >= 0 ? response.controllerId : nil
         for topic in response.topics {
-            guard let name = topic.name else { continue }
+            guard let name = topic.name, name.isPossibleTopic else { continue }
             if topic.errorCode == .unknownTopicOrPartition { topics[name.description] = nil }
             if topic.errorCode.isError { continue }
             topics[name.description] = merged(topic, with: topics[name.description])
@@ -72,7 +72,8 @@ struct ClusterMetadata {
     }
 
     mutating func add(_ node: Int32, _ host: String, _ port: Int32) {
-        guard let port = UInt16(exactly: port), port > 0, !host.isEmpty else { return }
+        guard let port = UInt16(exactly: port), port > 0, (1...NameKind.host.maximumBytes).contains(host.utf8.count)
+        else { return }
         brokers[node] = BrokerAddress(host: host, port: port)
     }
 
@@ -93,4 +94,10 @@ struct ClusterMetadata {
         guard let known = topics[topic], known.partitions.indices.contains(Int(partition)) else { return nil }
         return known.partitions[Int(partition)].leader
     }
+}
+
+extension ByteString {
+    /// Whether a topic can have this name from a response. The client ignores other names: it keeps topics as `String`,
+    /// which needs quadratic time to compare a long run of accents.
+    var isPossibleTopic: Bool { count <= NameKind.resource.maximumBytes && allSatisfy { $0 < 0x80 } }
 }

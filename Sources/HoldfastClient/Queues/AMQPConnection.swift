@@ -181,13 +181,13 @@ package final class AMQPConnection: StreamHandler {
     private func logIn(to server: FieldTable, _ mechanisms: ByteString) throws(HoldfastError) {
         isGreeted = true
         // Another cluster must not get the password.
-        let cluster = server["cluster_name"]?.text?.description
-        if let known = engine.clusterID, known != cluster {
+        let cluster = server["cluster_name"]?.text
+        if let known = engine.clusterID, ByteString(known) != cluster {
             throw .temporary("\(address) is no node of cluster \(known)")
         }
-        if server["product"]?.text == "Holdfast" { engine.clusterID = cluster }
+        if server["product"]?.text == "Holdfast" { engine.clusterID = cluster?.description }
         let user = engine.settings.login?.user
-        let usesCertificate = user == nil && mechanisms.description.split(separator: " ").contains("EXTERNAL")
+        let usesCertificate = user == nil && mechanisms.split(separator: " ").contains("EXTERNAL")
         let secret = ByteString("\0\(user ?? "guest")\0\(exchange(&password, with: ""))")
         let capabilities: FieldTable = [
             "connection.blocked": .bool(true), "authentication_failure_close": .bool(true),
