@@ -1,29 +1,32 @@
 import HoldfastBytes
 import HoldfastTestSupport
 
-/// A decoder, or a state machine behind decoders, as a function of bytes. It must never trap, hang, or use far more
-/// memory than its input. `require` checks whatever else it promises.
+/// A decoder, or a state machine behind decoders, as a function of bytes. It must never trap, hang, or exceed its
+/// budget. `require` checks whatever else it promises.
 struct FuzzTarget: Sendable {
     let name: String
     let summary: String
-    /// Size of the longest input, in bytes.
+    /// Size up to which libFuzzer's own mutations let an input grow, in bytes.
     let maximumLength: Int
-    /// Largest single allocation that an input may cause, in MiB.
-    let allocationLimit: Int
+    let budget: Budget
+    /// Whether the input has texts, which `LongField` then makes longer than `maximumLength`.
+    let hasTexts: Bool
     /// Valid inputs to begin with.
     let seeds: @Sendable () throws -> [ByteSlice]
     /// Runs one input. An error thrown here is a finding, so errors that only refuse the input must be caught inside.
     let run: @Sendable (ByteSlice) throws -> Void
 
     init(
-        _ name: String, _ summary: String, maximumLength: Int = 4096, allocationLimit: Int = 4,
+        _ name: String, _ summary: String, maximumLength: Int = 4096, budget: Budget = .decoder,
+        hasTexts: Bool = true,
         seeds: @escaping @Sendable () throws -> [ByteSlice],
         run: @escaping @Sendable (ByteSlice) throws -> Void
     ) {
         self.name = name
         self.summary = summary
         self.maximumLength = maximumLength
-        self.allocationLimit = allocationLimit
+        self.budget = budget
+        self.hasTexts = hasTexts
         self.seeds = seeds
         self.run = run
     }
@@ -34,7 +37,9 @@ struct FuzzTarget: Sendable {
         segmentIndex, offsetIndex, snapshotFile, logRecovery, brokerCommand, brokerLog, brokerSnapshot,
         messageFilter, httpRequest, httpBody,
         httpResponse, adminRequest, json, configuration, peerAuthentication, amqpFrames, amqpTable, amqpMethod,
-        amqpSession, queueSession, rocketMQFrame, rocketMQHeader, rocketMQSession, protobuf, grpcCalls, planted,
+        amqpSession, queueSession, rocketMQFrame, rocketMQHeader, rocketMQSession, protobuf, grpcCalls,
+        deadLetters, subjectMapping, firstStart, joinRequest, managementAPI, clientKafka, clientAMQP, clientScram,
+        planted, plantedTime, plantedMemory,
     ]
 
     /// A defect on purpose, to test the fuzzer itself: with coverage as its guide, it finds this in seconds. The target
@@ -45,6 +50,29 @@ struct FuzzTarget: Sendable {
         run: { input in
             let isHit = input.count >= 8 && input[1] == 0x66 && input[3] == 0x75 && input[5] == 0x7a && input[7] == 0x21
             require(!isHit, "planted")
+        })
+
+    /// Quadratic work on purpose. It needs a long name, inside two lengths that fit exactly.
+    private static let plantedTime = FuzzTarget(
+        "planted-time", "quadratic work on purpose, to check the time budget and the long fields",
+        budget: Budget(milliseconds: 10, nanosecondsPerByte: 100, mebibytes: 4),
+        seeds: { [ByteSlice(utf8: "name").counted.counted] },
+        run: { input in
+            var outer = ByteReader(input)
+            var inner = ByteReader(outer.counted())
+            let name = inner.counted()
+            guard name.counted.counted == input else { return }
+            require(Set([name.text, ""]).contains(name.text), "a set has its elements")
+        })
+
+    /// Too much memory on purpose, in blocks that are each below libFuzzer's limit.
+    private static let plantedMemory = FuzzTarget(
+        "planted-memory", "too much memory on purpose, to check the memory budget",
+        seeds: { [ByteSlice([1])] },
+        run: { input in
+            var choices = ByteReader(input)
+            let blocks = (0..<choices.choice()).map { _ in ByteStorage(capacity: 64 << 10) }
+            require(Set(blocks.map(\.base)).count == blocks.count, "blocks differ")
         })
 }
 
@@ -86,16 +114,18 @@ extension ByteReader {
         return part
     }
 
-    /// Reads a length of two bytes, then that many bytes or as many as are left.
+    /// Reads a length of two bytes, then that many bytes or as many as are left. After 0xffff, a length of four bytes
+    /// follows.
     mutating func counted() -> ByteSlice {
-        let high = choice()
-        return part(high << 8 | choice()).detached()
+        var length = choice() << 8 | choice()
+        if length == 0xffff { length = (0..<4).reduce(0) { length, _ in length << 8 | choice() } }
+        return part(length).detached()
     }
 }
 
 extension ByteSlice {
     /// These bytes with their length in front, as `ByteReader.counted` reads them.
     var counted: ByteSlice {
-        .joined([ByteSlice([UInt8(count >> 8 & 0xff), UInt8(count & 0xff)]), self])
+        .joined([ByteSlice(LongField.prefix(counting: count)), self])
     }
 }

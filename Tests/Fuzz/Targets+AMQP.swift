@@ -8,6 +8,7 @@ extension FuzzTarget {
     /// Input: a byte that gives the size of the chunks, then the stream.
     static let amqpFrames = FuzzTarget(
         "amqp-frames", "streams of AMQP frames; the size of the chunks does not change the frames",
+        budget: .stream,
         seeds: { amqpScripts.map { .joined([ByteSlice([5]), $0]) } },
         run: { input in
             var choices = ByteReader(input)
@@ -49,7 +50,7 @@ extension FuzzTarget {
     /// Two clients have opened channel 1, and the third has sent nothing yet.
     static let amqpSession = FuzzTarget(
         "amqp-session", "AMQP sessions: the node serves other clients, and keeps nothing of those that have left",
-        maximumLength: 2048, allocationLimit: 32,
+        maximumLength: 2048, budget: .node,
         seeds: {
             let chunk = { (choice: UInt8, bytes: ByteSlice) in ByteSlice.joined([ByteSlice([choice]), bytes.counted]) }
             return amqpScripts.map { chunk(0, $0) } + [chunk(2, .joined([.login(), .opening()]))]

@@ -14,7 +14,8 @@ extension FuzzTarget {
 
     static let brokerLog = FuzzTarget(
         "broker-log", "a log of commands; a state and its copy from a snapshot must answer the same",
-        allocationLimit: 16,
+        // The target copies the whole state for each command.
+        budget: Budget(milliseconds: 3_000, nanosecondsPerByte: 20_000, mebibytes: 32),
         seeds: {
             let entries = commands.enumerated().map { entry($1, at: Int64(1000 + $0)) }
             return entries.map { .joined([entries[0], $0]) } + [.joined(entries), .joined(entries + entries)]
@@ -44,6 +45,7 @@ extension FuzzTarget {
 
     static let brokerSnapshot = FuzzTarget(
         "broker-snapshot", "the state in a snapshot; one that decodes survives encoding and can be used",
+        budget: .node,
         seeds: {
             var broker = Broker()
             var seeds = [ByteSlice.joined(broker.encodeSnapshot())]

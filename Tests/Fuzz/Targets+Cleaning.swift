@@ -7,6 +7,7 @@ import HoldfastTestSupport
 extension FuzzTarget {
     static let compressedRecords = FuzzTarget(
         "compressed-records", "compressed bodies of batches; what can be decompressed survives compression",
+        budget: Budget(milliseconds: 1_000, nanosecondsPerByte: 3_000, mebibytes: 16),
         seeds: {
             let body = sampleBatch(count: 9).dropFirst(RecordBatchHeader.size)
             return try codecs.map { .joined([ByteSlice([$0.rawValue]), try Compression.compress(body, $0)]) }
@@ -23,8 +24,7 @@ extension FuzzTarget {
 
     static let cleanedBatches = FuzzTarget(
         "cleaned-batches", "cleaning of a compacted topic's batches, which must leave some of their records",
-        // A few bytes can decompress to 32 MiB of zeros.
-        allocationLimit: 80,
+        budget: .decompression,
         seeds: {
             let plain = [
                 sampleBatch(count: 1), sampleBatch(count: 6),

@@ -72,6 +72,7 @@ extension FuzzTarget {
 
     static let segmentIndex = FuzzTarget(
         "segment-index", "the index file of a sealed segment",
+        hasTexts: false,
         seeds: {
             let entry = LogEntry.make(
                 after: 8, index: 10, term: 2, kind: .command, timestamp: 3, payload: [ByteSlice([1])])
@@ -99,6 +100,7 @@ extension FuzzTarget {
 
     static let offsetIndex = FuzzTarget(
         "offset-index", "the index of a segment's batches, with lookups of a partition",
+        hasTexts: false,
         seeds: {
             var rows = SegmentOffsetIndex(first: indexed.first, last: indexed.last, chain: indexed.chain)
             let empty = ByteSlice.joined(OffsetIndexFile.encode(rows))

@@ -31,7 +31,7 @@ extension FuzzTarget {
     /// Input: a list of events. Each is a byte for client, kind and stream, a byte for the method, and counted bytes.
     static let grpcCalls = FuzzTarget(
         "grpc-calls", "whole gRPC calls: the node serves other clients, and forgets those that have left",
-        allocationLimit: 32,
+        budget: .node,
         seeds: {
             let calls = GRPCMethod.allCases.enumerated().map { [ByteSlice([0, UInt8($0)]), $1.sample.counted] }
             return (calls + [Array(calls.joined())]).map { ByteSlice.joined($0) }

@@ -1,6 +1,8 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 
+@testable import HoldfastClient
+
 extension FuzzTarget {
     static let kafkaRequest = FuzzTarget(
         "kafka-request", "Kafka requests of every API and version; those that decode survive encoding",
@@ -73,6 +75,7 @@ extension FuzzTarget {
                 let again = try ConsumerProtocolSubscription(from: subscription.encoded())
                 require(again == subscription, "\(subscription) survives encoding")
             }
+            _ = GroupDescription.Member.partitions(of: input)
             if let assignment = accepted({ try ConsumerProtocolAssignment(from: input) }) {
                 let again = try ConsumerProtocolAssignment(from: assignment.encoded())
                 require(again.partitions == assignment.partitions, "\(assignment) survives encoding")
@@ -81,6 +84,7 @@ extension FuzzTarget {
 
     static let frameStream = FuzzTarget(
         "frame-stream", "a stream of length-prefixed frames, which are the same however it is cut into pieces",
+        budget: .stream,
         seeds: { [.joined([ByteSlice([3, 0, 0, 0, 1, 9, 0, 0, 0, 2, 8, 7])])] },
         run: { input in
             var choices = ByteReader(input)

@@ -8,7 +8,8 @@ extension FuzzTarget {
     /// Input: a list of changes to the files of a log that has three segments, index files and a snapshot.
     static let logRecovery = FuzzTarget(
         "log-recovery", "opening a damaged log: refused or recovered; opening it again loses nothing more",
-        maximumLength: 512, allocationLimit: 64,
+        maximumLength: 512, budget: Budget(milliseconds: 2_000, nanosecondsPerByte: 0, mebibytes: 192),
+        hasTexts: false,
         seeds: { LogDamage.seeds(for: try sampleLog.get()) },
         run: { input in
             let disk = try sampleLog.get().duplicate(seed: 1)

@@ -56,7 +56,7 @@ extension FuzzTarget {
     /// Input: a list of frames. Each is a byte that says who sends it and what follows, then the counted bytes.
     static let rocketMQSession = FuzzTarget(
         "rocketmq-session", "RocketMQ sessions: the node serves other clients, and forgets those that have left",
-        allocationLimit: 32,
+        budget: .node,
         seeds: {
             let chunks = { (frames: [ByteSlice]) in ByteSlice.joined(frames.flatMap { [ByteSlice([0]), $0.counted] }) }
             return [chunks(CapturedFrames.all)] + rocketMQScripts.map { chunks($0.map { frames(of: $0)[0] }) }

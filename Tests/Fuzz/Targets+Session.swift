@@ -12,17 +12,22 @@ extension FuzzTarget {
     /// Input: a list of requests. Each is a byte that says how it arrives, then the frame with its length in front.
     static let kafkaSession = FuzzTarget(
         "kafka-session", "Kafka sessions: the node answers or closes the connection, and serves other clients",
-        maximumLength: 2048, allocationLimit: 32,
+        maximumLength: 2048, budget: .node,
         seeds: {
             let requests = sessionRequests
-            return requests.map { .joined([request(0, $0)]) } + [.joined(requests.map { request(1, $0) })]
+            let logins = ["user", LongField.accents(64_000)].map { name in
+                let proof = SaslAuthenticateRequest(authBytes: ByteSlice(utf8: "\0\(name)\0password"))
+                let frames = [frame(SaslHandshakeRequest(mechanism: "PLAIN")), frame(proof)]
+                return ByteSlice.joined(frames.map { request(4, $0) })
+            }
+            return requests.map { .joined([request(0, $0)]) } + [.joined(requests.map { request(1, $0) })] + logins
         },
         run: { input in
             let cluster = try TestCluster.ready(node: { $0.cacheBytes = 4096 })
             let first = try cluster.connect()
             try first.create("t", partitions: 2)
             _ = try first.produce(sampleBatch(count: 2), to: "t")
-            let client = try cluster.connect()
+            let (client, stranger) = (try cluster.connect(), try cluster.connect(by: .sasl))
             var choices = ByteReader(input)
             while !choices.isAtEnd {
                 let arrival = choices.choice()
@@ -30,7 +35,7 @@ extension FuzzTarget {
                 // A connection never delivers an empty frame.
                 if frame.isEmpty { continue }
                 if arrival & 2 == 0 {
-                    client.connection.deliver(frame)
+                    (arrival & 4 == 0 ? client : stranger).connection.deliver(frame)
                 } else {
                     let gateway = cluster.gateways[0]
                     gateway.hub.handleForwarded(forwarded(frame), by: gateway) { _ in }
@@ -39,6 +44,7 @@ extension FuzzTarget {
             }
             cluster.run(milliseconds: 50)
             client.disconnect()
+            stranger.disconnect()
             cluster.run(milliseconds: 20)
             let member = cluster.cluster.members[0]
             require(member.fault == nil, "no client stops a node: \(String(describing: member.fault))")

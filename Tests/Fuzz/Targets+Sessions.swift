@@ -13,7 +13,7 @@ extension FuzzTarget {
     /// The input is a list of `ProxyMessage`s, each after its length (u16). The length 0 opens a new channel.
     static let queueSession = FuzzTarget(
         "queue-session", "a node's messages about its queue clients; the leader's queues stay consistent",
-        allocationLimit: 64, seeds: { [try sessionScript()] },
+        budget: .node, seeds: { [try sessionScript()] },
         run: { input in
             let cluster = try AMQPCluster()
             let hub = cluster.gateway.hub

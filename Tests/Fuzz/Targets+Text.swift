@@ -27,6 +27,7 @@ extension FuzzTarget {
     /// Input: the size of the pieces in which the bytes arrive, then the bytes after the head.
     static let httpBody = FuzzTarget(
         "http-body", "chunked bodies at the management port; the result does not depend on how they arrive",
+        budget: .stream,
         seeds: {
             [
                 "\02\r\n{}\r\n0\r\n\r\nGET", "\u{3}A;x=y\r\n0123456789\r\n1\r\n.\r\n0\r\nTrailer: 1\r\n\r\n",

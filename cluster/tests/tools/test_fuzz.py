@@ -13,6 +13,15 @@ from nodes import REPOSITORY
 SECONDS = 2400
 
 
+def counted(data):
+    return len(data).to_bytes(2, "big") + data
+
+
+# An input for each planted target. The accents take about 50 times the budget of processor time.
+HARMFUL = {"planted": b".f.u.z.!", "planted-memory": b"\xff",
+           "planted-time": counted(counted(("a" + "\u0301" * 15000 + "\u0316" * 15000).encode()))}
+
+
 def fuzz(*words):
     done = subprocess.run([REPOSITORY / "cluster" / "fuzz", *words], capture_output=True, text=True, timeout=SECONDS)
     return done.returncode, done.stdout, done.stderr
@@ -22,10 +31,10 @@ def fuzz(*words):
 @pytest.mark.xdist_group("fuzz")
 @pytest.mark.timeout(SECONDS)
 def test_no_saved_input_is_a_finding():
-    code, table, errors = fuzz("--saved")
+    code, table, errors = fuzz("--saved", "--untimed")
     assert code == 0, f"{table}\n{errors}"
     ran = {name: int(count.replace(",", "")) for name, count in re.findall(r"^(\S+) +([\d,]+) .* -$", table, re.M)}
-    assert sorted([*ran, PLANTED]) == named_in_sources(), table
+    assert sorted([*ran, *PLANTED]) == named_in_sources(), table
     archives = list(SAVED.glob("*.zip"))
     assert len(archives) >= 20
     for path in archives:
@@ -36,12 +45,13 @@ def test_no_saved_input_is_a_finding():
 @pytest.mark.slow(seconds=30)
 @pytest.mark.xdist_group("fuzz")
 @pytest.mark.timeout(SECONDS)
-def test_a_saved_input_that_traps_is_reported(scratch):
-    with zipfile.ZipFile(scratch / f"{PLANTED}.zip", "w") as archive:
-        archive.writestr("trap", b".f.u.z.!")
-    code, table, errors = fuzz("--saved", scratch, "--target", PLANTED)
-    assert code == 1 and "broken promise: planted" in table, f"{table}\n{errors}"
-    assert (REPOSITORY / re.search(r"--replay (\S+)", table)[1]).read_bytes() == b".f.u.z.!"
+@pytest.mark.parametrize("target", PLANTED)
+def test_a_saved_input_that_breaks_a_promise_is_reported(scratch, target):
+    with zipfile.ZipFile(scratch / f"{target}.zip", "w") as archive:
+        archive.writestr("harmful", HARMFUL[target])
+    code, table, errors = fuzz("--saved", scratch, "--target", target)
+    assert code == 1 and f"broken promise: {PLANTED[target]}" in table, f"{table}\n{errors}"
+    assert (REPOSITORY / re.search(r"--replay (\S+)", table)[1]).read_bytes() == HARMFUL[target]
 
 
 @pytest.mark.parametrize("words", [("--target", "nosuch"), ("--target", "json", "--replay", "nosuch"),

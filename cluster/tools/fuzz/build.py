@@ -16,13 +16,13 @@ CHECKS = "-sanitize=fuzzer,address"
 INSTRUMENTED = Build(REPOSITORY / ".build" / "fuzz", (
     "-Xswiftc", "-enable-testing", "-Xswiftc", CHECKS, "-Xcc", "-fsanitize=fuzzer-no-link", "-Xcc",
     "-fsanitize=address", "-Xswiftc", "-assert-config", "-Xswiftc", "Debug", "-Xswiftc", "-gline-tables-only"))
-TARGETS = ("Server", "Simulator", "TestSupport")
+TARGETS = ("Server", "Simulator", "TestSupport", "HoldfastClient")
 SOURCES = ("Fuzz/*.swift", "KafkaWireTests/Samples/**/*.swift", "KafkaWireTests/Messages.swift",
            "KafkaWireTests/TestValues.swift", "KafkaGatewayTests/Support/*.swift", "AMQPGatewayTests/Support/*.swift",
            "NodeTests/Support/PeerFrame+Samples.swift", "AMQPWireTests/AMQPMethod+Samples.swift",
            "RocketMQWireTests/CapturedFrames.swift", "RocketMQGatewayTests/Support/RocketMQCl*.swift")
-# This file replaces CRC-32C.
-CHECKSUM = REPOSITORY / "Tests" / "Fuzz" / "checksum.c"
+# These files replace CRC-32C, and count the allocated memory.
+C_SOURCES = ("checksum.c", "memory.c")
 
 
 def fuzzer():
@@ -30,32 +30,33 @@ def fuzzer():
     return link(INSTRUMENTED, "-O", "building the fuzzer")
 
 
-def replayer():
-    """Path of the program that is made of the modules of the test build. libFuzzer still limits time and memory."""
-    return link(TESTS, "-Onone", "building the fuzz targets")
+def replayer(build=TESTS):
+    """Path of the program that is made of the modules of a test build. It still measures time and memory."""
+    return link(build, "-Onone", "building the fuzz targets")
 
 
 def link(build, optimisation, title):
     build.run(*TARGETS, title=title)
-    known = build.dependencies()
+    package, known = build.package, build.dependencies()
     modules = sorted({*TARGETS, "CPage"}.union(*(known[name] for name in TARGETS)))
     objects = [path for path in build.objects(modules) if path.name != "crc32c.c.o"]
-    sources = [path for pattern in SOURCES for path in sorted((REPOSITORY / "Tests").glob(pattern))]
-    maps = [*build.products.glob("HoldfastC*.build/module.modulemap"),
-            *REPOSITORY.glob("Sources/*/module.modulemap")]
-    program, checksum, stamp = (build.folder / name for name in ("holdfast-fuzz", "checksum.o", "holdfast-fuzz.inputs"))
+    sources = [path for pattern in SOURCES for path in sorted((package / "Tests").glob(pattern))]
+    maps = [*build.products.glob("HoldfastC*.build/module.modulemap"), *package.glob("Sources/*/module.modulemap")]
+    program, stamp = build.folder / "holdfast-fuzz", build.folder / "holdfast-fuzz.inputs"
+    compiled = {package / "Tests" / "Fuzz" / name: build.folder / f"{name}.o" for name in C_SOURCES}
     command = ["swiftc", CHECKS, "-assert-config", "Debug", optimisation, "-wmo", "-parse-as-library", "-swift-version",
-               "6", "-module-name", "Fuzz", "-package-name", re.sub(r"\W", "_", REPOSITORY.name.lower()),
-               "-I", build.products / "Modules", "-Xcc", f"-I{REPOSITORY}/Sources/CPage/include",
+               "6", "-module-name", "Fuzz", "-package-name", re.sub(r"\W", "_", package.name.lower()),
+               "-I", build.products / "Modules", "-Xcc", f"-I{package}/Sources/CPage/include",
                *(word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
                "-lssl", "-lcrypto", "-lpcre2-8", "-lz", "-llz4", "-lzstd", "-lsnappy", "-lnghttp2",
-               *sources, checksum, *objects, "-o", program]
-    read = [*sources, CHECKSUM, *objects, *sorted(build.products.glob("Modules/*.swiftmodule"))]
+               *sources, *compiled.values(), *objects, "-o", program]
+    read = [*sources, *compiled, *objects, *sorted(build.products.glob("Modules/*.swiftmodule"))]
     inputs = hashlib.sha256(repr([command, [path.stat().st_mtime_ns for path in read]]).encode()).hexdigest()
     with lock(program):
         if not (program.exists() and stamp.exists() and stamp.read_text() == inputs):
             stamp.unlink(missing_ok=True)
-            call("clang", "-O1", "-c", "-I", REPOSITORY / "Sources/CChecksum/include", CHECKSUM, "-o", checksum)
+            for source, output in compiled.items():
+                call("clang", "-O1", "-c", "-I", package / "Sources/CChecksum/include", source, "-o", output)
             call(*command)
             stamp.write_text(inputs)
     return program

@@ -22,9 +22,10 @@ from nodes import REPOSITORY, ClusterError, lock, running_as
 SAVED = REPOSITORY / "Tests" / "FuzzCorpus"
 SOURCES = REPOSITORY / "Tests" / "Fuzz"
 WORK = REPOSITORY / ".build" / "fuzz"
-INPUT_SECONDS = 10
-# A target with a defect on purpose. It runs only if it is named.
-PLANTED = "planted"
+# Time by the wall clock after which an input counts as a hang. Tests/Fuzz/Budget.swift limits the processor time.
+INPUT_SECONDS = 60
+# Targets with a defect on purpose, each with the promise that it breaks. They run only if they are named.
+PLANTED = {"planted": "planted", "planted-time": "time budget", "planted-memory": "memory budget"}
 RESIDENT_MEGABYTES = 2048
 
 
@@ -65,12 +66,16 @@ class Target:
 
 @dataclass
 class Outcome:
-    """Result for one target. `finding` is the file with the failing input, or the exit code, or empty."""
+    """Result for one target. `finding` is the file with the failing input, or the exit code, or empty.
+
+    `budget` has the highest shares of the budgets for time and for memory that an input has used, in percent.
+    """
     target: Target
     executions: int
     seconds: float
     coverage: int | None
     inputs: int
+    budget: tuple
     finding: str
 
 
@@ -87,21 +92,22 @@ def fuzz(target, seconds, seed):
     return run_corpus(target, target.prepare(), f"-max_total_time={max(int(seconds), 1)}", f"-seed={seed}")
 
 
-def replay_saved(target, archives):
+def replay_saved(target, archives=SAVED, **variables):
     shutil.rmtree(WORK / "saved" / target.name, ignore_errors=True)
     # The modules of the test build do not measure coverage.
-    return replace(run_corpus(target, target.prepare("saved", archives), "-runs=0"), coverage=None)
+    return replace(run_corpus(target, target.prepare("saved", archives), "-runs=0", **variables), coverage=None)
 
 
-def run_corpus(target, corpus, *options):
+def run_corpus(target, corpus, *options, **variables):
     findings = WORK / "findings"
     findings.mkdir(parents=True, exist_ok=True)
     began = time.monotonic()
     code, output = target.run([*target.limits(), *options, "-print_final_stats=1",
-                               f"-artifact_prefix={findings}/{target.name}-", str(corpus)])
+                               f"-artifact_prefix={findings}/{target.name}-", str(corpus)], **variables)
     took = time.monotonic() - began
     executions = re.search(r"stat::number_of_executed_units: (\d+)", output)
     covered = re.findall(r"cov: (\d+)", output)
+    used = re.findall(r"budget used: (\d+)% of the time, (\d+)% of the memory", output) or [(0, 0)]
     finding = ""
     if code != 0:
         artifact = re.search(r"Test unit written to (\S+)", output)
@@ -109,7 +115,8 @@ def run_corpus(target, corpus, *options):
         if artifact:
             Path(f"{finding}.txt").write_text(output)
     return Outcome(target, int(executions.group(1)) if executions else 0, took,
-                   int(covered[-1]) if covered else 0, sum(1 for _ in corpus.iterdir()), finding)
+                   int(covered[-1]) if covered else 0, sum(1 for _ in corpus.iterdir()),
+                   tuple(int(share) for share in used[-1]), finding)
 
 
 def explain(outcome):
@@ -124,12 +131,14 @@ def explain(outcome):
 
 
 def show(outcomes):
-    print(f"\n{'target':<18}{'executions':>12}{'a second':>10}{'edges':>8}{'inputs':>8}  finding")
+    print(f"\n{'target':<18}{'executions':>12}{'a second':>10}{'edges':>8}{'inputs':>8}"
+          f"{'time':>7}{'memory':>8}  finding")
     for outcome in outcomes:
         rate = outcome.executions / outcome.seconds if outcome.seconds else 0
         edges = "-" if outcome.coverage is None else f"{outcome.coverage:,}"
         print(f"{outcome.target.name:<18}{outcome.executions:>12,}{rate:>10,.0f}{edges:>8}"
-              f"{outcome.inputs:>8,}  {'yes' if outcome.finding else '-'}")
+              f"{outcome.inputs:>8,}{outcome.budget[0]:>6}%{outcome.budget[1]:>7}%"
+              f"  {'yes' if outcome.finding else '-'}")
     total = sum(outcome.executions for outcome in outcomes)
     found = [outcome for outcome in outcomes if outcome.finding]
     for outcome in found:
@@ -138,17 +147,18 @@ def show(outcomes):
 
 
 def check_fuzzer(outcomes, planted):
-    """Fails if the fuzzer could not have found anything. The trap of `planted` is behind four comparisons."""
-    idle = [one.target.name for one in outcomes if not one.finding and (one.executions < 100 or one.coverage < 80)]
+    """Fails if the fuzzer could not have found anything. It must find the defect of each target in `planted`."""
+    idle = [one.target.name for one in outcomes if not one.finding and (one.executions < 20 or one.coverage < 80)]
     if idle:
         raise ClusterError(f"{', '.join(idle)} hardly ran: the inputs are refused at once, or coverage is not measured")
-    finding = Path(fuzz(planted, 60, 0).finding)
-    if not finding.is_file() or "broken promise: planted" not in planted.run([*planted.limits(), str(finding)])[1]:
-        raise ClusterError("the planted trap was not found within a minute, so coverage does not guide the fuzzer")
-    for path in (finding, Path(f"{finding}.txt")):
-        path.unlink()
-    shutil.rmtree(WORK / "corpus" / PLANTED)
-    print("the fuzzer works: it has found the planted trap")
+    for target in planted:
+        finding, promise = Path(fuzz(target, 60, 0).finding), f"broken promise: {PLANTED[target.name]}"
+        if not finding.is_file() or promise not in target.run([*target.limits(), str(finding)])[1]:
+            raise ClusterError(f"the defect of {target.name} was not found within a minute, so the fuzzer is broken")
+        for path in (finding, Path(f"{finding}.txt")):
+            path.unlink()
+        shutil.rmtree(WORK / "corpus" / target.name)
+    print("the fuzzer works: it has found the planted trap, the planted stall and the planted waste of memory")
 
 
 def save(target):
@@ -185,11 +195,12 @@ def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/fuzz", allow_abbrev=False,
         description="Builds the decoders with coverage and address checks and runs them on generated inputs. None may "
-                    "trap, hang, or use far more memory than its input. Exit code 1 if one does.")
+                    "trap, hang, or exceed its budget of processor time and memory. Exit code 1 if one does.")
     parser.add_argument("--list", action="store_true", help="list the targets")
     parser.add_argument("--target", action="append", help="fuzz only this target; may be repeated")
     parser.add_argument("--seconds", type=positive, default=60, help="time for all targets together (default 60)")
     parser.add_argument("--seed", type=whole, default=0, help="seed of the fuzzer; 0 takes a new one (default)")
+    parser.add_argument("--untimed", action="store_true", help="do not count too much processor time as a finding")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--saved", nargs="?", const=SAVED, type=Path, metavar="FOLDER",
                       help="do not search: run each input of Tests/FuzzCorpus, or of the archives in FOLDER, once with "
@@ -214,11 +225,13 @@ def main():
     arguments = parse(sys.argv[1:])
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0
+    if arguments.untimed:
+        os.environ["FUZZ_UNTIMED"] = "1"
     known = list(targets(replayer() if arguments.saved else fuzzer()))
     if (built := sorted(target.name for target in known)) != named_in_sources():
         sys.exit(f"cluster/fuzz: the fuzzer was built with the targets {built}, its sources name {named_in_sources()}")
     chosen = [target for target in known
-              if target.name in (arguments.target or []) or not arguments.target and target.name != PLANTED]
+              if target.name in (arguments.target or []) or not arguments.target and target.name not in PLANTED]
     if arguments.list:
         for target in chosen:
             print(f"{target.name:<18}{target.summary}")
@@ -240,7 +253,7 @@ def main():
                 outcomes.append(fuzz(target, arguments.seconds / len(chosen), arguments.seed))
         show(outcomes)
         if not arguments.saved and not arguments.target:
-            check_fuzzer(outcomes, next(target for target in known if target.name == PLANTED))
+            check_fuzzer(outcomes, [target for target in known if target.name in PLANTED])
         return 1 if any(outcome.finding for outcome in outcomes) else 0
 
 

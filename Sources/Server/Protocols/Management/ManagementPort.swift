@@ -88,7 +88,7 @@ final class ManagementPort: AdminHandler {
         send(AdminError.notAuthorised(reason).managementResponse, reply)
     }
 
-    private func admit(_ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener) {
+    func admit(_ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener) {
         // With logins, any host name is safe: a page that points its own name at this port has no password.
         if let error = adminGuard.checkOrigin(request, allowsAnyHost: settings.needsLogin) {
             return refuse(reply, error.message)
