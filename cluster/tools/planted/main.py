@@ -6,6 +6,7 @@ switches one on.
 
 The simulator looks for NAME.patch with the choices in NAME.plan, or else in the file `folder.plan` beside it.
 The defects in the folder `faults` are for the checkers of cluster/faults, which runs real nodes with each.
+The defects in the folder `fuzz` are for the targets of cluster/fuzz, which must find each with their saved inputs.
 """
 
 import argparse
@@ -17,12 +18,15 @@ import sys
 from pathlib import Path
 
 from arguments import positive
-from builds import LOCAL, copy_package, fast_allocator
+from builds import TESTS, copy_package, fast_allocator
+from fuzz.build import replayer
+from fuzz.main import WORK, explain, replay_saved, targets
 from nodes import REPOSITORY, ClusterError, lock, running_as
 
 DEFECTS = Path(__file__).resolve().with_name("defects")
 COPY = REPOSITORY / ".build" / "planted"
-BUILD = LOCAL.of_copy(COPY)
+# The fuzz targets need the internal declarations of a test build.
+BUILD = TESTS.of_copy(COPY)
 FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 # These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
@@ -33,6 +37,8 @@ IN_FAULT_SUITE = {"shows-aborted-records": "aborted (transactions)", "aborts-ins
                   "commits-all-but-one-partition": "torn (transactions)", "stores-later-offsets": "skipped (groups)",
                   "stores-earlier-offsets": "rewound (groups)", "hides-a-partition": "moved (keys)"}
 FAULT_ROUNDS = 4
+# The defects that must exceed a time budget of cluster/fuzz, each with its target
+IN_FUZZER = {"names-equal-as-text": "dead-letters", "hashes-long-login-name": "login"}
 
 
 def patches():
@@ -185,6 +191,23 @@ def find_with_faults(bug):
     return None, " ".join((done.stdout + done.stderr).split())[-110:]
 
 
+def find_with_fuzzer(bug):
+    """1 if a seed or a saved input of the defect's target takes too long, or None. And what the target reported."""
+    with lock(COPY):
+        target = next(one for one in targets(replayer(BUILD)) if one.name == IN_FUZZER[bug])
+    with lock(WORK / "saved"):
+        if (sound := replay_saved(target)).finding:
+            raise ClusterError("a fuzz target fails without any defect:\n" + "\n".join(explain(sound)))
+        outcome = replay_saved(target, PLANTED_BUG_NAME=bug)
+    report = "\n".join(explain(outcome)) if outcome.finding else ""
+    found = re.search(r"time budget: .*|libFuzzer: timeout.*", report)
+    if not found:
+        return None, " ".join(report.split())
+    for path in (outcome.finding, f"{outcome.finding}.txt"):
+        Path(path).unlink()
+    return 1, f"cluster/fuzz, {target.name}: {found[0]}"
+
+
 def main():
     """The command."""
     parser = argparse.ArgumentParser(prog="cluster/planted", description=__doc__)
@@ -214,6 +237,7 @@ def main():
     for bug in names:
         trials = 1 if bug in IN_LINK_GRAPHS else options.trials
         results = ([find_with_faults(bug)] if bug in IN_FAULT_SUITE else
+                   [find_with_fuzzer(bug)] if bug in IN_FUZZER else
                    [find(program, bug, trial * 100_000, options.limit, options.jobs) for trial in range(trials)])
         counts = [count for count, _ in results if count is not None]
         if not counts:
