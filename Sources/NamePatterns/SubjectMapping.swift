@@ -6,6 +6,8 @@ import HoldfastCPcre2
 /// with `L` or `U` for lower or upper case. `DEFAULT` keeps the subject. The first rule that applies decides.
 package struct SubjectMapping {
     private static let maximumRules = 64
+    /// Maximum number of steps for one subject, in all rules together. Ordinary rules need a few for each byte.
+    private static let maximumSteps = 200_000
 
     /// Nil stands for `DEFAULT`.
     private var rules: [Rule?] = []
@@ -38,12 +40,13 @@ package struct SubjectMapping {
         }
     }
 
-    /// Returns the user's name. Throws if no rule applies, or if a rule needs too many steps.
+    /// Returns the user's name. Throws if no rule applies, or if the rules need too many steps.
     package func user(of subject: String) throws(NamePatternError) -> String {
         if subject.isEmpty { throw NamePatternError("the subject is empty or too long") }
+        var budget = Self.maximumSteps
         for rule in rules {
             guard let rule else { return subject }
-            guard let user = try rule.apply(to: Array(subject.utf8)) else { continue }
+            guard let user = try rule.apply(to: Array(subject.utf8), budget: &budget) else { continue }
             if user.isEmpty { throw NamePatternError("a rule gives an empty name") }
             return user
         }
@@ -71,45 +74,29 @@ package struct SubjectMapping {
 }
 
 private final class Rule {
-    /// Maximum number of steps for one subject. Ordinary rules need a few for each byte.
-    private static let maximumSteps: UInt32 = 20_000
-
     var changeCase: (String) -> String = { $0 }
     private let replacement: [UInt8]
-    private let code: OpaquePointer
-    private let match: OpaquePointer
-    private let limits: OpaquePointer
+    private let pattern: MeteredPattern
+    private let memory: MatchMemory
 
-    init(_ pattern: [UInt8], _ replacement: [UInt8]) throws(NamePatternError) {
-        guard max(pattern.count, replacement.count) <= NamePattern.maximumBytes else {
-            throw NamePatternError("a pattern or a replacement has more than \(NamePattern.maximumBytes) bytes")
+    init(_ text: [UInt8], _ replacement: [UInt8]) throws(NamePatternError) {
+        guard max(text.count, replacement.count) <= MeteredPattern.maximumBytes else {
+            throw NamePatternError("a pattern or a replacement has more than \(MeteredPattern.maximumBytes) bytes")
         }
         let options = UInt32(PCRE2_ANCHORED) | UInt32(PCRE2_ENDANCHORED) | UInt32(PCRE2_NEVER_UTF)
-        var (errorCode, errorOffset) = (Int32(0), 0)
-        guard let code = pcre2_compile_8(pattern, pattern.count, options, &errorCode, &errorOffset, nil) else {
-            let text = String(decoding: pattern, as: UTF8.self)
-            throw NamePatternError("'\(text)': \(NamePattern.errorMessage(for: errorCode)), at byte \(errorOffset)")
+        let pattern: MeteredPattern
+        do { pattern = try MeteredPattern(text, options: options) } catch {
+            throw NamePatternError("'\(String(decoding: text, as: UTF8.self))': \(error)")
         }
-        guard let match = pcre2_match_data_create_from_pattern_8(code, nil),
-            let limits = pcre2_match_context_create_8(nil)
-        else { fatalError("SubjectMapping: no memory") }
-        pcre2_set_match_limit_8(limits, Self.maximumSteps)
-        pcre2_set_heap_limit_8(limits, 1_024)
-        (self.replacement, self.code, self.match, self.limits) = (replacement, code, match, limits)
-    }
-
-    deinit {
-        pcre2_match_context_free_8(limits)
-        pcre2_match_data_free_8(match)
-        pcre2_code_free_8(code)
+        (self.replacement, self.pattern, memory) = (replacement, pattern, MatchMemory(capturing: pattern))
     }
 
     /// Returns nil if the pattern does not match. As in Kafka, `$N` stays as it is if the pattern has no such group.
-    func apply(to subject: [UInt8]) throws(NamePatternError) -> String? {
-        let result = pcre2_match_8(code, subject, subject.count, 0, 0, match, limits)
+    func apply(to subject: [UInt8], budget: inout Int) throws(NamePatternError) -> String? {
+        let result = pattern.match(subject, in: memory, budget: &budget)
         if result == PCRE2_ERROR_NOMATCH { return nil }
-        guard result > 0, let bounds = pcre2_get_ovector_pointer_8(match) else {
-            throw NamePatternError(NamePattern.errorMessage(for: result))
+        guard result > 0, let bounds = pcre2_get_ovector_pointer_8(memory.data) else {
+            throw NamePatternError(MeteredPattern.errorMessage(for: result))
         }
         var (rest, name) = (replacement[...], [UInt8]())
         while let byte = rest.popFirst() {
@@ -129,7 +116,7 @@ private final class Rule {
         var group: Int?
         while let digit = rest.first.map({ Int($0) - Int(UInt8(ascii: "0")) }), (0...9).contains(digit) {
             let longer = (group ?? 0) * 10 + digit
-            guard longer < pcre2_get_ovector_count_8(match) else { break }
+            guard longer < pcre2_get_ovector_count_8(memory.data) else { break }
             group = longer
             rest.removeFirst()
         }

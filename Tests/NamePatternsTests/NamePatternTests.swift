@@ -28,6 +28,18 @@ struct NamePatternTests {
         #expect(try !pattern.matches("d"), "it goes on afterwards")
     }
 
+    /// Each item of these patterns reads the whole name, with or without success.
+    @Test(arguments: [#"(?:(?=\X*+)){200}.*"#, #"(?:(?![a-z]{250})){200}.*"#])
+    func bytesThatAnItemReadsCountAsSteps(text: String) throws {
+        let (pattern, name) = (try NamePattern(text), String(repeating: "a", count: 249))
+        #expect(try pattern.matches("a"))
+        let short = pattern.lastSteps
+        #expect(try pattern.matches(name) && pattern.lastSteps > short + 10_000)
+        var budget = 5_000
+        #expect(
+            SearchPattern.Searcher().search(for: try SearchPattern(text), in: Array(name.utf8), budget: &budget) == nil)
+    }
+
     @Test func ordinaryPatternsStayWithinTheLimit() throws {
         let name = String(repeating: "orders.", count: 35)
         for text in [".*", "orders.*", ".*orders.*", "(orders\\.)+", "(?i)ORDERS.*", ".*\\.", "[a-z.]+"] {
