@@ -2,9 +2,8 @@
 @usableFromInline package struct ByteReader: Sendable {
     @usableFromInline package let slice: ByteSlice
     @usableFromInline package var position: Int
-    /// Number of list elements that may still be read, in all lists together. Decoders of client requests set this
-    /// limit to save memory: a list element of one byte can take a hundred bytes in memory, and a thousand in the
-    /// reply.
+    /// Number of list elements that may still be read, in all lists together. A decoder sets this limit to save
+    /// memory: a list element of one byte can take a hundred bytes in memory.
     package var remainingElements = Int.max
 
     @inlinable package init(_ slice: ByteSlice) {

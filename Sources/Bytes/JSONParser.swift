@@ -6,9 +6,10 @@ package struct JSONError: Error, Equatable, Sendable, CustomStringConvertible {
 }
 
 extension JSONValue {
-    /// Parses a JSON text. Throws if values are nested too deeply (`JSONParser.maximumDepth`).
-    package init(parsing text: String) throws(JSONError) {
-        var parser = JSONParser(bytes: Array(text.utf8))
+    /// Parses a JSON text. Throws if values are nested too deeply (`JSONParser.maximumDepth`), or if there are more
+    /// than `maximumValues`.
+    package init(parsing text: String, maximumValues: Int = .max) throws(JSONError) {
+        var parser = JSONParser(bytes: Array(text.utf8), maximumValues: maximumValues)
         self = try parser.document()
     }
 }
@@ -16,9 +17,9 @@ extension JSONValue {
 private struct JSONParser {
     static let maximumDepth = 96
     let bytes: [UInt8]
+    let maximumValues: Int
     var position = 0
-
-    init(bytes: [UInt8]) { self.bytes = bytes }
+    var values = 0
 
     mutating func document() throws(JSONError) -> JSONValue {
         let value = try value(depth: 0)
@@ -44,6 +45,8 @@ private struct JSONParser {
 
     private mutating func value(depth: Int) throws(JSONError) -> JSONValue {
         guard depth < Self.maximumDepth else { throw error("nested deeper than \(Self.maximumDepth)") }
+        values += 1
+        guard values <= maximumValues else { throw error("more than \(maximumValues) values") }
         skipSpace()
         switch next {
         case UInt8(ascii: "{"): return try object(depth: depth)

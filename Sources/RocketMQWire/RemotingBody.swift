@@ -15,6 +15,8 @@ extension RemotingBody {
 extension JSONValue {
     /// Maximum size of a received JSON body, in bytes. A heartbeat with 4,000 subscriptions fits.
     package static let maximumBodyBytes = 1 << 20
+    /// Maximum number of values in a received JSON body. Real bodies have more than ten bytes for each value.
+    package static let maximumBodyValues = 100_000
 
     package init(body: ByteSlice) throws(RocketMQError) {
         guard body.count <= Self.maximumBodyBytes else {
@@ -22,7 +24,9 @@ extension JSONValue {
         }
         // Replacing invalid bytes would make one name of two.
         guard let text = String(field: body) else { throw .malformed("the body is not UTF-8") }
-        do { try self.init(parsing: text) } catch { throw .malformed("the body is \(error)") }
+        do { try self.init(parsing: text, maximumValues: Self.maximumBodyValues) } catch {
+            throw .malformed("the body is \(error)")
+        }
     }
 
     package var body: ByteSlice { ByteSlice(utf8: encoded) }
@@ -88,7 +92,7 @@ package struct LockRequest: RemotingBody {
     package init(json: JSONValue) throws(RocketMQError) {
         group = try json.requiredText("consumerGroup")
         clientID = try json.requiredText("clientId")
-        queues = try json.list("mqSet")
+        queues = try (json.list("mqSet") as [MessageQueue]).uniqued { $0 }
     }
 
     package var json: JSONValue {

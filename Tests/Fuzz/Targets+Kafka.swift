@@ -19,7 +19,8 @@ extension FuzzTarget {
                 request.header.encode(into: &$0)
                 request.anyBody.encode(into: &$0, version: request.header.apiVersion)
             }
-            require(try KafkaRequest.decode(frame: again) == request, "\(request) survives encoding")
+            let decoded = try KafkaRequest.decode(frame: again)
+            require(decoded.header == request.header && decoded.body == request.body, "\(request) survives encoding")
         })
 
     static let kafkaResponse = FuzzTarget(

@@ -79,10 +79,15 @@ extension ByteReader {
 /// Tagged fields (KIP-482), at the end of every structure of a flexible version: their count, and then for each field
 /// the tag, the size and the data.
 extension ByteReader {
+    /// Maximum number of tagged fields in one structure. No structure of the protocol defines half as many.
+    private static var maximumTags: Int { 16 }
+
     package mutating func kafkaTagCount() throws(DecodeError) -> Int {
         let start = position
         let count = try unsignedVarint()
-        guard count <= UInt64(remaining / 2) else { throw .badLength(position: start, length: Int64(clamping: count)) }
+        guard count <= UInt64(min(remaining / 2, Self.maximumTags)) else {
+            throw .badLength(position: start, length: Int64(clamping: count))
+        }
         return Int(count)
     }
 

@@ -7,12 +7,17 @@ package struct KafkaDecoder: KafkaCoder {
     package var isFlexible: Bool
     private(set) var reader: ByteReader
     private var failure: DecodeError?
+    /// Room that is left in the lists; nil if only the size of the message limits them.
+    private var limits: ListLimits?
+    /// Number of lists around the current field.
+    private var depth = 0
 
     /// Maximum number of elements for which an array reserves memory in advance: the count in the message may be false.
     private static let reservedElements = 1024
 
-    init(_ reader: ByteReader, version: Int16, isFlexible: Bool) {
+    init(_ reader: ByteReader, version: Int16, isFlexible: Bool, limits: ListLimits? = nil) {
         self.reader = reader
+        self.limits = limits
         self.version = version
         self.isFlexible = isFlexible
     }
@@ -75,15 +80,25 @@ package struct KafkaDecoder: KafkaCoder {
     private mutating func count<Element: KafkaElement>(of type: Element.Type, nullable: Bool) -> Int? {
         let size = KafkaLeastSize.of(type, version: version, isFlexible: isFlexible)
         do {
-            return try reader.kafkaCount(flexible: isFlexible, nullable: nullable, minimumSize: size)
+            let count = try reader.kafkaCount(flexible: isFlexible, nullable: nullable, minimumSize: size)
+            return admit(count ?? 0) ? count : nil
         } catch {
             fail(error)
             return nil
         }
     }
 
+    /// Counts the elements of a list before they are read. Fails the message if they exceed its limit.
+    private mutating func admit(_ count: Int) -> Bool {
+        guard limits?.take(count, depth: depth) == false else { return true }
+        fail(.badValue("the number of items, which is above the limit of one request", Int64(count)))
+        return false
+    }
+
     private mutating func read<Element: KafkaElement>(_ count: Int, into elements: inout [Element]) {
         if elements.isEmpty { elements.reserveCapacity(min(count, Self.reservedElements)) }
+        depth += 1
+        defer { depth -= 1 }
         for _ in 0..<count {
             var element = Element()
             element.code(with: &self)
@@ -101,6 +116,9 @@ package struct KafkaDecoder: KafkaCoder {
         do {
             topicCount = try reader.kafkaCount(flexible: isFlexible, minimumSize: isFlexible ? 3 : 6)
         } catch { return fail(error) }
+        guard admit(topicCount) else { return }
+        depth += 1
+        defer { depth -= 1 }
         topics.reserveCapacity(min(topicCount, 64))
         for _ in 0..<topicCount {
             var topic = KafkaTopicRange(name: .empty, partitions: 0..<0)

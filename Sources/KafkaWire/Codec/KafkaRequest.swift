@@ -66,20 +66,18 @@ package struct KafkaRequest: Equatable, Sendable {
 
     package let header: KafkaRequestHeader
     package var body: Body
-
-    /// Maximum number of array elements in one request. It is enough to name the 100,000 topics and 200,000 partitions
-    /// of a full cluster.
-    package static let maximumElements = 400_000
+    /// Number of elements in all lists of the request, as the client has sent them.
+    package var itemCount = 0
 
     /// Decodes one frame, without its length prefix. Ignores bytes after the last field, as Kafka does: librdkafka 2.16
     /// sends three extra bytes when it asks for the metadata of all topics.
     package static func decode(frame: ByteSlice) throws(KafkaRequestError) -> KafkaRequest {
         var reader = ByteReader(frame)
-        reader.remainingElements = maximumElements
         let header = try KafkaRequestHeader(from: &reader)
         do {
-            let body = try Body(header.apiKey, from: &reader, version: header.apiVersion)
-            return KafkaRequest(header: header, body: body)
+            var body = try Body(header.apiKey, from: &reader, version: header.apiVersion)
+            body.removeRepeats()
+            return KafkaRequest(header: header, body: body, itemCount: .max - reader.remainingElements)
         } catch { throw .malformedBody(header, error) }
     }
 
@@ -90,16 +88,20 @@ package struct KafkaRequest: Equatable, Sendable {
     ) throws(KafkaRequestError) -> KafkaRequestHeader? {
         guard frame.count >= 2, frame.int16(at: 0) == ApiKey.produce.rawValue else { return nil }
         var reader = ByteReader(frame)
-        reader.remainingElements = maximumElements
         let header = try KafkaRequestHeader(from: &reader)
-        do { try body.read(from: &reader, version: header.apiVersion) } catch { throw .malformedBody(header, error) }
+        let limits = header.apiKey.listLimits(version: header.apiVersion)
+        do { try body.read(from: &reader, version: header.apiVersion, limits: limits) } catch {
+            throw .malformedBody(header, error)
+        }
         return header
     }
 }
 
 extension KafkaRequest.Body {
     fileprivate init(_ key: ApiKey, from reader: inout ByteReader, version: Int16) throws(DecodeError) {
-        func read<Body: KafkaRequestBody>() throws(DecodeError) -> Body { try Body(from: &reader, version: version) }
+        func read<Body: KafkaRequestBody>() throws(DecodeError) -> Body {
+            try Body(from: &reader, version: version, limits: key.listLimits(version: version))
+        }
         self =
             switch key {
             case .produce: .produce(try read())

@@ -7,9 +7,15 @@ package protocol KafkaStructure: KafkaElement, KafkaNullable, Equatable, Sendabl
 
     /// Passes every field to `coder`, in the order of the protocol, and with the versions that have the field.
     mutating func fields(_ coder: inout some KafkaCoder)
+    /// Approximate size on the wire, in bytes. It is a requirement, so that the compiler specialises `fields` for it.
+    func encodedSize(version: Int16, isFlexible: Bool) -> Int
 }
 
 extension KafkaStructure {
+    package func encodedSize(version: Int16, isFlexible: Bool) -> Int {
+        KafkaLeastSize.of(content: self, version: version, isFlexible: isFlexible)
+    }
+
     package mutating func code(with coder: inout some KafkaCoder) {
         fields(&coder)
         coder.endStructure()
@@ -34,18 +40,23 @@ package protocol KafkaBody: KafkaStructure {
 
     // Decodes a body. This is a protocol requirement, and not only an extension method, so that the compiler
     // specialises `fields` for each body type.
-    init(from reader: inout ByteReader, version: Int16) throws(DecodeError)
+    init(from reader: inout ByteReader, version: Int16, limits: ListLimits?) throws(DecodeError)
     func encode(into writer: inout ByteWriter, version: Int16)
 }
 
 extension KafkaBody {
     package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
-        self.init()
-        try read(from: &reader, version: version)
+        try self.init(from: &reader, version: version, limits: nil)
     }
 
-    mutating func read(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
-        var decoder = KafkaDecoder(reader, version: version, isFlexible: SupportedApis[Self.apiKey].isFlexible(version))
+    package init(from reader: inout ByteReader, version: Int16, limits: ListLimits?) throws(DecodeError) {
+        self.init()
+        try read(from: &reader, version: version, limits: limits)
+    }
+
+    mutating func read(from reader: inout ByteReader, version: Int16, limits: ListLimits?) throws(DecodeError) {
+        let isFlexible = SupportedApis[Self.apiKey].isFlexible(version)
+        var decoder = KafkaDecoder(reader, version: version, isFlexible: isFlexible, limits: limits)
         code(with: &decoder)
         reader.remainingElements = decoder.reader.remainingElements
         reader.position = try decoder.finish()

@@ -98,7 +98,7 @@ package struct ConsumerProtocolPartitions: KafkaStructure {
 extension KafkaStructure {
     fileprivate init(alone bytes: ByteSlice) throws(DecodeError) {
         self.init()
-        var decoder = KafkaDecoder(ByteReader(bytes), version: 0, isFlexible: false)
+        var decoder = KafkaDecoder(ByteReader(bytes), version: 0, isFlexible: false, limits: .ofMember)
         fields(&decoder)
         _ = try decoder.finish()
     }

@@ -52,8 +52,15 @@ package struct ProtobufMessage {
 
     package func message(_ number: Int) throws(DecodeError) -> ProtobufMessage { try ProtobufMessage(bytes(number)) }
 
+    /// All values of a repeated field with messages. Together they may have the fields of eight full levels.
     package func messages(_ number: Int) throws(DecodeError) -> [ProtobufMessage] {
-        try list(number).map(ProtobufMessage.init)
+        var total = 0
+        return try list(number).map { bytes throws(DecodeError) in
+            let message = try ProtobufMessage(bytes)
+            total += message.fields.count
+            guard total <= 8 * Self.maximumFields else { throw .badValue("the number of fields", Int64(total)) }
+            return message
+        }
     }
 
     /// Reads a `Duration`, or a `Timestamp` as the time since 1970. A value out of range becomes the nearest one.

@@ -1,0 +1,116 @@
+import HoldfastBytes
+import Testing
+
+@testable import HoldfastKafkaWire
+
+struct ListLimitTests {
+    private static let zeros = ByteSlice([UInt8](repeating: 0, count: 8 << 20))
+
+    /// Each list of each request gets a count just above its limit, and enough bytes for so many elements.
+    @Test(arguments: ApiCase.all) func everyListOfARequestIsLimited(_ api: ApiCase) {
+        for version in [api.versions.lowerBound, api.versions.upperBound] {
+            for start in 0..<2 { checkLists(api.request, version: version, TestValues(counting: start)) }
+        }
+    }
+
+    private func checkLists<Body: KafkaBody & Sampled>(_ type: Body.Type, version: Int16, _ values: TestValues) {
+        var body = Body.encoded(values, version: version).sample
+        var finder = ListFinder(version: version, isFlexible: SupportedApis[Body.apiKey].isFlexible(version))
+        body.code(with: &finder)
+        let bytes = finder.encoder.finish()
+        let header = KafkaRequestHeader(apiKey: Body.apiKey, apiVersion: version, correlationId: 1, clientId: nil)
+        for list in finder.lists {
+            let limit = Body.apiKey.listLimits(version: version)[list.depth]
+            #expect((1...200_000).contains(limit), "\(type) version \(version), depth \(list.depth)")
+            var writer = ByteWriter()
+            header.encode(into: &writer)
+            writer.bytes(bytes.slice(0, list.position))
+            writer.kafkaCount(limit + 1, flexible: finder.isFlexible)
+            writer.bytes(Self.zeros.slice(0, 40 * (limit + 1)))
+            let frame = writer.finish()
+            let error = #expect(throws: KafkaRequestError.self) { try KafkaRequest.decode(frame: frame) }
+            #expect(error?.description.contains("above the limit") == true, "\(type) version \(version), \(list)")
+        }
+    }
+
+    private func decode(_ request: some KafkaRequestBody) throws -> KafkaRequest {
+        var writer = ByteWriter()
+        request.encodeFrame(into: &writer, version: request.newestVersion, correlationId: 1)
+        return try KafkaRequest.decode(frame: writer.finish().dropFirst(4))
+    }
+
+    @Test func innerListsShareOneLimit() throws {
+        let half = KafkaTopicIndexes(name: "t", partitions: Array(repeating: 0, count: 100_000))
+        #expect(try decode(OffsetDeleteRequest(groupId: "g", topics: [half, half])).itemCount == 200_002)
+        #expect(throws: KafkaRequestError.self) {
+            try decode(OffsetDeleteRequest(groupId: "g", topics: [half, half, .init(name: "u", partitions: [0])]))
+        }
+    }
+
+    @Test func repeatsAreRemovedUnlessEachEntryGetsAResult() throws {
+        let groups = try decode(DescribeGroupsRequest(groups: ["b", "a", "b"])).body
+        #expect(groups == .describeGroups(DescribeGroupsRequest(groups: ["b", "a"])))
+        let topics = try decode(MetadataRequest(topics: [.init(name: "t"), .init(name: "t")])).body
+        #expect(topics == .metadata(MetadataRequest(topics: [.init(name: "t")])))
+        let keys = FindCoordinatorRequest(coordinatorKeys: ["g", "g"])
+        #expect(try decode(keys).body == .findCoordinator(keys))
+    }
+
+    @Test(arguments: [16, 17] as [UInt8]) func taggedFieldsAreLimited(count: UInt8) {
+        var reader = ByteReader(ByteSlice([count] + [UInt8](repeating: 0, count: 34)))
+        do {
+            try reader.skipKafkaTags()
+            #expect(count == 16)
+        } catch {
+            #expect(count == 17)
+        }
+    }
+}
+
+/// Encodes a request without its tagged fields, and notes where each list begins.
+private struct ListFinder: KafkaCoder {
+    var version: Int16
+    var isFlexible: Bool
+    var encoder: KafkaEncoder
+    private(set) var lists: [(position: Int, depth: Int)] = []
+    private var depth = 0
+
+    init(version: Int16, isFlexible: Bool) {
+        (self.version, self.isFlexible) = (version, isFlexible)
+        encoder = KafkaEncoder(version: version, isFlexible: isFlexible)
+    }
+
+    private mutating func beginList(count: Int?) {
+        lists.append((encoder.writer.count, depth))
+        encoder.writer.kafkaCount(count, flexible: isFlexible)
+        depth += 1
+    }
+
+    mutating func array<Element: KafkaElement>(_ elements: inout [Element]?, nullable: Bool) {
+        beginList(count: elements?.count)
+        for var element in elements ?? [] { element.code(with: &self) }
+        depth -= 1
+    }
+
+    mutating func topics<Partition: KafkaStructure>(
+        _ topics: inout [KafkaTopicRange], _ partitions: inout [Partition], byID: Bool
+    ) {
+        beginList(count: topics.count)
+        for var topic in topics {
+            var (id, own) = (topic.id ?? .zero, Array(partitions[topic.partitions]))
+            if byID { id.code(with: &self) } else { name(&topic.name) }
+            own.code(with: &self)
+            endStructure()
+        }
+        depth -= 1
+    }
+
+    mutating func integer(_ value: inout some FixedWidthInteger) { encoder.integer(&value) }
+    mutating func string(_ value: inout ByteString?, nullable: Bool) { encoder.string(&value, nullable: nullable) }
+    mutating func bytes(_ value: inout ByteSlice?, nullable: Bool) { encoder.bytes(&value, nullable: nullable) }
+    mutating func presence(_ isPresent: inout Bool) { encoder.presence(&isPresent) }
+    mutating func tagged(_ tag: UInt64, _ value: inout some KafkaField, isSet: Bool) -> Bool { false }
+    mutating func endStructure() { encoder.endStructure() }
+    mutating func name(_ name: inout ByteSlice) { encoder.name(&name) }
+    mutating func records(_ records: inout FetchResponse.Records) { encoder.records(&records) }
+}
