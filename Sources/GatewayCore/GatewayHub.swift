@@ -18,6 +18,7 @@ package final class GatewayHub {
     /// Size of the responses that clients have not read yet, in bytes. Requests that wait for a response count, too.
     package internal(set) var unreadBytes = 0
     let waiting = LinkQueues()
+    package let scans = ClientScans()
     /// Links whose clients have not logged in yet.
     var awaitingLogin = FairConnectionLimiter<ClientLink>(limit: .max)
     /// Changes by applied entries that `endTurn` has not passed to the gateways yet.
@@ -142,6 +143,7 @@ package final class GatewayHub {
         for link in links.values { link.end() }
         links = [:]
         waiting.removeAll()
+        scans.abandon()
         longPolls.abandon()
         awaitingLogin = FairConnectionLimiter(limit: maximumWaitingLogins)
         acknowledgements.abandon()
@@ -191,6 +193,7 @@ package final class GatewayHub {
             longPolls.onApplied(changes)
             for gateway in gateways { gateway.onApplied(changes) }
         }
+        scans.endTurn()
         longPolls.endTurn()
         acknowledgements.endTurn()
         for gateway in gateways { gateway.endTurn() }

@@ -45,6 +45,7 @@ package final class NodeRuntime {
     @discardableResult package func endTurn() -> TurnWork {
         node.endTurn()
         hub?.endTurn()
-        return node.renewBudget()
+        let work = node.renewBudget()
+        return hub?.scans.hasWork == true ? TurnWork(steps: work.steps, isCutShort: true) : work
     }
 }

@@ -65,6 +65,8 @@ extension KafkaGateway {
         [
             ("requests", "requests received", metrics.requests),
             ("malformed_requests", "requests that could not be decoded", metrics.malformedRequests),
+            ("oversized_responses", "requests whose response would be too large", metrics.oversizedResponses),
+            ("deferred_turns", "turns that left work on long requests for later", hub.scans.exhaustedTurns),
             ("produced_bytes", "record bytes received from producers", metrics.producedBytes),
             ("produced_batches", "record batches accepted", metrics.producedBatches),
             ("produce_errors", "record batches refused", metrics.produceErrors),

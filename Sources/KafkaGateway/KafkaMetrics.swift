@@ -7,6 +7,8 @@ package struct KafkaMetrics: Sendable {
     package var requests: UInt64 = 0
     private var counts = [UInt64](repeating: 0, count: Int(ApiKey.allCases.map(\.rawValue).max()!) + 1)
     package var malformedRequests: UInt64 = 0
+    /// Requests that were refused because their response would exceed `KafkaSettings.maximumResponseBytes`.
+    package var oversizedResponses: UInt64 = 0
     package var producedBytes: UInt64 = 0
     package var producedBatches: UInt64 = 0
     package var produceErrors: UInt64 = 0

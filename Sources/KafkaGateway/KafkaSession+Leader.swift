@@ -37,7 +37,9 @@ extension KafkaSession {
         _ header: KafkaRequestHeader, frame: ByteSlice,
         _ makeResponse: @escaping (KafkaSession) -> some KafkaResponseBody
     ) {
-        let reply = { (call: LeaderCall) in call.respond(makeResponse(call.session)) }
+        let reply = { (call: LeaderCall) in
+            call.session.scans.whenFree(call.link) { call.respond(makeResponse(call.session)) }
+        }
         runOnLeader(
             header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: reply, refusal: reply)
     }

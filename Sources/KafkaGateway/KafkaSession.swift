@@ -30,6 +30,16 @@ package final class KafkaSession: ClientSession {
     /// Parts of the state that a held request needs, and that earlier requests may still change. Empty if none is held.
     private var heldFor: StateParts = []
     private var changes = PendingChanges()
+    /// Result of decoding the first held frame; nil if it is not decoded yet.
+    private var decoded: Result<KafkaRequest, KafkaRequestError>?
+    /// Memory of the decoded request that is held or being handled, in bytes; 0 if it has few items.
+    private var requestBytes = 0
+
+    /// Size above which a worker thread decodes a frame, in bytes.
+    private static let largeFrameBytes = 256 << 10
+    /// Number of items above which a request waits for a turn with budget, and its memory is counted.
+    private static let manyItems = 256
+    private static let bytesPerItem = 64
 
     init(_ gateway: KafkaGateway, _ link: ClientLink) {
         self.gateway = gateway
@@ -41,6 +51,7 @@ package final class KafkaSession: ClientSession {
 
     var rights: Rights { link.rights }
     var isClosed: Bool { link.isClosed }
+    var scans: ClientScans { link.hub.scans }
 
     package func onEnd() {
         writes.close()
@@ -56,7 +67,7 @@ package final class KafkaSession: ClientSession {
             if let header = try KafkaRequest.decodeProduce(frame: frame, into: &body) {
                 receive(header, &body, frame: frame)
             } else if !gateway.shareTurns.hold(frame, of: link) {
-                receive(try KafkaRequest.decode(frame: frame), frame: frame)
+                if let request = try decode(frame) { receive(request, frame: frame) }
             }
         } catch {
             gateway.metrics.requests += 1
@@ -64,6 +75,18 @@ package final class KafkaSession: ClientSession {
         }
         body.removeAll()
         gateway.spareProduce = body
+    }
+
+    /// Decodes a frame. Returns nil if a worker thread does so; the session then receives the frame again.
+    private func decode(_ frame: ByteSlice) throws(KafkaRequestError) -> KafkaRequest? {
+        if let result = decoded.take() { return try result.get() }
+        guard frame.count > Self.largeFrameBytes else { return try KafkaRequest.decode(frame: frame) }
+        link.hold(frame) {
+            Result { () throws(KafkaRequestError) in try KafkaRequest.decode(frame: frame) }
+        } _: { [weak self] in
+            self?.decoded = $0
+        }
+        return nil
     }
 
     private func receive(_ header: KafkaRequestHeader, _ body: inout ProduceRequest, frame: ByteSlice) {
@@ -76,12 +99,31 @@ package final class KafkaSession: ClientSession {
     }
 
     private func receive(_ request: KafkaRequest, frame: ByteSlice) {
-        if mustWaitForElection(request.header) { return link.holdForLeader(frame) }
-        if holdForEarlierRequests(request.header, frame: frame) { return }
+        let isLarge = request.itemCount > Self.manyItems
+        requestBytes = isLarge ? request.itemCount * Self.bytesPerItem : 0
+        if hold(request.header, isLarge: isLarge, frame: frame) {
+            decoded = .success(request)
+            return
+        }
+        if isLarge { scans.charge(request.itemCount * Steps.item) }
+        defer { requestBytes = 0 }
         let ticket = responses.nextTicket
         if begin(request.header) { handle(request, frame: frame) }
         recordChanges(request.header.apiKey, ticket)
         link.endQuotas()
+    }
+
+    /// Holds a request that cannot begin yet. Returns false if it can.
+    private func hold(_ header: KafkaRequestHeader, isLarge: Bool, frame: ByteSlice) -> Bool {
+        if mustWaitForElection(header) {
+            link.holdForLeader(frame)
+        } else if scans.isRunning(for: link) || isLarge && scans.isSpent {
+            link.hold(frame)
+            scans.whenFree(link) { [link] in link.release() }
+        } else {
+            return holdForEarlierRequests(header, frame: frame)
+        }
+        return true
     }
 
     /// Holds a request that reads state which earlier requests may still change. Returns false for other requests.
@@ -97,6 +139,7 @@ package final class KafkaSession: ClientSession {
     private func begin(_ header: KafkaRequestHeader) -> Bool {
         gateway.metrics.count(header.apiKey)
         if link.summary.name == nil { link.summary.setName(header.clientIdText) }
+        rights.beginRequest()
         link.beginQuotas(clientID: header.clientId)
         if link.isForwarded, !Self.forwardable.contains(header.apiKey) {
             link.close(reason: "\(header.apiKey) is not a request to be forwarded")
@@ -124,7 +167,7 @@ package final class KafkaSession: ClientSession {
     package var backlog: SessionBacklog {
         SessionBacklog(
             isEmpty: responses.isEmpty, isFull: responses.count > gateway.settings.maximumPendingResponses,
-            bytes: responses.heldBytes)
+            bytes: responses.heldBytes + requestBytes)
     }
 
     private func handle(_ request: KafkaRequest, frame: ByteSlice) {
@@ -231,13 +274,16 @@ package final class KafkaSession: ClientSession {
     private func frame(_ header: KafkaRequestHeader, _ body: some KafkaResponseBody) -> ByteSlice? {
         var writer = ByteWriter()
         body.encodeFrame(into: &writer, version: header.apiVersion, correlationId: header.correlationId)
+        scans.charge(writer.count / Self.bytesPerStep)
         if writer.count <= Int(Int32.max) { return writer.finish() }
         link.close(reason: "the response to \(header.apiKey) is too large: \(writer.count) bytes")
         return nil
     }
 
     /// Reserves a place in the queue for a response that `fill` will provide. `bytes`: memory needed until then.
-    func reserve(holding bytes: Int) -> ResponseQueue.Ticket { responses.add(.waiting(holding: bytes)) }
+    func reserve(holding bytes: Int) -> ResponseQueue.Ticket {
+        responses.add(.waiting(holding: bytes + requestBytes))
+    }
 
     func fill(_ ticket: ResponseQueue.Ticket, _ pieces: [StoredBytes]) {
         guard !isClosed else { return }

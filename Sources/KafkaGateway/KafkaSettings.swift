@@ -16,6 +16,8 @@ package struct KafkaSettings: Sendable {
     package var maximumPendingResponses = 16 * 1024
     /// Maximum size of a fetch response, in bytes, even if the client allows more.
     package var maximumFetchBytes = 56 << 20
+    /// Maximum size of a response that lists or describes, in bytes.
+    package var maximumResponseBytes = 64 << 20
     /// Maximum number of partitions in all fetch sessions of the node. Each takes about 300 bytes.
     package var maximumSessionPartitions = 200_000
     /// Maximum number of topics or other items in one administrative request. Items beyond it are refused.

@@ -39,7 +39,10 @@ final class LeaderCall: LeaderRequest {
 
     var link: ClientLink { session.link }
 
-    func run() { execute(self) }
+    func run() {
+        session.rights.beginRequest()
+        execute(self)
+    }
 
     func refuse(_ reason: LeaderUnavailableReason) {
         self.reason = reason == .unanswered ? .unanswered : .notController

@@ -399,7 +399,7 @@ struct WaitingTests {
         let hub = nodes.hub(try nodes.leader())
         let key = try #require(hub.broker.internalQueue(named: InternalQueueName.open))
         let (manager, name) = (try #require(hub.replica.leader?.queues), QueueName(host: "", name: "half"))
-        #expect(hub.broker.topicNames(from: "", limit: 9) == ["t"] && manager.report(of: name) == nil)
+        #expect(hub.broker.topics.map(\.name) == ["t"] && manager.report(of: name) == nil)
         #expect(manager.registry.queue(named: name) == nil && manager.registry.queue(QueueID(key.topic)) == nil)
         var builder = RecordBatchBuilder()
         builder.append(key: nil, value: nil, timestamp: 0)

@@ -78,11 +78,6 @@ extension Broker {
     package var topicCount: Int { directory.numbersByName.count }
     package var partitionCount: Int { directory.partitionTotal - directory.hiddenQueueCount }
 
-    /// Names of at most `limit` topics, sorted. Names that sort before `name` are left out.
-    package func topicNames(from name: ByteString, limit: Int) -> [ByteString] {
-        directory.names(from: name, limit: limit)
-    }
-
     package var directoryVersion: DirectoryVersion {
         DirectoryVersion(numbers: directory.nextNumber, topics: topicCount, partitions: partitionCount)
     }

@@ -156,10 +156,6 @@ struct TopicDirectory: Sendable {
         deletedTopics.removeFirst(expired)
     }
 
-    func names(from name: ByteString, limit: Int) -> [ByteString] {
-        numbersByName[namePosition(of: name)...].prefix(limit).compactMap { slots[$0].map { topics[$0].name } }
-    }
-
     /// Number of names that begin with one of `TopicName.groupPrefixes`. '~' sorts after all legal characters.
     var groupTopicCount: Int {
         TopicName.groupPrefixes.reduce(0) { $0 + namePosition(of: "\($1)~") - namePosition(of: $1) }

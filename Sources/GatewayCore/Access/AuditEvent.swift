@@ -52,10 +52,15 @@ extension Rights {
         audit(.change, action, resource, details)
     }
 
-    /// Counts and logs a refusal.
-    package func auditRefusal(_ right: String, _ resource: String) {
+    /// Begins a request that may have many items. Only its first refusal is logged.
+    package func beginRequest() { hasLoggedRefusal = false }
+
+    /// Counts a refusal, and logs it unless the request has logged one already.
+    package func auditRefusal(_ right: @autoclosure () -> String, _ resource: @autoclosure () -> String) {
         hub.metrics.refusedForRights += 1
-        audit(.refusedRight, right, resource, "")
+        if hasLoggedRefusal == true { return }
+        if hasLoggedRefusal == false { hasLoggedRefusal = true }
+        audit(.refusedRight, right(), resource(), "")
     }
 
     private func audit(_ kind: AuditEvent.Kind, _ action: String, _ resource: String, _ details: String) {

@@ -19,6 +19,8 @@ package final class Rights {
     private var cache: [Query: Bool] = [:]
     /// Log index of the last rule change when `cache` was filled. After a newer change, `cache` is emptied.
     private var changedAt: UInt64 = 0
+    /// Whether the current request has logged a refusal; nil if each operation is a request of its own.
+    var hasLoggedRefusal: Bool?
 
     init(_ hub: GatewayHub, of client: ClientIdentity) {
         self.hub = hub

@@ -187,6 +187,8 @@ package final class ClientLink {
     package func release() {
         let frames = held
         held = []
+        // All frames but the first may be held again, many times in one turn.
+        hub.scans.charge(frames.count)
         for frame in frames {
             summary.receivedBytes -= frame.count
             receive(frame)

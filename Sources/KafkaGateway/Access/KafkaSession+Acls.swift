@@ -71,27 +71,39 @@ extension KafkaSession {
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in
-                let all = gateway.broker.acls.bindings
-                // Limit for the matches of all filters: many filters that match every ACL would make the response huge.
-                var remaining = 2 * gateway.hub.settings.access.maximumAcls
-                let found = request.filters.map { requested in
-                    Result { () throws(ApiError) in
-                        if let refusal = refusalOfChanging { throw refusal }
-                        if remaining <= 0 { throw ApiError(.policyViolation, "the filters before this match too many") }
-                        let filter = try AclFilter(requested)
-                        let matching = all.filter(filter.accepts)
-                        remaining -= max(matching.count, 1)
-                        return matching
+                match(request.filters) { [self] found in
+                    let bindings = found.flatMap { (result) -> [AclBinding] in
+                        if case .success(let found) = result { found } else { [] }
                     }
-                }
-                let bindings = found.flatMap { (result) -> [AclBinding] in
-                    if case .success(let found) = result { found } else { [] }
-                }
-                change(bindings, AccessCommand.remove, for: call) { failure in
-                    reply(call, found.map { result in failure.map { .failure($0) } ?? result })
+                    change(bindings, AccessCommand.remove, for: call) { failure in
+                        reply(call, found.map { result in failure.map { .failure($0) } ?? result })
+                    }
                 }
             },
             refusal: { call in reply(call, request.filters.map { _ in .failure(call.reason) }) })
+    }
+
+    /// Finds the ACLs of each filter, in steps.
+    private func match(
+        _ filters: [KafkaAclFilter], _ completion: @escaping ([Result<[AclBinding], ApiError>]) -> Void
+    ) {
+        if let refusal = refusalOfChanging { return completion(filters.map { _ in .failure(refusal) }) }
+        let all = gateway.broker.acls.bindings
+        // Limit for the matches of all filters: many filters that match every ACL would make the response huge.
+        var remaining = 2 * gateway.hub.settings.access.maximumAcls
+        var found: [Result<[AclBinding], ApiError>] = []
+        scans.run(for: link, filters) { [scans] requested in
+            found.append(
+                Result { () throws(ApiError) in
+                    if remaining <= 0 { throw ApiError(.policyViolation, "the filters before this match too many") }
+                    let matching = all.filter(try AclFilter(requested).accepts)
+                    scans.charge(2 * all.count)
+                    remaining -= max(matching.count, 1)
+                    return matching
+                })
+        } then: { isComplete in
+            if isComplete { completion(found) }
+        }
     }
 
     private var refusalOfChanging: ApiError? {

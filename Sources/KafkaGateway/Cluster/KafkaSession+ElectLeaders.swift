@@ -16,11 +16,31 @@ extension KafkaSession {
         runOnLeader(
             header, frame: frame, timeoutMs: request.timeoutMs,
             execute: { [self] call in
-                let election = LeaderElection(request, gateway)
+                guard let requested = request.topicPartitions else { return electForAll(type, request, for: call) }
+                let election = LeaderElection(requested, gateway)
                 guard election.namesPartitions else { return call.respond(election.response(nil)) }
                 elect(type, for: call) { call.respond(election.response($0)) }
             },
             refusal: { call in call.respond(LeaderElection.failing(request, call.reason)) })
+    }
+
+    /// Serves a request for all partitions. The response leaves out those that need no election.
+    private func electForAll(_ type: LeaderElection.Kind, _ request: ElectLeadersRequest, for call: LeaderCall) {
+        let nothing = ElectLeadersResponse(replicaElectionResults: [])
+        if gateway.broker.topicCount == 0 { return call.respond(nothing) }
+        elect(type, for: call) { [self] outcome in
+            if outcome?.code == .electionNotNeeded { return call.respond(nothing) }
+            fill(call.ticket, call.header, from: self.gateway.broker.topicNumbers) { [gateway] number in
+                gateway.broker.topic(number: number).map { topic in
+                    let partitions = topic.partitions.indices.map { ElectLeadersResponse.Partition(Int32($0), outcome) }
+                    return KafkaTopic(name: topic.name, partitions: partitions)
+                }
+            } response: {
+                ElectLeadersResponse(replicaElectionResults: $0)
+            } failure: {
+                LeaderElection.failing(request, $0)
+            }
+        }
     }
 
     /// Transfers leadership to the preferred leader: the voter with the lowest id. `completion` gets nil on success.
@@ -57,17 +77,8 @@ private struct LeaderElection {
     }
 
     private let topics: [Topic]
-    /// Whether the request is for all partitions. The response then leaves out those that need no election.
-    private let isForAll: Bool
 
-    init(_ request: ElectLeadersRequest, _ gateway: KafkaGateway) {
-        isForAll = request.topicPartitions == nil
-        guard let requested = request.topicPartitions else {
-            topics = gateway.broker.topics.map { topic in
-                Topic(name: topic.name, partitions: topic.partitions.indices.map { (Int32(clamping: $0), nil) })
-            }
-            return
-        }
+    init(_ requested: [KafkaTopicIndexes], _ gateway: KafkaGateway) {
         var named = 0
         topics = requested.map { requested in
             let count = gateway.broker.topic(named: requested.name)?.partitions.count ?? 0
@@ -86,8 +97,7 @@ private struct LeaderElection {
 
     /// Builds the response. `outcome` is the error for all existing partitions; nil if the election succeeded.
     func response(_ outcome: ApiError?) -> ElectLeadersResponse {
-        if isForAll, outcome?.code == .electionNotNeeded { return ElectLeadersResponse(replicaElectionResults: []) }
-        return ElectLeadersResponse(
+        ElectLeadersResponse(
             replicaElectionResults: topics.map { topic in
                 .init(
                     name: topic.name,

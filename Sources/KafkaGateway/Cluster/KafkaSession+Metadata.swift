@@ -10,18 +10,18 @@ extension KafkaSession {
     func metadata(_ header: KafkaRequestHeader, _ request: MetadataRequest, frame: ByteSlice) {
         if shouldRedirect() { return link.close(reason: "no leader known here; the other nodes may know one") }
         let (missing, refused) = topicsToCreate(request)
-        let describer = MetadataDescriber(for: self, version: header.apiVersion, request: request)
+        let describer = MetadataDescriber(for: self, header, request)
         // Without a leader, respond from this node's state. Clients soon retry.
         guard mayBeStale(request), replica.leaderID != nil else {
-            return respond(header, describer.response(errors: refused, isAuthoritative: false))
+            return describer.respond(reserve(holding: 0), errors: refused, isAuthoritative: false)
         }
         runOnLeader(
-            header, frame: frame, timeoutMs: nil,
+            header, frame: frame, timeoutMs: nil, expecting: request.topics == nil ? Self.expectedBytes : 0,
             execute: { [unowned self] call in
-                if missing.isEmpty { return call.respond(describer.response(errors: refused, isAuthoritative: true)) }
+                if missing.isEmpty { return describer.respond(call.ticket, errors: refused, isAuthoritative: true) }
                 gateway.beforeCreating(missing) { call.session.createMissing(missing, refused, for: call, describer) }
             },
-            refusal: { $0.respond(describer.response(errors: refused, isAuthoritative: false)) })
+            refusal: { describer.respond($0.ticket, errors: refused, isAuthoritative: false) })
     }
 
     private func mayBeStale(_ request: MetadataRequest) -> Bool {
@@ -81,11 +81,11 @@ extension KafkaSession {
                 case .notLeading, .timedOut: refused[name] = .leaderNotAvailable
                 }
             }
-            call.respond(describer.response(errors: refused, isAuthoritative: true))
+            describer.respond(call.ticket, errors: refused, isAuthoritative: true)
         }
     }
 
-    /// Finds the requested topics that do not exist yet. Returns the topics to create (`missing`, without duplicates),
+    /// Finds the requested topics that do not exist yet. Returns the topics to create (`missing`),
     /// and the errors for topics that the client may not create (`refused`).
     private func topicsToCreate(
         _ request: MetadataRequest
@@ -94,10 +94,12 @@ extension KafkaSession {
             return ([], [:])
         }
         var refused: [ByteString: KafkaErrorCode] = [:]
-        var seen: Set<ByteString> = []
+        var unknown = 0
         var missing: [ByteString] = []
         for topic in topics {
-            guard let name = topic.wantedName, isUnknownHere(name), seen.insert(name).inserted else { continue }
+            guard let name = topic.wantedName, isUnknownHere(name) else { continue }
+            unknown += 1
+            if unknown > gateway.settings.maximumItemsPerRequest { break }
             guard rights.allow(.describe, .topic, name) else { continue }
             // The leader is about to create this topic itself.
             if name == OffsetsPublisher.topic, gateway.settings.publishesOffsets { continue }
@@ -108,7 +110,6 @@ extension KafkaSession {
                 continue
             }
             missing.append(name)
-            if missing.count == gateway.settings.maximumItemsPerRequest { break }
         }
         return (missing, refused)
     }

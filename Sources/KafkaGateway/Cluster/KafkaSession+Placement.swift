@@ -137,17 +137,20 @@ extension KafkaSession {
             return respond(header, ListConfigResourcesResponse(errorCode: refusal, configResources: []))
         }
         let requested = header.apiVersion == 0 ? [16] : request.resourceTypes.isEmpty ? known : request.resourceTypes
-        var resources: [ListConfigResourcesResponse.Resource] = []
-        if requested.contains(2) {
-            resources += gateway.broker.topics.map { .init(resourceName: $0.name, resourceType: 2) }
+        let topics = requested.contains(2) ? gateway.broker.topicNumbers : []
+        let voters = requested.contains(4) ? gateway.voters : []
+        let groups = requested.contains(32) ? gateway.broker.configs.groups : []
+        fill(reserve(holding: 0), header, from: 0..<topics.count + voters.count + groups.count) {
+            [gateway] position -> ListConfigResourcesResponse.Resource? in
+            let (voter, group) = (position - topics.count, position - topics.count - voters.count)
+            if group >= 0 { return .init(resourceName: groups[group].name, resourceType: 32) }
+            if voter >= 0 { return .init(resourceName: "\(gateway.brokerID(of: voters[voter]))", resourceType: 4) }
+            return gateway.broker.name(ofTopic: topics[position]).map { .init(resourceName: $0, resourceType: 2) }
+        } response: {
+            ListConfigResourcesResponse(configResources: $0)
+        } failure: {
+            ListConfigResourcesResponse(errorCode: $0.code, configResources: [])
         }
-        if requested.contains(4) {
-            resources += gateway.voters.map { .init(resourceName: "\(gateway.brokerID(of: $0))", resourceType: 4) }
-        }
-        if requested.contains(32) {
-            resources += gateway.broker.configs.groups.map { .init(resourceName: $0.name, resourceType: 32) }
-        }
-        respond(header, ListConfigResourcesResponse(configResources: resources))
     }
 }
 

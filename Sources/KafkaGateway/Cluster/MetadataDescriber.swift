@@ -5,15 +5,15 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastPorts
 
-/// Builds the response to one Metadata request from this node's state at the time of the call.
+/// Builds the response to one Metadata request from this node's state.
 struct MetadataDescriber {
     private let session: KafkaSession
-    private let version: Int16
+    private let header: KafkaRequestHeader
     private let request: MetadataRequest
 
-    init(for session: KafkaSession, version: Int16, request: MetadataRequest) {
+    init(for session: KafkaSession, _ header: KafkaRequestHeader, _ request: MetadataRequest) {
         self.session = session
-        self.version = version
+        self.header = header
         self.request = request
     }
 
@@ -22,54 +22,54 @@ struct MetadataDescriber {
 
     /// Builds the response. `errors` has the error for each topic that could not be created. `isAuthoritative` is false
     /// if this node may lack topics; unknown topics then get a retriable error.
-    func response(errors: [ByteString: KafkaErrorCode], isAuthoritative: Bool) -> MetadataResponse {
-        var response = MetadataResponse(
+    func respond(_ ticket: ResponseQueue.Ticket, errors: [ByteString: KafkaErrorCode], isAuthoritative: Bool) {
+        let replicas = Replicas(gateway)
+        guard let requested = request.topics else { return describeAll(ticket, replicas) }
+        let response = makeResponse()
+        session.fill(ticket, header, from: requested) { topic in
+            guard let name = topic.wantedName else {
+                return describe(
+                    TopicID(topic.topicId), isAuthoritative ? .unknownTopicId : .leaderNotAvailable, replicas)
+            }
+            let error = errors[name] ?? (isAuthoritative ? .unknownTopicOrPartition : .leaderNotAvailable)
+            return describe(named: name, error, replicas)
+        } response: {
+            response($0)
+        } failure: { error in
+            response(requested.map { .init(errorCode: error.code, name: $0.name, topicId: $0.topicId, partitions: []) })
+        }
+    }
+
+    private func makeResponse() -> @Sendable ([MetadataResponse.Topic]) -> MetadataResponse {
+        let head = MetadataResponse(
             brokers: gateway.brokers(by: session.link.client.listener).filter(\.isOnline).map {
                 .init(nodeId: $0.id, host: $0.host, port: $0.port, rack: $0.rack)
             },
-            clusterId: "\(gateway.node.identity.cluster)", controllerId: gateway.controllerID,
-            topics: topics(errors, isAuthoritative))
-        if request.includeClusterAuthorizedOperations {
-            response.clusterAuthorizedOperations = rights.clusterOperations
+            clusterId: "\(gateway.node.identity.cluster)", controllerId: gateway.controllerID, topics: [],
+            clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? rights.clusterOperations : .min)
+        return { topics in
+            var response = head
+            response.topics = topics
+            return response
         }
-        return response
-    }
-
-    private func topics(_ errors: [ByteString: KafkaErrorCode], _ isAuthoritative: Bool) -> [MetadataResponse.Topic] {
-        let replicas = Replicas(gateway)
-        guard let requested = request.topics else { return allTopics(replicas) }
-        // Describe each topic once, as Kafka does. A request that repeats a large topic would cost too much.
-        var named: Set<ByteString> = []
-        var identified: Set<TopicID> = []
-        var topics: [MetadataResponse.Topic] = []
-        for topic in requested {
-            if let name = topic.wantedName {
-                guard named.insert(name).inserted else { continue }
-                let error = errors[name] ?? (isAuthoritative ? .unknownTopicOrPartition : .leaderNotAvailable)
-                topics.append(describe(named: name, error, replicas))
-            } else {
-                let id = TopicID(topic.topicId)
-                guard identified.insert(id).inserted else { continue }
-                topics.append(describe(id, isAuthoritative ? .unknownTopicId : .leaderNotAvailable, replicas))
-            }
-        }
-        return topics
     }
 
     /// Describes all topics. There may be 100,000, so topics with the same partition count share one partition list.
-    private func allTopics(_ replicas: Replicas) -> [MetadataResponse.Topic] {
-        let (broker, rights) = (gateway.broker, rights)
+    private func describeAll(_ ticket: ResponseQueue.Ticket, _ replicas: Replicas) {
         var lists: [Int: [MetadataResponse.Partition]] = [:]
-        var topics: [MetadataResponse.Topic] = []
-        topics.reserveCapacity(broker.topicNumbers.count)
-        for number in broker.topicNumbers {
+        let response = makeResponse()
+        session.fill(ticket, header, from: gateway.broker.topicNumbers) { number -> MetadataResponse.Topic? in
+            let broker = gateway.broker
             guard let name = broker.name(ofTopic: number), rights.allow(.describe, .topic, name),
                 let id = broker.topicID(ofTopic: number), let count = broker.partitionCount(ofTopic: number)
-            else { continue }
+            else { return nil }
             if lists[count] == nil { lists[count] = partitions(count, replicas) }
-            topics.append(describe(name, id, lists[count] ?? []))
+            return describe(name, id, lists[count] ?? [])
+        } response: {
+            response($0)
+        } failure: { _ in
+            nil
         }
-        return topics
     }
 
     private func describe(

@@ -1,21 +1,33 @@
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastNode
 
 extension KafkaSession {
     /// DescribeConfigs (key 32). Requests about topics and groups go to the leader, which has the newest settings.
     func describeConfigs(_ header: KafkaRequestHeader, _ request: DescribeConfigsRequest, frame: ByteSlice) {
-        if request.resources.allSatisfy({ $0.resourceType != ConfigResource.broker }) {
-            return respondFromLeader(header, frame: frame) { $0.describeConfigs(request) }
+        guard request.resources.allSatisfy({ $0.resourceType != ConfigResource.broker }) else {
+            return describeConfigs(header, request, reserve(holding: 0))
         }
-        respond(header, describeConfigs(request))
+        let reply = { (call: LeaderCall) in call.session.describeConfigs(header, request, call.ticket) }
+        runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: reply, refusal: reply)
     }
 
-    private func describeConfigs(_ request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+    private func describeConfigs(
+        _ header: KafkaRequestHeader, _ request: DescribeConfigsRequest, _ ticket: ResponseQueue.Ticket
+    ) {
         let describer = ConfigDescriber(session: self, request: request)
-        let results = request.resources.enumerated().map { position, resource in
-            position < gateway.settings.maximumItemsPerRequest
-                ? describer.describe(resource) : ConfigDescriber.refused(resource, .tooManyItems)
+        fill(ticket, header, from: request.resources.enumerated()) { [self] position, resource in
+            guard position < gateway.settings.maximumItemsPerRequest else {
+                return ConfigDescriber.refused(resource, .tooManyItems)
+            }
+            // All settings are built and compared with the keys, however few the response has.
+            scans.charge(Steps.command + Steps.item * (resource.configurationKeys?.count ?? 0))
+            return describer.describe(resource)
+        } response: {
+            DescribeConfigsResponse(results: $0)
+        } failure: { error in
+            DescribeConfigsResponse(results: request.resources.map { ConfigDescriber.refused($0, error) })
         }
-        return DescribeConfigsResponse(results: results)
     }
 }

@@ -2,26 +2,25 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
-import HoldfastNamePatterns
 
 extension ConsumerProtocolGroup {
     /// Handles a ConsumerGroupHeartbeat request whose fields the caller has validated. `id` is the member id in the
-    /// request, or a new id if the request has none.
+    /// request, or a new id if the request has none. `matches` belongs to the member's pattern.
     func heartbeat(
-        _ request: ConsumerGroupHeartbeatRequest, id: ByteString, client: GroupClient, rights: Rights, now: Instant,
-        reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
+        _ request: ConsumerGroupHeartbeatRequest, id: ByteString, client: GroupClient, matches: TopicMatches?,
+        now: Instant, reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) {
         do throws(GroupError) {
             if request.memberEpoch < 0 { return try leave(request, reply) }
-            try joinOrStay(request, id: id, client: client, rights: rights, now: now, reply)
+            try joinOrStay(request, id: id, client: client, matches: matches, now: now, reply)
         } catch {
             reply(.failed(error.code, error.message))
         }
     }
 
     private func joinOrStay(
-        _ request: ConsumerGroupHeartbeatRequest, id: ByteString, client: GroupClient, rights: Rights, now: Instant,
-        _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
+        _ request: ConsumerGroupHeartbeatRequest, id: ByteString, client: GroupClient, matches: TopicMatches?,
+        now: Instant, _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) throws(GroupError) {
         let owned = request.memberEpoch == 0 ? [] : request.topicPartitions.map(catalog.keys)
         let known = try find(request, id: id, owned: owned)
@@ -30,8 +29,7 @@ extension ConsumerProtocolGroup {
         var member = before ?? ConsumerMember(joining: request, id: id, client: client)
         if member.id != id { member = member.replaced(by: id) }
         member.update(request, client)
-        if let pattern = member.pattern, pattern != before?.pattern { try add(pattern) }
-        if member.pattern != nil { record(rights, of: member) }
+        if let matches { record(matches, of: member) }
         try update(member, before: before, owned: owned, now: now) { [settings, catalog] after, code in
             let sendsAssignment = request.memberEpoch == 0 || request.isFull || after.held != before?.held
             let response = ConsumerGroupHeartbeatResponse(
@@ -73,13 +71,6 @@ extension ConsumerProtocolGroup {
 
     func checkSize() throws(GroupError) {
         if state.members.count >= settings.maximumMembers { throw GroupError(code: .groupMaxSizeReached) }
-    }
-
-    private func add(_ pattern: ByteString) throws(GroupError) {
-        do throws(NamePatternError) { try patterns.add(pattern) } catch {
-            let message = "cannot use the regular expression '\(pattern)': \(error)"
-            throw GroupError(code: .invalidRegularExpression, message: message)
-        }
     }
 
     /// Position of the member that sends the request, or that the sender replaces; nil if the sender is a new member.

@@ -106,8 +106,16 @@ final class ConsumerProtocolGroup {
         for (position, target) in targets.enumerated() where next[position].target != target {
             next[position].target = target
         }
-        checkedStamp = catalog.stamp
+        markChecked()
     }
+
+    /// Notes that the targets fit the topics, unless a pattern has not seen all topics yet.
+    private func markChecked() {
+        checkedStamp = patterns.all(of: state.members).allSatisfy(\.isCurrent) ? catalog.stamp : nil
+    }
+
+    /// Matches that the next check of the targets needs; none if no check is due.
+    var uncheckedMatches: [TopicMatches] { checkedStamp == catalog.stamp ? [] : patterns.all(of: state.members) }
 
     func subscriptions(of members: [ConsumerMember]) -> [[ByteString]] { members.map { patterns.topics(of: $0) } }
 
@@ -120,11 +128,11 @@ final class ConsumerProtocolGroup {
         } ?? .uniform
     }
 
-    /// Records the rights of a member that subscribes by pattern. If the rights change which topics the member matches,
-    /// schedules a check of the target assignment. Only this member's topics are examined, because a new leader calls
-    /// this for every member.
-    func record(_ rights: Rights, of member: ConsumerMember) {
-        guard patterns.record(rights, of: member.id) else { return }
+    /// Records the matches of a member that subscribes by pattern. If they differ from the member's topics, schedules a
+    /// check of the target assignment. Only this member's topics are examined, because a new leader calls this for
+    /// every member.
+    func record(_ matches: TopicMatches, of member: ConsumerMember) {
+        guard patterns.record(matches, of: member) else { return }
         let wanted = Set(patterns.topics(of: member).compactMap { catalog.find($0)?.number })
         let covered = Set(state.members.lazy.flatMap(\.target).map(\.topic))
         if !wanted.isSubset(of: covered) || member.target.contains(where: { !wanted.contains($0.topic) }) {
@@ -135,9 +143,8 @@ final class ConsumerProtocolGroup {
     /// Whether subscribed topics were created or deleted, or got partitions, since the targets were computed. Also true
     /// if a member with a pattern has gained or lost the right to describe a matching topic.
     func topicsHaveChanged(_ next: ConsumerMembership) -> Bool {
-        let stamp = catalog.stamp
-        if checkedStamp == stamp { return false }
-        checkedStamp = stamp
+        if checkedStamp == catalog.stamp { return false }
+        markChecked()
         var wanted: [UInt32: Int] = [:]
         let subscriptions = subscriptions(of: next.members)
         for (member, names) in zip(next.members, subscriptions) where member.pattern != nil {

@@ -15,6 +15,7 @@ final class GroupCoordinator {
     private var consumerGroups: [ConsumerProtocolGroup] = []
     private var consumerGroupOfName: [ByteString: ConsumerProtocolGroup] = [:]
     var shareGroups = ShareGroups()
+    var patterns = SharedMatches()
     /// Term for which the groups were loaded; nil while this node does not lead.
     private var term: UInt64?
 
@@ -185,12 +186,8 @@ final class GroupCoordinator {
         consumerGroups.removeAll { $0 === group }
     }
 
-    /// Names of all groups, in memory and in the replicated state, in no particular order.
-    var names: [ByteString] {
-        let stored = gateway.broker.allGroups.map(\.name)
-        let inMemory = groups.map(\.name) + consumerGroups.map(\.name)
-        return stored + inMemory.filter { gateway.broker.group(named: $0) == nil }
-    }
+    /// Names of all groups, in memory and in the replicated state, in no particular order. A name may occur twice.
+    var names: [ByteString] { gateway.broker.groupNames + groups.map(\.name) + consumerGroups.map(\.name) }
 
     /// Group with this name if it is in memory. Unlike `findAny`, this does not load it from the replicated state.
     func active(_ name: ByteString) -> (any CoordinatedGroup)? { groupOfName[name] ?? consumerGroupOfName[name] }
@@ -203,6 +200,7 @@ final class GroupCoordinator {
 
     func tick() {
         syncWithLeadership()
+        patterns.removeUnused()
         guard term != nil else { return }
         let time = now
         shareGroups.expire(now: time)

@@ -2,6 +2,8 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastNamePatterns
+import HoldfastNode
 
 /// Requests about groups of the consumer protocol (KIP-848).
 extension KafkaSession {
@@ -33,6 +35,55 @@ extension KafkaSession {
         if let violation = request.violation(version: header.apiVersion) {
             return reply(.failed(violation.code, violation.message))
         }
+        matchTopics(for: request) { [self] result in
+            if let refusal = gateway.coordinator.refusal { return reply(.failed(refusal)) }
+            switch result {
+            case .success(let matches): heartbeat(header, request, matches, reply)
+            case .failure(let error): reply(.failed(error.code, error.message))
+            }
+        }
+    }
+
+    /// Compares the patterns of the sender's group with the topics that they have not seen yet, in steps. `completion`
+    /// gets the matches of the sender's own pattern; nil if it has none.
+    private func matchTopics(
+        for request: ConsumerGroupHeartbeatRequest, _ completion: @escaping (Result<TopicMatches?, ApiError>) -> Void
+    ) {
+        guard request.memberEpoch >= 0 else { return completion(.success(nil)) }
+        let (group, catalog) = (gateway.coordinator.findConsumerGroup(request.groupId), TopicCatalog(gateway: gateway))
+        let known = group.flatMap { group in
+            group.state.position(of: request.memberId).flatMap { group.state[$0].pattern }
+        }
+        let text = request.subscribedTopicRegex ?? known ?? ""
+        let refuse = { (error: NamePatternError) in
+            completion(
+                .failure(ApiError(.invalidRegularExpression, "cannot use the regular expression '\(text)': \(error)")))
+        }
+        var own: TopicMatches?
+        do throws(NamePatternError) {
+            if !text.isEmpty { own = try gateway.coordinator.patterns.matches(of: text, for: rights, catalog) }
+        } catch {
+            // The pattern library of an earlier leader may have accepted the pattern.
+            guard text == known else { return refuse(error) }
+            catalog.countPatternFailure()
+        }
+        let failure = { [own] in text == known ? nil : own?.failure }
+        let finish = { [own] in if let error = failure() { refuse(error) } else { completion(.success(own)) } }
+        var outdated = ((own.map { [$0] } ?? []) + (group?.uncheckedMatches ?? [])).filter { !$0.isCurrent }[...]
+        if outdated.isEmpty { return finish() }
+        scans.run(for: link) {
+            guard let first = outdated.first, failure() == nil else { return false }
+            if !first.advance() { outdated.removeFirst() }
+            return true
+        } then: { isComplete in
+            if isComplete { finish() }
+        }
+    }
+
+    private func heartbeat(
+        _ header: KafkaRequestHeader, _ request: ConsumerGroupHeartbeatRequest, _ matches: TopicMatches?,
+        _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
+    ) {
         let coordinator = gateway.coordinator
         let group: ConsumerProtocolGroup
         do throws(GroupError) {
@@ -45,47 +96,51 @@ extension KafkaSession {
         let id = request.memberId.isEmpty ? gateway.newMemberID() : request.memberId
         let client = GroupClient(id: header.clientIdText ?? "", host: "/\(link.client.host)")
         let now = gateway.hub.now
-        group.heartbeat(request, id: id, client: client, rights: rights, now: now, reply: reply)
+        group.heartbeat(request, id: id, client: client, matches: matches, now: now, reply: reply)
         coordinator.finishMigration(group)
     }
 
     func consumerGroupDescribe(
         _ header: KafkaRequestHeader, _ request: ConsumerGroupDescribeRequest, frame: ByteSlice
     ) {
-        let names = request.groupIds.uniqued { $0 }
-        runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { call in
-            call.respond(call.session.describe(names, request, version: header.apiVersion))
+        let failing = { (code: KafkaErrorCode, message: String?) in
+            ConsumerGroupDescribeResponse(
+                groups: request.groupIds.map { .init(errorCode: code, errorMessage: message, groupId: $0) })
+        }
+        runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { [self] call in
+            fill(call.ticket, header, from: request.groupIds) { [self] in
+                try describe($0, request, version: header.apiVersion)
+            } response: {
+                ConsumerGroupDescribeResponse(groups: $0)
+            } failure: {
+                failing($0.code, $0.message)
+            }
         } refusal: { call in
-            call.respond(
-                ConsumerGroupDescribeResponse(
-                    groups: names.map {
-                        .init(errorCode: .notCoordinator, groupId: $0)
-                    }))
+            call.respond(failing(.notCoordinator, nil))
         }
     }
 
     private func describe(
-        _ names: [ByteString], _ request: ConsumerGroupDescribeRequest, version: Int16
-    ) -> ConsumerGroupDescribeResponse {
-        ConsumerGroupDescribeResponse(
-            groups: names.map { name in
-                if let error = rights.error(.describe, .group, name) {
-                    return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
-                }
-                if name.isEmpty { return .init(errorCode: .invalidGroupId, groupId: name) }
-                guard let group = gateway.coordinator.findConsumerGroup(name) else {
-                    return .init(
-                        errorCode: .groupIdNotFound, errorMessage: "no group of the consumer protocol has this name",
-                        groupId: name)
-                }
-                let operations = request.includeAuthorizedOperations ? rights.groupOperations(name) : .min
-                let description = group.description(version: version, operations: operations)
-                let topics = description.members.flatMap { $0.assignment + $0.targetAssignment }.map(\.topicName)
-                if let error = rights.error(describingTopics: topics) {
-                    return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
-                }
-                return description
-            })
+        _ name: ByteString, _ request: ConsumerGroupDescribeRequest, version: Int16
+    ) throws(ApiError) -> ConsumerGroupDescribeResponse.Group {
+        if let error = rights.error(.describe, .group, name) {
+            return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
+        }
+        if name.isEmpty { return .init(errorCode: .invalidGroupId, groupId: name) }
+        try requireCoordinator()
+        guard let group = gateway.coordinator.findConsumerGroup(name) else {
+            return .init(
+                errorCode: .groupIdNotFound, errorMessage: "no group of the consumer protocol has this name",
+                groupId: name)
+        }
+        let operations = request.includeAuthorizedOperations ? rights.groupOperations(name) : .min
+        let description = group.description(version: version, operations: operations)
+        let topics = description.members.flatMap { $0.assignment + $0.targetAssignment }.map(\.topicName)
+        scans.charge(topics.count * Steps.item)
+        if let error = rights.error(describingTopics: topics) {
+            return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
+        }
+        return description
     }
 }
 

@@ -12,15 +12,27 @@ extension KafkaSession {
         let types = Set(request.typesFilter.map { $0.lowercased() })
         let states = Set(request.statesFilter.map { $0.lowercased() })
         let maySeeAll = rights.allow(.describe, .cluster, AclResource.clusterName)
-        let shared = gateway.coordinator.shareGroups.names + gateway.broker.subscriptions.all.map(\.group)
-        let groups = Set(gateway.coordinator.names + shared).sorted().compactMap { name -> ListGroupsResponse.Group? in
-            guard maySeeAll || rights.allow(.describe, .group, name) else { return nil }
+        var seen: Set<ByteString> = []
+        fill(reserve(holding: 0), header, from: self.groupNames()) { [self] name -> ListGroupsResponse.Group? in
+            try requireCoordinator()
+            guard maySeeAll || rights.allow(.describe, .group, name), seen.insert(name).inserted else { return nil }
             return listings(of: name).first {
                 (states.isEmpty || states.contains($0.groupState.lowercased()))
                     && (types.isEmpty || types.contains($0.groupType))
             }
+        } response: { groups in
+            ListGroupsResponse(groups: groups.sorted { $0.groupId < $1.groupId })
+        } failure: {
+            ListGroupsResponse(errorCode: $0.code == .notCoordinator ? .coordinatorLoadInProgress : $0.code, groups: [])
         }
-        respond(header, ListGroupsResponse(groups: groups))
+    }
+
+    /// Names of all groups. A name may occur more than once.
+    private func groupNames() -> [ByteString] {
+        let shared = gateway.coordinator.shareGroups.names.sorted() + gateway.broker.subscriptions.all.map(\.group)
+        let names = gateway.coordinator.names + shared
+        scans.charge(names.count)
+        return names
     }
 
     /// Descriptions of a name for ListGroups. It can have both committed offsets and subscriptions.
@@ -39,41 +51,45 @@ extension KafkaSession {
     }
 
     func describeGroups(_ header: KafkaRequestHeader, _ request: DescribeGroupsRequest, frame: ByteSlice) {
-        let names = request.groups.uniqued { $0 }
-        runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { call in
-            call.respond(call.session.describe(names, request, version: header.apiVersion))
+        let failing = { (code: KafkaErrorCode) in
+            DescribeGroupsResponse(groups: request.groups.map { .failed($0, code, state: "") })
+        }
+        runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes) { [self] call in
+            fill(call.ticket, header, from: request.groups) { [self] in
+                try describe($0, request, version: header.apiVersion)
+            } response: {
+                DescribeGroupsResponse(groups: $0)
+            } failure: {
+                failing($0.code)
+            }
         } refusal: { call in
-            call.respond(DescribeGroupsResponse(groups: names.map { .failed($0, .notCoordinator, state: "") }))
+            call.respond(failing(.notCoordinator))
         }
     }
 
     private func describe(
-        _ names: [ByteString], _ request: DescribeGroupsRequest, version: Int16
-    ) -> DescribeGroupsResponse {
-        DescribeGroupsResponse(
-            groups: names.map { name in
-                if let error = rights.error(.describe, .group, name) {
-                    var refused = DescribeGroupsResponse.Group.failed(name, error.code, state: "")
-                    refused.errorMessage = error.message
-                    return refused
-                }
-                if name.isEmpty { return .failed(name, .invalidGroupId, state: "") }
-                // Report a missing or non-classic group in the state "Dead". From version 6 on, also return an error.
-                guard var group = gateway.coordinator.find(name)?.summary else {
-                    var dead = DescribeGroupsResponse.Group.failed(name, .none, state: "Dead")
-                    if version >= 6 {
-                        (dead.errorCode, dead.errorMessage) = (.groupIdNotFound, "Group \(name) not found.")
-                    }
-                    return dead
-                }
-                if request.includeAuthorizedOperations { group.authorizedOperations = rights.groupOperations(name) }
-                return group
-            })
+        _ name: ByteString, _ request: DescribeGroupsRequest, version: Int16
+    ) throws(ApiError) -> DescribeGroupsResponse.Group {
+        if let error = rights.error(.describe, .group, name) {
+            var refused = DescribeGroupsResponse.Group.failed(name, error.code, state: "")
+            refused.errorMessage = error.message
+            return refused
+        }
+        if name.isEmpty { return .failed(name, .invalidGroupId, state: "") }
+        try requireCoordinator()
+        // Report a missing or non-classic group in the state "Dead". From version 6 on, also return an error.
+        guard var group = gateway.coordinator.find(name)?.summary else {
+            var dead = DescribeGroupsResponse.Group.failed(name, .none, state: "Dead")
+            if version >= 6 { (dead.errorCode, dead.errorMessage) = (.groupIdNotFound, "Group \(name) not found.") }
+            return dead
+        }
+        if request.includeAuthorizedOperations { group.authorizedOperations = rights.groupOperations(name) }
+        return group
     }
 
     /// DeleteGroups (key 42): deletes groups without members, and all their offsets and subscriptions.
     func deleteGroups(_ header: KafkaRequestHeader, _ request: DeleteGroupsRequest, frame: ByteSlice) {
-        let names = request.groupsNames.uniqued { $0 }
+        let names = request.groupsNames
         runOnLeader(header, frame: frame, timeoutMs: nil) { call in
             call.session.delete(names, call)
         } refusal: { call in

@@ -95,11 +95,10 @@ extension KafkaSession {
         }
         if let refusal = gateway.coordinator.refusal { return respond(header, failing(refusal)) }
         let ticket = reserve(holding: Self.expectedBytes)
-        let groups = request.groups.uniqued(by: \.groupId)
-        gateway.hub.offsets.fetch(groups: groups.map(\.groupId)) { [weak self] result in
+        gateway.hub.offsets.fetch(groups: request.groups.map(\.groupId)) { [weak self] result in
             guard let self else { return }
             switch result {
-            case .success(let committed): fill(ticket, header, response(to: request, groups, committed))
+            case .success(let committed): respond(ticket, header, request, committed, failing: failing)
             case .failure(let error): fill(ticket, header, failing(error.coordinatorCode))
             }
         }
@@ -168,15 +167,23 @@ extension KafkaGateway {
 }
 
 extension KafkaSession {
-    /// Builds an OffsetFetch response. `committed` has the committed offsets of each of `groups`, in the same order.
-    private func response(
-        to request: OffsetFetchRequest, _ groups: [OffsetFetchRequest.Group], _ committed: [[CommittedOffset]]
-    ) -> OffsetFetchResponse {
+    /// Builds an OffsetFetch response. `committed` has the committed offsets of each group, in the request's order.
+    private func respond(
+        _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: OffsetFetchRequest,
+        _ committed: [[CommittedOffset]], failing: @escaping (KafkaErrorCode) -> OffsetFetchResponse
+    ) {
         let unstable = request.requireStable ? gateway.broker.unstableOffsets : [:]
-        return OffsetFetchResponse(
-            groups: zip(groups, committed).map {
-                offsets($0, $1, unstable: unstable[$0.groupId] ?? [])
-            })
+        let parts = zip(request.groups, committed).lazy.flatMap { $0.parts(committed: $1) }
+        fill(ticket, header, from: parts) { [self] part, committed in
+            try requireCoordinator()
+            // Offsets that the client may not see cost time, too.
+            if part.topics == nil { scans.charge(committed.count * Steps.item) }
+            return offsets(part, committed, unstable: unstable[part.groupId] ?? [])
+        } response: { parts in
+            OffsetFetchResponse(groups: parts.joiningParts { $0.join($1) })
+        } failure: {
+            failing($0.code)
+        }
     }
 
     /// Builds one group's part of an OffsetFetch response. Partitions in `unstable` get an error, because an open
@@ -248,7 +255,42 @@ extension OffsetFetchResponse.Partition {
     }
 }
 
+extension OffsetFetchResponse.Group {
+    /// Adds the next part of this group. Returns false if `part` belongs to another group.
+    fileprivate mutating func join(_ part: Self) -> Bool {
+        guard part.groupId == groupId else { return false }
+        if part.errorCode.isError { self = part }
+        if errorCode.isError { return true }
+        for topic in part.topics {
+            if topics.last?.name == topic.name, topics.last?.topicId == topic.topicId {
+                topics[topics.count - 1].partitions += topic.partitions
+            } else {
+                topics.append(topic)
+            }
+        }
+        return true
+    }
+}
+
 extension OffsetFetchRequest.Group {
+    private static let partitionsPerPart = 512
+
+    /// Splits the request into at least one small request, each with the committed offsets that it needs.
+    fileprivate func parts(committed: [CommittedOffset]) -> AnySequence<(Self, [CommittedOffset])> {
+        guard let topics else {
+            return AnySequence(committed.parts(of: Self.partitionsPerPart).lazy.map { (self, $0) })
+        }
+        if topics.isEmpty { return AnySequence([(self, committed)]) }
+        return AnySequence(
+            topics.lazy.flatMap { topic in
+                topic.partitions.parts(of: Self.partitionsPerPart).lazy.map { indexes in
+                    var part = self
+                    part.topics = [.init(name: topic.name, topicId: topic.topicId, partitions: indexes)]
+                    return (part, committed)
+                }
+            })
+    }
+
     /// Repeats the error for every partition. Version 1 has no other field for it. Versions 2 to 7 have one, but the
     /// Python client aiokafka ignores that field, and would believe that no offsets are committed.
     fileprivate func failing(_ code: KafkaErrorCode, version: Int16) -> [OffsetFetchResponse.Topic] {

@@ -15,25 +15,25 @@ extension KafkaSession {
     /// FindCoordinator (key 10): names the leader, for groups and transactions. Without a leader, clients ask again.
     func findCoordinator(_ header: KafkaRequestHeader, _ request: FindCoordinatorRequest) {
         let leader = gateway.brokers(by: link.client.listener).first { $0.id == gateway.controllerID }
-        respond(
-            header,
-            FindCoordinatorResponse(
-                coordinators: request.coordinatorKeys.map { key in
-                    switch request.keyType {
-                    case 0, 1:
-                        guard !key.isEmpty else {
-                            let code: KafkaErrorCode = request.keyType == 0 ? .invalidGroupId : .invalidRequest
-                            return .none(key, code, "the id must not be empty")
-                        }
-                        let type: AclResourceType = request.keyType == 0 ? .group : .transactionalID
-                        if let error = rights.error(.describe, type, key) {
-                            return .none(key, error.code, error.message)
-                        }
-                        guard let leader else { return .none(key, .coordinatorNotAvailable, nil) }
-                        return .init(key: key, nodeId: leader.id, host: leader.host, port: leader.port)
-                    default: return .none(key, .invalidRequest, "key type \(request.keyType) is not served")
-                    }
-                }))
+        let keys = request.coordinatorKeys
+        fill(reserve(holding: 0), header, from: keys) { [self] key -> FindCoordinatorResponse.Coordinator? in
+            switch request.keyType {
+            case 0, 1:
+                guard !key.isEmpty else {
+                    let code: KafkaErrorCode = request.keyType == 0 ? .invalidGroupId : .invalidRequest
+                    return .failed(key, code, "the id must not be empty")
+                }
+                let type: AclResourceType = request.keyType == 0 ? .group : .transactionalID
+                if let error = rights.error(.describe, type, key) { return .failed(key, error.code, error.message) }
+                guard let leader else { return .failed(key, .coordinatorNotAvailable, nil) }
+                return .init(key: key, nodeId: leader.id, host: leader.host, port: leader.port)
+            default: return .failed(key, .invalidRequest, "key type \(request.keyType) is not served")
+            }
+        } response: {
+            FindCoordinatorResponse(coordinators: $0)
+        } failure: { error in
+            FindCoordinatorResponse(coordinators: keys.map { .failed($0, error.code, error.message) })
+        }
     }
 
     func joinGroup(_ header: KafkaRequestHeader, _ request: JoinGroupRequest) {
@@ -107,7 +107,7 @@ extension KafkaSession {
 }
 
 extension FindCoordinatorResponse.Coordinator {
-    fileprivate static func none(_ key: ByteString, _ code: KafkaErrorCode, _ message: String?) -> Self {
+    fileprivate static func failed(_ key: ByteString, _ code: KafkaErrorCode, _ message: String?) -> Self {
         .init(key: key, nodeId: -1, host: "", port: -1, errorCode: code, errorMessage: message)
     }
 }

@@ -54,6 +54,12 @@ struct ResponseQueue {
         set(position, .waiting(holding: bytes))
     }
 
+    /// Adds `bytes` to the memory of a waiting response that is being built.
+    mutating func grow(_ ticket: Ticket, by bytes: Int) {
+        guard let position = position(of: ticket), case .waiting(let held) = slots[position] else { return }
+        set(position, .waiting(holding: held + bytes))
+    }
+
     /// Provides a waiting response. Has no effect if it was already provided.
     mutating func fill(_ ticket: Ticket, _ pieces: [StoredBytes]) {
         guard let position = position(of: ticket), case .waiting = slots[position] else { return }

@@ -7,6 +7,8 @@ import HoldfastRecords
 
 /// Serves one ListOffsets request. Lookups by timestamp read the log, one at a time, because there may be many.
 final class OffsetLookup {
+    private static let partitionsPerSlice = 512
+
     private let session: KafkaSession
     private let version: Int16
     private let request: ListOffsetsRequest
@@ -14,6 +16,7 @@ final class OffsetLookup {
     private var finishedTopics: [ListOffsetsResponse.Topic] = []
     private var partitions: [ListOffsetsResponse.Partition] = []
     private var topic = 0
+    private var visited = 0
     /// Partitions that the request has named so far.
     private var seen: Set<PartitionKey> = []
 
@@ -50,6 +53,12 @@ final class OffsetLookup {
 
     private func lookUpNextPartition(_ loop: StepLoop) {
         guard topic < request.topics.count else { return completion(ListOffsetsResponse(topics: finishedTopics)) }
+        // Only a request with many partitions waits for the next turn.
+        visited += 1
+        if visited % Self.partitionsPerSlice == 0 {
+            session.scans.charge(Self.partitionsPerSlice * Steps.item)
+            return session.scans.whenFree(session.link, loop.next)
+        }
         let current = request.topics[topic]
         guard partitions.count < current.partitions.count else {
             finishedTopics.append(.init(name: current.name, partitions: partitions))

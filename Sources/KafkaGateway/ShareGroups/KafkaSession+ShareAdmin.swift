@@ -14,21 +14,22 @@ extension KafkaSession {
     func shareGroupDescribe(_ header: KafkaRequestHeader, _ request: ShareGroupDescribeRequest, frame: ByteSlice) {
         runOnShareCoordinator(header, frame: frame) { [self] ticket in
             var room = 16 << 20
-            fill(
-                ticket, header,
-                ShareGroupDescribeResponse(
-                    groups: request.groupIds.uniqued { $0 }.map { name in
-                        do throws(ApiError) {
-                            var group = try describe(shareGroup: name, room: &room)
-                            if request.includeAuthorizedOperations {
-                                group.authorizedOperations = rights.groupOperations(name)
-                            }
-                            return group
-                        } catch {
-                            return DescribedShareGroup(
-                                errorCode: error.code, errorMessage: error.message, groupId: name)
-                        }
-                    }))
+            let failed = { (name: ByteString, error: ApiError) in
+                DescribedShareGroup(errorCode: error.code, errorMessage: error.message, groupId: name)
+            }
+            fill(ticket, header, from: request.groupIds) { [self] name -> DescribedShareGroup? in
+                do throws(ApiError) {
+                    var group = try describe(shareGroup: name, room: &room)
+                    if request.includeAuthorizedOperations { group.authorizedOperations = rights.groupOperations(name) }
+                    return group
+                } catch {
+                    return failed(name, error)
+                }
+            } response: {
+                ShareGroupDescribeResponse(groups: $0)
+            } failure: { error in
+                ShareGroupDescribeResponse(groups: request.groupIds.map { failed($0, error) })
+            }
         }
     }
 
@@ -62,20 +63,26 @@ extension KafkaSession {
         runOnShareCoordinator(header, frame: frame) { [self] ticket in
             replica.readBarrier { [self] isCurrent in
                 var room = 100_000
-                fill(
-                    ticket, header,
-                    DescribeShareGroupOffsetsResponse(
-                        groups: request.groups.map { query in
-                            var group = ShareGroupOffsets(groupId: query.groupId)
-                            do throws(ApiError) {
-                                try check(.describe, shareGroup: query.groupId)
-                                guard isCurrent else { throw ApiError(ofCoordinator: .notLeader) }
-                                group.topics = try offsets(query, room: &room)
-                            } catch {
-                                (group.errorCode, group.errorMessage) = (error.code, error.message)
-                            }
-                            return group
-                        }))
+                let failed = { (query: ShareOffsetsQuery, error: ApiError) in
+                    var group = ShareGroupOffsets(groupId: query.groupId)
+                    (group.errorCode, group.errorMessage) = (error.code, error.message)
+                    return group
+                }
+                fill(ticket, header, from: request.groups) { [self] query -> ShareGroupOffsets? in
+                    do throws(ApiError) {
+                        try check(.describe, shareGroup: query.groupId)
+                        guard isCurrent else { throw ApiError(ofCoordinator: .notLeader) }
+                        var group = ShareGroupOffsets(groupId: query.groupId)
+                        group.topics = try offsets(query, room: &room)
+                        return group
+                    } catch {
+                        return failed(query, error)
+                    }
+                } response: {
+                    DescribeShareGroupOffsetsResponse(groups: $0)
+                } failure: { error in
+                    DescribeShareGroupOffsetsResponse(groups: request.groups.map { failed($0, error) })
+                }
             }
         }
     }

@@ -33,7 +33,7 @@ extension KafkaSession {
 
     /// The manager of the subscriptions, for a request to the coordinator.
     func shareCoordinator() throws(ApiError) -> SubscriptionManager {
-        if let code = gateway.coordinator.refusal { throw ApiError(code, "this node does not coordinate groups now") }
+        try requireCoordinator()
         do { return try gateway.hub.subscriptions.manager() } catch { throw ApiError(ofCoordinator: error) }
     }
 
@@ -118,7 +118,7 @@ extension KafkaSession {
         let member = ShareMember(
             group: request.groupId, id: request.memberId,
             client: GroupClient(id: header.clientIdText ?? "", host: link.client.host),
-            rack: request.rackId ?? old?.rack, topics: topics.uniqued { $0 })
+            rack: request.rackId ?? old?.rack, topics: topics)
         member.epoch = old?.epoch ?? 0
         try gateway.coordinator.shareGroups.add(member, limit: gateway.settings.groups.maximumMembers)
         return member

@@ -10,14 +10,15 @@ extension KafkaSession {
     func describeTopicPartitions(
         _ header: KafkaRequestHeader, _ request: DescribeTopicPartitionsRequest, frame: ByteSlice
     ) {
-        let page = { [unowned self] (isAuthoritative: Bool) in
-            var pages = PartitionPages(for: self, request, isAuthoritative: isAuthoritative)
-            return pages.page()
+        let page = { [unowned self] (ticket: ResponseQueue.Ticket, isAuthoritative: Bool) in
+            PartitionPages(for: self, request, isAuthoritative: isAuthoritative).build { [self] in
+                fill(ticket, header, $0)
+            }
         }
-        guard mayBeStale(request), replica.leaderID != nil else { return respond(header, page(false)) }
+        guard mayBeStale(request), replica.leaderID != nil else { return page(reserve(holding: 0), false) }
         runOnLeader(
-            header, frame: frame, timeoutMs: nil, execute: { $0.respond(page(true)) },
-            refusal: { $0.respond(page(false)) })
+            header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: { page($0.ticket, true) },
+            refusal: { page($0.ticket, false) })
     }
 
     private func mayBeStale(_ request: DescribeTopicPartitionsRequest) -> Bool {
@@ -31,30 +32,24 @@ extension KafkaSession {
         if let refusal = rights.refusal(.describe) {
             return respond(header, DescribeLogDirsResponse(errorCode: refusal, results: []))
         }
-        let broker = gateway.broker
-        var seen: Set<ByteString> = []
-        let topics: [DescribeLogDirsResponse.Topic]
-        if let requested = request.topics {
-            topics = requested.compactMap { requested in
-                // Describe each topic once, as Kafka does. A request that repeats a large topic would cost too much.
-                guard seen.insert(requested.name).inserted, let topic = broker.topic(named: requested.name) else {
-                    return nil
-                }
-                let numbers = Set(requested.partitions).filter { $0 >= 0 && Int($0) < topic.partitions.count }
-                return numbers.isEmpty ? nil : .init(topic, numbers.sorted().map(Int.init))
+        let (space, path) = (replica.diskSpace.lastReading?.space, gateway.settings.dataDirectory)
+        let (total, usable) = (space.map { Int64(clamping: $0.total) }, space.map { Int64(clamping: $0.free) })
+        let (all, requested) = (gateway.broker.topicNumbers, request.topics)
+        fill(reserve(holding: 0), header, from: requested?.indices ?? all.indices) {
+            [gateway] position -> DescribeLogDirsResponse.Topic? in
+            guard let named = requested?[position] else {
+                return gateway.broker.topic(number: all[position]).map { .init($0, Array($0.partitions.indices)) }
             }
-        } else {
-            topics = broker.topics.map { .init($0, Array($0.partitions.indices)) }
-        }
-        let space = replica.diskSpace.lastReading?.space
-        respond(
-            header,
+            guard let topic = gateway.broker.topic(named: named.name) else { return nil }
+            let numbers = named.partitions.map(Int.init).filter(topic.partitions.indices.contains)
+            return numbers.isEmpty ? nil : .init(topic, numbers.sorted())
+        } response: {
             DescribeLogDirsResponse(results: [
-                .init(
-                    logDir: gateway.settings.dataDirectory, topics: topics,
-                    totalBytes: space.map { Int64(clamping: $0.total) } ?? -1,
-                    usableBytes: space.map { Int64(clamping: $0.free) } ?? -1)
-            ]))
+                .init(logDir: path, topics: $0, totalBytes: total ?? -1, usableBytes: usable ?? -1)
+            ])
+        } failure: {
+            DescribeLogDirsResponse(errorCode: $0.code, results: [])
+        }
     }
 }
 

@@ -49,8 +49,15 @@ extension KafkaSession {
         _ commands: [Command], validateOnly: Bool, for call: LeaderCall,
         completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
-        if validateOnly { return completion(commands.map { .applied(gateway.broker.preview($0)) }) }
-        propose(commands, for: call, completion: completion)
+        guard validateOnly else { return propose(commands, for: call, completion: completion) }
+        var outcomes: [CommandBatch.Outcome] = []
+        scans.run(for: link, commands) { [self] command in
+            // A preview may copy the table that the command changes.
+            scans.charge(4 * Steps.command)
+            outcomes.append(.applied(gateway.broker.preview(command)))
+        } then: { isComplete in
+            if isComplete { completion(outcomes) }
+        }
     }
 }
 

@@ -5,7 +5,7 @@ import HoldfastKafkaWire
 
 /// Describes partitions for one DescribeTopicPartitions request (KIP-966), sorted by topic name and partition index.
 /// The number of partitions in a response is limited. The response tells the client where to continue.
-struct PartitionPages {
+final class PartitionPages {
     /// Maximum number of partitions in one response, even if the client allows more; the same as in Kafka.
     private static let maximumPartitions = 2000
 
@@ -29,31 +29,37 @@ struct PartitionPages {
     private var gateway: KafkaGateway { session.gateway }
     private var rights: Rights { session.rights }
 
-    mutating func page() -> DescribeTopicPartitionsResponse {
-        let start = request.cursor?.topicName ?? ""
-        let names: [ByteString]
-        if request.topics.isEmpty {
-            let limit = rights.areUnlimited ? remaining + 1 : .max
-            names = gateway.broker.topicNames(from: start, limit: limit).filter { rights.allow(.describe, .topic, $0) }
-        } else {
-            let requested = Set(request.topics.map(\.name))
-            if let cursor = request.cursor, !requested.contains(cursor.topicName) { return failing(.invalidRequest) }
-            names = requested.filter { $0 >= start }.sorted()
+    /// Builds the page in steps: the client may have the right to see only a few of very many topics.
+    func build(_ completion: @escaping (DescribeTopicPartitionsResponse) -> Void) {
+        let (start, requested) = (request.cursor?.topicName ?? "", request.topics.map(\.name))
+        if let cursor = request.cursor, cursor.partitionIndex < 0 || !requested.isEmpty && !requested.contains(start) {
+            return completion(failing(.invalidRequest))
         }
-        if let cursor = request.cursor, cursor.partitionIndex < 0 { return failing(.invalidRequest) }
-        for name in names {
-            if remaining <= 0 {
-                response.nextCursor = KafkaPartitionCursor(topicName: name, partitionIndex: 0)
-                break
+        var names = requested.filter { $0 >= start }.sorted()[...]
+        var numbers = requested.isEmpty ? gateway.broker.topicNumbers(from: start) : []
+        session.scans.run(for: session.link) { [self] in
+            if let name = names.popFirst() { return visit(name) }
+            guard let number = numbers.popFirst() else { return false }
+            guard let name = gateway.broker.name(ofTopic: number), rights.allow(.describe, .topic, name) else {
+                return true
             }
-            let first = name == request.cursor?.topicName ? Int(request.cursor?.partitionIndex ?? 0) : 0
-            add(name, from: first)
-            if response.nextCursor != nil { break }
+            return visit(name)
+        } then: { [self] isComplete in
+            if isComplete { completion(response) }
         }
-        return response
     }
 
-    private mutating func add(_ name: ByteString, from first: Int) {
+    /// Adds a topic to the page. Returns false if the page is full.
+    private func visit(_ name: ByteString) -> Bool {
+        if remaining <= 0 {
+            response.nextCursor = KafkaPartitionCursor(topicName: name, partitionIndex: 0)
+        } else {
+            add(name, from: name == request.cursor?.topicName ? Int(request.cursor?.partitionIndex ?? 0) : 0)
+        }
+        return response.nextCursor == nil
+    }
+
+    private func add(_ name: ByteString, from first: Int) {
         if let refusal = rights.refusal(.describe, .topic, name) {
             response.topics.append(.init(errorCode: refusal, name: name, partitions: []))
             remaining -= 1

@@ -17,45 +17,47 @@ extension KafkaSession {
         let known = Set(request.stateFilters.filter { Transaction.kafkaStates.contains($0) })
         let producers = Set(request.producerIdFilters)
         let now = gateway.node.clock.wallMilliseconds
-        var found =
-            known.isEmpty && !unknown.isEmpty
-            ? []
-            : gateway.broker.allTransactions.filter { transaction in
-                rights.allow(.describe, .transactionalID, transaction.name)
-                    && (known.isEmpty || known.contains(transaction.kafkaState))
-                    && (producers.isEmpty || producers.contains(transaction.producer.id))
-                    && (request.durationFilter < 0
-                        || (transaction.isOngoing && now - transaction.startedAt > request.durationFilter))
-            }
-        if let pattern = request.transactionalIdPattern, !pattern.isEmpty {
-            do throws(NamePatternError) { found = try Self.transactions(of: found, named: pattern) } catch {
-                return respond(header, ListTransactionsResponse(errorCode: .invalidRegularExpression))
-            }
+        let pattern: NamePattern?
+        do throws(NamePatternError) {
+            let text = request.transactionalIdPattern ?? ""
+            pattern = text.isEmpty ? nil : try NamePattern(text.description)
+        } catch {
+            return respond(header, ListTransactionsResponse(errorCode: .invalidRegularExpression))
         }
-        respond(
-            header,
+        let isEmpty = known.isEmpty && !unknown.isEmpty
+        fill(reserve(holding: 0), header, from: isEmpty ? [] : self.gateway.broker.allTransactions) {
+            [self] transaction -> ListTransactionsResponse.State? in
+            guard rights.allow(.describe, .transactionalID, transaction.name),
+                known.isEmpty || known.contains(transaction.kafkaState),
+                producers.isEmpty || producers.contains(transaction.producer.id),
+                request.durationFilter < 0
+                    || (transaction.isOngoing && now - transaction.startedAt > request.durationFilter),
+                try matches(transaction.name, pattern)
+            else { return nil }
+            return .init(
+                transactionalId: transaction.name, producerId: transaction.producer.id,
+                transactionState: transaction.kafkaState)
+        } response: { states in
             ListTransactionsResponse(
                 unknownStateFilters: unknown,
-                transactionStates: found.sorted { $0.name < $1.name }.map {
-                    .init(transactionalId: $0.name, producerId: $0.producer.id, transactionState: $0.kafkaState)
-                }))
+                transactionStates: states.sorted { $0.transactionalId < $1.transactionalId })
+        } failure: {
+            ListTransactionsResponse(errorCode: $0.code)
+        }
     }
 
-    private static func transactions(
-        of all: [Transaction], named text: ByteString
-    ) throws(NamePatternError) -> [Transaction] {
-        let pattern = try NamePattern(text.description)
-        var found: [Transaction] = []
-        for transaction in all where try pattern.matches(transaction.name.description) { found.append(transaction) }
-        return found
+    private func matches(_ name: ByteString, _ pattern: NamePattern?) throws(ApiError) -> Bool {
+        guard let pattern else { return true }
+        do { return try pattern.matches(name, charging: scans) } catch {
+            throw ApiError(.invalidRegularExpression, error.description)
+        }
     }
 
     func describeTransactions(_ header: KafkaRequestHeader, _ request: DescribeTransactionsRequest) {
-        let refusal = gateway.coordinator.refusal
-        let limit = gateway.settings.maximumItemsPerRequest
-        let names = request.transactionalIds.uniqued { $0 }
-        let states = names.enumerated().map { number, name -> DescribeTransactionsResponse.State in
-            if let refusal = rights.refusal(.describe, .transactionalID, name) ?? refusal {
+        let (names, limit) = (request.transactionalIds, gateway.settings.maximumItemsPerRequest)
+        fill(reserve(holding: 0), header, from: names.enumerated()) {
+            [self] number, name -> DescribeTransactionsResponse.State? in
+            if let refusal = rights.refusal(.describe, .transactionalID, name) ?? gateway.coordinator.refusal {
                 return .failed(name, refusal)
             }
             if number >= limit { return .failed(name, .policyViolation) }
@@ -63,42 +65,60 @@ extension KafkaSession {
             guard let transaction = gateway.broker.transaction(named: name) else {
                 return .failed(name, .transactionalIdNotFound)
             }
+            scans.charge(transaction.partitions.count)
             return .init(
                 transactionalId: name, transactionState: transaction.kafkaState,
                 transactionTimeoutMs: transaction.timeoutMilliseconds,
                 transactionStartTimeMs: transaction.isOngoing ? transaction.startedAt : -1,
                 producerId: transaction.producer.id, producerEpoch: transaction.producer.epoch,
                 topics: gateway.describe(transaction.partitions).filter { rights.allow(.describe, .topic, $0.name) })
+        } response: {
+            DescribeTransactionsResponse(transactionStates: $0)
+        } failure: { error in
+            DescribeTransactionsResponse(transactionStates: names.map { .failed($0, error.code) })
         }
-        respond(header, DescribeTransactionsResponse(transactionStates: states))
     }
 
     /// DescribeProducers (key 61). Each node describes its own copy, as in Kafka.
     func describeProducers(_ header: KafkaRequestHeader, _ request: DescribeProducersRequest) {
         var left = gateway.settings.maximumItemsPerRequest
-        let topics = request.topics.uniqued(by: \.name).map { topic -> DescribeProducersResponse.Topic in
-            let number = gateway.broker.topicNumber(named: topic.name)
-            let unauthorized = rights.error(.read, unnamedTopic: topic.name)
+        let parts = request.topics.lazy.flatMap { topic in topic.partitions.parts(of: 16).lazy.map { (topic.name, $0) }
+        }
+        fill(reserve(holding: 0), header, from: parts) { [self] name, indexes -> DescribeProducersResponse.Topic? in
+            let number = gateway.broker.topicNumber(named: name)
+            let unauthorized = rights.error(.read, unnamedTopic: name)
             return .init(
-                name: topic.name,
-                partitions: topic.partitions.uniqued { $0 }.map { index in
+                name: name,
+                partitions: indexes.map { index in
                     left -= 1
                     if left < 0 {
                         return .init(partitionIndex: index, errorCode: .policyViolation, activeProducers: [])
                     }
-                    if let error = unauthorized {
-                        return .init(
-                            partitionIndex: index, errorCode: error.code, errorMessage: error.message,
-                            activeProducers: [])
-                    }
+                    if let unauthorized { return .failed(index, unauthorized) }
                     switch gateway.find(index, of: number, leaderEpoch: -1, ownCopy: true) {
                     case .failed(let code): return .init(partitionIndex: index, errorCode: code, activeProducers: [])
                     case .found(let state):
                         return .init(partitionIndex: index, activeProducers: gateway.describeProducers(of: state))
                     }
                 })
+        } response: { parts in
+            DescribeProducersResponse(
+                topics: parts.joiningParts { topic, part in
+                    if topic.name == part.name { topic.partitions += part.partitions }
+                    return topic.name == part.name
+                })
+        } failure: { error in
+            DescribeProducersResponse(
+                topics: request.topics.map {
+                    .init(name: $0.name, partitions: $0.partitions.map { .failed($0, error) })
+                })
         }
-        respond(header, DescribeProducersResponse(topics: topics))
+    }
+}
+
+extension DescribeProducersResponse.Partition {
+    fileprivate static func failed(_ index: Int32, _ error: ApiError) -> Self {
+        .init(partitionIndex: index, errorCode: error.code, errorMessage: error.message, activeProducers: [])
     }
 }
 
@@ -134,11 +154,12 @@ extension KafkaGateway {
     }
 
     fileprivate func describeProducers(of state: PartitionState) -> [DescribeProducersResponse.Producer] {
-        state.producers.states.map { producer in
+        let starts = Dictionary(state.transactions.open.map { ($0.producer, $0.firstOffset) }) { first, _ in first }
+        return state.producers.states.map { producer in
             .init(
                 producerId: producer.id, producerEpoch: Int32(producer.epoch), lastSequence: producer.lastSequence,
                 lastTimestamp: producer.lastTimestamp, coordinatorEpoch: leaderEpoch,
-                currentTxnStartOffset: state.transactions.open.first { $0.producer == producer.id }?.firstOffset ?? -1)
+                currentTxnStartOffset: starts[producer.id] ?? -1)
         }
     }
 }

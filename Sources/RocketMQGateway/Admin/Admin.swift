@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRocketMQWire
 
 /// Owns the parts that serve `mqadmin` and the admin libraries.
@@ -83,6 +84,32 @@ struct AdminJob {
         done()
     }
 
+    /// Responds with a JSON object whose only member `name` lists one row for each item. The rows are built over
+    /// several turns of the event loop.
+    /// - `row` returns nil to leave an item out.
+    /// - `isTable`: whether the rows are members of an object. Otherwise only their keys are listed, in sorted order.
+    func respond<Item>(
+        _ name: ByteString, isTable: Bool, from items: [Item], row: @escaping (Item) -> (ByteString, JSONValue)?
+    ) {
+        let link = responder.session.link
+        var (rest, rows, bytes) = (items[...], [(ByteString, JSONValue)](), 0)
+        let isTooLarge = { isTable && rows.count > Self.maximumRows || bytes > RemotingCommand.maximumFrameBytes }
+        link.hub.scans.run(for: link) {
+            guard let item = rest.popFirst() else { return false }
+            guard let next = row(item) else { return true }
+            rows.append(next)
+            bytes += next.0.count
+            return !isTooLarge()
+        } then: { isComplete in
+            guard isComplete else { return fail(.unavailable("the connection is closed")) }
+            if isTooLarge() { return fail(Self.tooManyRows) }
+            link.replica.compute({ [rows] in
+                let list: JSONValue = isTable ? .object(rows) : .array(Set(rows.map(\.0)).sorted().map { .name($0) })
+                return JSONValue.object([(name, list)]).body
+            }) { respond(body: $0) }
+        }
+    }
+
     /// Responds without content if `error` is nil.
     func end(_ error: RocketMQError?) { if let error { fail(error) } else { respond() } }
 
@@ -102,10 +129,10 @@ struct AdminJob {
         }
     }
 
-    static func checkRows(_ count: Int) throws(RocketMQError) {
-        if count <= maximumRows { return }
-        throw RocketMQError(.systemError, "the response would have more than \(maximumRows) rows; use the admin API")
-    }
+    private static let tooManyRows = RocketMQError(
+        .systemError, "the response would have more than \(maximumRows) rows; use the admin API")
+
+    static func checkRows(_ count: Int) throws(RocketMQError) { if count > maximumRows { throw tooManyRows } }
 }
 
 extension RocketMQError {

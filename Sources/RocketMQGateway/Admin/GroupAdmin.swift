@@ -61,16 +61,14 @@ final class GroupAdmin {
 
     /// Handles the request for the settings of all groups (201). It lists the groups that have a retry topic.
     func listConfigs(_ request: Request) throws(RocketMQError) {
-        try queue.run(request) { [unowned self] job throws(RocketMQError) in
-            let groups = hub.broker.topicNumbers.compactMap { number -> ByteString? in
+        try queue.run(request) { [unowned self] job in
+            job.respond("subscriptionGroupTable", isTable: true, from: hub.broker.topicNumbers) {
+                [unowned self] number in
                 guard let topic = hub.broker.name(ofTopic: number).flatMap(RocketMQTopic.init(storedName:)),
                     topic.holdsRetries, let group = topic.group, job.rights.allow(.describe, .group, group)
                 else { return nil }
-                return group
+                return (group, .object([("groupName", .name(group))] + Self.fixedSettings))
             }
-            try AdminJob.checkRows(groups.count)
-            let table = groups.map { ($0, JSONValue.object([("groupName", .name($0))] + Self.fixedSettings)) }
-            job.respond(.object([("subscriptionGroupTable", .object(table))]))
         }
     }
 

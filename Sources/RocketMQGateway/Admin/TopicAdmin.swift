@@ -88,17 +88,18 @@ final class TopicAdmin {
     /// Handles the request for the names of all topics (206).
     func list(_ request: Request) throws(RocketMQError) {
         try queue.run(request) { [unowned self] job in
-            job.respond(.object([("topicList", .array(visibleTopics(job).map { .name($0.topic.name) }))]))
+            job.respond("topicList", isTable: false, from: hub.broker.topicNumbers) { [unowned self] number in
+                visibleTopic(number, job).map { ($0.topic.name, .null) }
+            }
         }
     }
 
     /// Handles the request for the settings of all topics (21).
     func listConfigs(_ request: Request) throws(RocketMQError) {
-        try queue.run(request) { [unowned self] job throws(RocketMQError) in
-            let topics = visibleTopics(job)
-            try AdminJob.checkRows(topics.count)
-            let table = topics.map { ($0.name, Self.config(of: $0, partitions: $1)) }
-            job.respond(.object([("topicConfigTable", .object(table))]))
+        try queue.run(request) { [unowned self] job in
+            job.respond("topicConfigTable", isTable: true, from: hub.broker.topicNumbers) { [unowned self] number in
+                visibleTopic(number, job).map { ($0.name, Self.config(of: $0, partitions: $1)) }
+            }
         }
     }
 
@@ -131,13 +132,16 @@ final class TopicAdmin {
     func listGroups(_ request: Request) throws(RocketMQError) {
         try run(request, needing: .describe) { [unowned self] topic, job throws(RocketMQError) in
             let number = try gateway.topics.readable(topic).number
-            let groups = Set(hub.broker.groupNames).filter { group in
+            job.respond("groupList", isTable: false, from: hub.broker.groupsWithOffsets(limit: .max)) {
+                [unowned self] group in
                 let offsets = hub.broker.offsets(ofGroup: group)
-                guard let first = offsets[offsets.lowerBound { $0.key.topic < number }...].first else { return false }
-                return first.key.topic == number && first.metadata == CommittedOffset.permanentMetadata
-                    && job.rights.allow(.describe, .group, group)
+                let position = offsets.lowerBound { $0.key.topic < number }
+                guard let first = offsets[position...].first,
+                    first.key.topic == number, first.metadata == CommittedOffset.permanentMetadata,
+                    job.rights.allow(.describe, .group, group)
+                else { return nil }
+                return (group, .null)
             }
-            job.respond(.object([("groupList", .array(groups.sorted().map { .name($0) }))]))
         }
     }
 
@@ -150,15 +154,13 @@ final class TopicAdmin {
         try queue.run(request) { job throws(RocketMQError) in try body(topic, job) }
     }
 
-    private func visibleTopics(_ job: AdminJob) -> [(topic: RocketMQTopic, partitions: Int)] {
+    private func visibleTopic(_ number: UInt32, _ job: AdminJob) -> (topic: RocketMQTopic, partitions: Int)? {
         let broker = hub.broker
-        return broker.topicNumbers.compactMap { number in
-            guard broker.isQueue(topic: number) == false, let count = broker.partitionCount(ofTopic: number),
-                let topic = broker.name(ofTopic: number).flatMap(RocketMQTopic.init(storedName:)),
-                job.rights.allow(.describe, .topic, topic.storedName)
-            else { return nil }
-            return (topic, count)
-        }
+        guard broker.isQueue(topic: number) == false, let count = broker.partitionCount(ofTopic: number),
+            let topic = broker.name(ofTopic: number).flatMap(RocketMQTopic.init(storedName:)),
+            job.rights.allow(.describe, .topic, topic.storedName)
+        else { return nil }
+        return (topic, count)
     }
 
     private static func config(of topic: RocketMQTopic, partitions: Int) -> JSONValue {

@@ -69,6 +69,7 @@ final class GRPCSession: ClientSession {
             return
         }
         if link.summary.name == nil { link.summary.setName(headers[.clientID]) }
+        link.rights.beginRequest()
         link.beginQuotas(clientID: nil)
         do {
             guard method == .sendMessage || input.message.count <= Self.maximumRequestBytes else {

@@ -59,6 +59,7 @@ final class RocketMQSession: ClientSession {
         gateway.metrics.requests += 1
         let request = Request(command: command, frame: frame, responder: Responder(self, command))
         guard needsNoSignature || gateway.authenticator.admit(request) else { return }
+        link.rights.beginRequest()
         link.beginQuotas(clientID: nil)
         do { try handle(request) } catch { request.fail(error) }
         link.endQuotas()

@@ -37,6 +37,9 @@ final class SessionPublisher: Publisher {
     func route(_ given: RoutableMessage, _ options: PublishOptions) throws(QueueError) -> Publication {
         if let outbox { return try manager.address(given.message, key: given.recordKey ?? .empty, to: outbox) }
         let isLimited = !options.contains(.reply) && (!rights.areUnlimited || quota != nil)
+        // One message can name many queues.
+        rights.beginRequest()
+        defer { rights.hasLoggedRefusal = nil }
         let publication = try manager.route(
             given, host: host, by: isLimited ? self : nil, isMandatory: options.contains(.mandatory))
         guard let quota else { return publication }

@@ -86,23 +86,53 @@ final class GroupResource: AdminHandler {
             only = try topic(named: name).number
         }
         try parameters.finish()
-        let offsets = { [self] (name: ByteString) in
-            positions(ofGroup: name).filter { (only == nil || $0.key.topic == only) && shows($0.key, to: caller) }
+        let isCounted = { [self] (key: PartitionKey) in (only == nil || key.topic == only) && shows(key, to: caller) }
+        lags.sortGroupNames { [self] all in
+            var names: [ByteString] = []
+            scans.run(all) { name in
+                if search.matches(name), caller.sees(.group, name) { names.append(name) }
+            } then: { [self] in
+                // A group without a weight has no position in the topic that the caller has named.
+                var weights = [Int64?](repeating: only == nil ? 0 : nil, count: names.count)
+                scanPositions(ofGroups: isByName && only == nil ? [] : names) { [self] index, position in
+                    guard isCounted(position.key) else { return }
+                    let lag = isByName ? nil : lags.lag(of: position, withAge: false)
+                    weights[index] = (weights[index] ?? 0) + (lag?.records ?? 0)
+                } then: { [self] in
+                    sendPage(of: names, weights, paging, isCounted, respond)
+                }
+            }
         }
-        lags.sortGroupNames { [self] names in
-            makePage(names.count, paging) { [self] position in
-                guard search.matches(names[position]), caller.sees(.group, names[position]) else { return nil }
-                let own = offsets(names[position])
-                if only != nil, own.isEmpty { return nil }
-                return isByName ? 0 : lags.lag(of: own, withAge: false).records
-            } row: { [self] position in
-                guard let group = group(named: names[position]) else { return nil }
-                let own = offsets(group.name)
-                let topics = Set(own.map { $0.key.topic }).sorted().prefix(10).compactMap(broker.name(ofTopic:))
-                let counts: Document = ["members": group.memberCount, "partitions": own.count, "topics": topics]
-                return listing(of: group) + counts + lags.lag(of: own).document
-            } then: { [self] total, rows in
-                send(["total": total, "groups": rows], respond)
+    }
+
+    /// Responds with one page of the groups. Their positions are summed over several turns of the event loop.
+    private func sendPage(
+        of names: [ByteString], _ weights: [Int64?], _ paging: Paging, _ isCounted: @escaping (PartitionKey) -> Bool,
+        _ respond: @escaping Responder
+    ) {
+        var shown: [ByteString] = []
+        makePage(names.count, paging) {
+            weights[$0]
+        } row: { [self] position in
+            guard let group = group(named: names[position]) else { return nil }
+            shown.append(group.name)
+            return listing(of: group) + ["members": group.memberCount]
+        } then: { [self] total, rows in
+            var sums = shown.map { _ in (partitions: 0, topics: [UInt32](), lag: GroupLag()) }
+            scanPositions(ofGroups: shown) { [self] index, position in
+                guard isCounted(position.key) else { return }
+                sums[index].partitions += 1
+                if sums[index].topics.count < 10, sums[index].topics.last != position.key.topic {
+                    sums[index].topics.append(position.key.topic)
+                }
+                if let lag = lags.lag(of: position) { sums[index].lag = sums[index].lag + lag }
+            } then: { [self] in
+                let groups: [Document] = zip(rows, sums).map { row, sum in
+                    let topics = sum.topics.sorted().compactMap(broker.name(ofTopic:))
+                    let counts: Document = ["partitions": sum.partitions, "topics": topics]
+                    return row + counts + sum.lag.document
+                }
+                send(["total": total, "groups": groups], respond)
             }
         }
     }

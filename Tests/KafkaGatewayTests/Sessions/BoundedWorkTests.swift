@@ -1,0 +1,105 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastLogStore
+import HoldfastNode
+import Testing
+
+@testable import HoldfastKafkaGateway
+
+/// A request has bounded work in each turn of the event loop, and a bounded response.
+struct BoundedWorkTests {
+    private static func names(_ count: Int) -> [ByteString] { (0..<count).map { "company.department.events.\($0)" } }
+
+    private static func cluster(topics: Int) throws -> TestCluster {
+        let cluster = try TestCluster.ready(node: { $0.log.segmentBytes = 4 << 20 })
+        let request = CreateTopicsRequest(
+            topics: names(topics).map {
+                .init(name: $0, numPartitions: 1, replicationFactor: -1, assignments: [], configs: [])
+            })
+        let response: CreateTopicsResponse = try cluster.connect().call(request)
+        #expect(response.topics.allSatisfy { $0.errorCode == .none })
+        return cluster
+    }
+
+    @Test func aRequestWithTooManyNamesClosesTheConnection() throws {
+        let cluster = try TestCluster.ready()
+        let client = try cluster.connect()
+        try client.send(DescribeGroupsRequest(groups: Array(repeating: "g", count: 100_001)))
+        cluster.settle()
+        #expect(client.connection.closeReason?.contains("above the limit") == true)
+    }
+
+    @Test func manyRefusalsAreBuiltInStepsAndLoggedOnce() throws {
+        let cluster = try TestCluster.ready(clients: { $0.access.isEnforced = true })
+        let (hub, client, other) = (cluster.gateways[0].hub, try cluster.connect(), try cluster.connect())
+        var logged = 0
+        hub.users.onAudit = { if $0.kind == .refusedRight { logged += 1 } }
+        try client.send(FindCoordinatorRequest(coordinatorKeys: Self.names(6_000)))
+        try client.send(ApiVersionsRequest())
+        try other.send(MetadataRequest(topics: []))
+        cluster.turn()
+        #expect(client.connection.isSilent && other.connection.frameCount == 1, "the other client does not wait")
+        #expect(hub.unreadBytes > 6_000 * 64 + 50_000, "the request and the rows so far are counted")
+        cluster.settle()
+        let response: FindCoordinatorResponse = try client.receive()
+        #expect(response.coordinators.map(\.key) == Self.names(6_000))
+        #expect(response.coordinators.allSatisfy { $0.errorCode == .groupAuthorizationFailed })
+        #expect(try client.receive(ApiVersionsResponse.self).errorCode == .none)
+        #expect(logged == 1 && hub.unreadBytes == 0)
+        _ = try client.call(FindCoordinatorRequest(coordinatorKeys: ["g"]), as: FindCoordinatorResponse.self)
+        #expect(logged == 2)
+    }
+
+    @Test func aLargeFrameKeepsItsPlaceAmongTheRequests() throws {
+        let cluster = try TestCluster.ready()
+        let client = try cluster.connect()
+        try client.send(DescribeGroupsRequest(groups: Self.names(12_000)))
+        try client.send(ApiVersionsRequest())
+        cluster.settle()
+        #expect(try client.receive(DescribeGroupsResponse.self).groups.map(\.groupId) == Self.names(12_000))
+        #expect(try client.receive(ApiVersionsResponse.self).errorCode == .none)
+    }
+
+    @Test func aResponseThatWouldBeTooLargeBecomesAnError() throws {
+        let cluster = try TestCluster.ready(kafka: { $0.maximumResponseBytes = 100_000 })
+        let client = try cluster.connect()
+        try client.create("t")
+        let note = ByteString(String(repeating: "n", count: 1_000))
+        let commit = OffsetCommitRequest(
+            groupId: "g",
+            topics: [
+                .init(name: "t", partitions: [.init(partitionIndex: 0, committedOffset: 5, committedMetadata: note)])
+            ])
+        _ = try client.call(commit, as: OffsetCommitResponse.self)
+        func fetch(_ partitions: [Int32]) throws -> OffsetFetchResponse.Group {
+            let request = OffsetFetchRequest(groups: [
+                .init(groupId: "g", topics: [.init(name: "t", partitions: partitions)])
+            ])
+            return try client.call(request, version: 8, as: OffsetFetchResponse.self).groups[0]
+        }
+        #expect(try fetch(Array(repeating: 0, count: 200)).errorCode == .policyViolation)
+        #expect(cluster.gateways[0].metrics.oversizedResponses == 1)
+        let parts = try fetch(Array(0..<2_000))
+        #expect(parts.topics.map { $0.partitions.map(\.partitionIndex) } == [Array(0..<2_000)])
+    }
+
+    @Test func allTopicsAreDescribedInSeveralTurns() throws {
+        let cluster = try Self.cluster(topics: 2_000)
+        let before = cluster.gateways[0].hub.scans.exhaustedTurns
+        let response: MetadataResponse = try cluster.connect().call(MetadataRequest(topics: nil))
+        #expect(response.topics.compactMap(\.name) == Self.names(2_000).sorted())
+        #expect(cluster.gateways[0].hub.scans.exhaustedTurns > before)
+    }
+
+    /// The pattern has few items, but each of them reads the whole name.
+    @Test func aCostlyPatternIsComparedInSeveralTurns() throws {
+        let cluster = try Self.cluster(topics: 500)
+        let member = try ConsumerClient(cluster, "a")
+        (member.topics, member.pattern) = ([], #"(?:(?=\X*+)){200}.*\.7"#)
+        let before = cluster.gateways[0].hub.scans.exhaustedTurns
+        #expect(try member.beat().errorCode == .none && member.owned.count == 1)
+        #expect(cluster.gateways[0].hub.scans.exhaustedTurns >= before + 3)
+    }
+}
