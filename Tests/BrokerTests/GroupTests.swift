@@ -174,6 +174,29 @@ struct GroupTests {
         #expect(leader.broker.group(named: "g") == nil)
     }
 
+    @Test func aSweepExpiresAllGroupsInSmallCommands() throws {
+        var leader = try leader()
+        for number in 0..<10 {
+            try leader.run(.offsets(.commit(group: "g\(number)", offsets: [commit(0, 1), commit(1, 1)])))
+        }
+        leader.clock += 10_000
+        try leader.run(.offsets(.commit(group: "g3", offsets: [commit(0, 2)])))
+        var (end, left) = (UInt32.max, [Int]())
+        while end > 0 {
+            let slots = leader.broker.slots(of: .offsets, before: end, items: 6)
+            try leader.run(try #require(leader.broker.expiry(of: .offsets, before: leader.clock - 5_000, in: slots)))
+            end = slots.start
+            left.append(leader.broker.groupCount)
+        }
+        #expect(left == [8, 6, 4, 3, 1] && leader.broker.offsets(ofGroup: "g3").map(\.offset) == [2])
+    }
+
+    @Test func theLastOffsetOfAPartitionInACommitCounts() throws {
+        var leader = try leader()
+        try leader.run(.offsets(.commit(group: "g", offsets: [commit(1, 1), commit(0, 2), commit(1, 3)])))
+        #expect(leader.broker.offsets(ofGroup: "g").map(\.offset) == [2, 3])
+    }
+
     @Test func aGroupWithMembersKeepsAllOffsets() throws {
         var leader = try leader()
         try leader.run(.offsets(.commit(group: "g", offsets: [commit(0, 1)])))

@@ -7,8 +7,9 @@ extension BrokerState {
         case .delete(let name, let keys):
             guard hasGroup(name) else { return .refused(.unknownGroup) }
             guard let slot = offsets.slot(name) else { break }
-            for key in keys { offsets[slot].offsets.remove(key) }
-        case .expire(let time): expireOffsets(before: confirmed(time))
+            let deleted = Set(keys)
+            offsets[slot].offsets.removeAll { deleted.contains($0.key) }
+        case .expire(let time, let slots): expireOffsets(before: confirmed(time), in: slots)
         }
         return .done
     }
@@ -34,12 +35,12 @@ extension BrokerState {
     func hasGroup(_ name: ByteString) -> Bool { groups.slot(name) != nil || offsets.slot(name) != nil }
 
     /// Removes expired offsets and groups; see `OffsetCommand.expire` (KIP-211).
-    private mutating func expireOffsets(before time: Int64) {
-        for slot in offsets.elements.indices.reversed() where isUnused(offsets[slot], since: time) {
+    private mutating func expireOffsets(before time: Int64, in slots: SlotRange) {
+        for slot in slots.indices(below: offsets.elements.count).reversed() where isUnused(offsets[slot], since: time) {
             offsets[slot].offsets.removeAll { $0.isExpired(before: time) }
             if offsets[slot].offsets.isEmpty { offsets.remove(slot) }
         }
-        for slot in groups.elements.indices.reversed()
+        for slot in slots.indices(below: groups.elements.count).reversed()
         where groups[slot].isUnused(since: time) && offsets.slot(groups[slot].name) == nil { groups.remove(slot) }
     }
 
@@ -56,11 +57,15 @@ extension Broker {
     package var committedOffsets: [GroupOffsets] { state.offsets.elements }
 
     /// True if `OffsetCommand.expire` with this time would change the state.
-    package func hasExpiredOffsets(before time: Int64) -> Bool {
+    package func hasExpiredOffsets(before time: Int64, in slots: SlotRange = .all) -> Bool {
         let time = state.confirmed(time)
-        return state.offsets.elements.contains { group in
+        let (offsets, groups) = (state.offsets.elements, state.groups.elements)
+        return offsets[slots.indices(below: offsets.count)].contains { group in
             state.isUnused(group, since: time)
                 && (group.offsets.isEmpty || group.offsets.contains { $0.isExpired(before: time) })
-        } || state.groups.elements.contains { $0.isUnused(since: time) && state.offsets.slot($0.name) == nil }
+        }
+            || groups[slots.indices(below: groups.count)].contains {
+                $0.isUnused(since: time) && state.offsets.slot($0.name) == nil
+            }
     }
 }

@@ -44,9 +44,15 @@ extension [CommittedOffset] {
         }
     }
 
-    mutating func remove(_ key: PartitionKey) {
-        let position = lowerBound { $0.key < key }
-        if position < count, self[position].key == key { remove(at: position) }
+    /// Puts many offsets. Inserting each one would move the whole array each time. Of equal keys, the last counts.
+    mutating func put(contentsOf offsets: [CommittedOffset]) {
+        var added: [CommittedOffset] = []
+        for offset in offsets {
+            if self.offset(of: offset.key) == nil { added.append(offset) } else { put(offset) }
+        }
+        if added.isEmpty { return }
+        self += added.reversed().uniqued(by: \.key)
+        sort { $0.key < $1.key }
     }
 
     package func contains(topic: UInt32) -> Bool {

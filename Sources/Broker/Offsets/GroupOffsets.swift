@@ -11,10 +11,9 @@ package struct GroupOffsets: Equatable, Sendable, Named {
 
     /// Commits offsets at `time`, in milliseconds since 1970.
     mutating func put(_ committed: [CommittedOffset], at time: Int64) {
-        for var offset in committed {
-            offset.committedAt = time
-            offsets.put(offset)
-        }
+        var stamped = committed
+        for position in stamped.indices { stamped[position].committedAt = time }
+        offsets.put(contentsOf: stamped)
     }
 
     /// Whether the offsets would take more memory after this commit.

@@ -6,7 +6,7 @@ package enum OffsetCommand: Equatable, Sendable {
     /// Deletes offsets that were committed before this time (milliseconds since 1970), if their group has had no
     /// members since then. Also deletes groups that have neither members nor offsets left. Offsets with
     /// `CommittedOffset.permanentMetadata` are kept.
-    case expire(before: Int64)
+    case expire(before: Int64, in: SlotRange = .all)
 }
 
 extension OffsetCommand {
@@ -20,7 +20,7 @@ extension OffsetCommand {
         switch self {
         case .commit(let group, let offsets): writer.command(Kind.commit, group, offsets)
         case .delete(let group, let keys): writer.command(Kind.delete, group, keys)
-        case .expire(let time): writer.command(Kind.expire, time)
+        case .expire(let time, let slots): writer.command(Kind.expire, time, slots)
         }
     }
 
@@ -28,7 +28,7 @@ extension OffsetCommand {
         switch kind {
         case .commit: self = .commit(group: try reader.read(), offsets: try reader.read())
         case .delete: self = .delete(group: try reader.read(), keys: try reader.read())
-        case .expire: self = .expire(before: try reader.read())
+        case .expire: self = .expire(before: try reader.read(), in: try reader.read())
         }
     }
 }

@@ -6,19 +6,19 @@ extension BrokerState {
             // epoch.
             let isTransactional = bumping.map { transactions.slot(producer: $0.id) != nil } ?? false
             return .producer(producers.allocate(bumping: isTransactional ? nil : bumping, index: appliedIndex))
-        case .expire(let time):
+        case .expire(let time, let slots):
             let index = lastIndex(storedBy: time.saturatingAdding(-1))
             producers.expire(through: index)
-            directory.expireProducers(through: index)
+            directory.expireProducers(through: index, in: slots)
             return .done
         }
     }
 }
 
 extension TopicDirectory {
-    fileprivate mutating func expireProducers(through index: UInt64) {
+    fileprivate mutating func expireProducers(through index: UInt64, in slots: SlotRange) {
         expireDeletedTopics(through: index)
-        for slot in topics.indices {
+        for slot in slots.indices(below: topics.count) {
             for partition in topics[slot].partitions.indices {
                 // The producers of open transactions stay: a batch that such a producer repeats would be stored twice.
                 let open = topics[slot].partitions[partition].transactions.open
@@ -33,10 +33,10 @@ extension TopicDirectory {
 
 extension Broker {
     /// True if `ProducerCommand.expire` with this time would change the state.
-    package func hasExpiredProducers(before time: Int64) -> Bool {
+    package func hasExpiredProducers(before time: Int64, in slots: SlotRange = .all) -> Bool {
         let index = state.lastIndex(storedBy: time.saturatingAdding(-1))
         return state.producers.hasExpired(through: index) || state.directory.hasDeletedTopic(through: index)
-            || state.directory.topics.contains { topic in
+            || state.directory.topics[slots.indices(below: state.directory.topics.count)].contains { topic in
                 topic.partitions.contains {
                     $0.producers.hasExpired(through: index, keeping: $0.transactions.open)
                 }

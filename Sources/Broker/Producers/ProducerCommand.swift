@@ -7,7 +7,7 @@ package enum ProducerCommand: Equatable, Sendable {
     case allocate(bumping: ProducerIdentity?)
     /// Forgets everything about idempotent producers that is older than this time (milliseconds since 1970): their ids,
     /// their state in partitions, and the names of deleted topics that they may have written to.
-    case expire(before: Int64)
+    case expire(before: Int64, in: SlotRange = .all)
 }
 
 extension ProducerCommand {
@@ -19,14 +19,14 @@ extension ProducerCommand {
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .allocate(let bumping): writer.command(Kind.allocate, bumping)
-        case .expire(let time): writer.command(Kind.expire, time)
+        case .expire(let time, let slots): writer.command(Kind.expire, time, slots)
         }
     }
 
     init(_ kind: Kind, from reader: inout ByteReader) throws(DecodeError) {
         switch kind {
         case .allocate: self = .allocate(bumping: try reader.read())
-        case .expire: self = .expire(before: try reader.read())
+        case .expire: self = .expire(before: try reader.read(), in: try reader.read())
         }
     }
 }

@@ -16,8 +16,8 @@ extension Broker {
     package var ongoingTransactions: [ByteString] { state.transactions.ongoing }
 
     /// True if `TransactionCommand.expire` with this time would change the state.
-    package func hasExpiredTransactions(before time: Int64) -> Bool {
-        state.transactions.hasExpired(before: state.confirmed(time))
+    package func hasExpiredTransactions(before time: Int64, in slots: SlotRange = .all) -> Bool {
+        state.transactions.hasExpired(before: state.confirmed(time), in: slots)
     }
 
     /// For each consumer group, the partitions for which open transactions may commit offsets (KIP-447).

@@ -15,8 +15,8 @@ extension BrokerState {
             guard case .done = result else { return result }
             return .offsetsCommitted(unknown: offsets.map(\.key).filter { !directory.hasPartition($0) })
         case .end(let end): return self.end(end, &changes)
-        case .expire(let time):
-            transactions.expire(before: confirmed(time))
+        case .expire(let time, let slots):
+            transactions.expire(before: confirmed(time), in: slots)
             return .done
         }
     }

@@ -74,6 +74,8 @@ package struct Transaction: Equatable, Sendable {
 
     /// Adds partitions and a group to the transaction, and begins it if needed. Adds nothing if a limit is exceeded.
     mutating func add(_ keys: [PartitionKey], group: ByteString?, index: UInt64, now: Int64) -> BrokerError? {
+        // Refuse very many keys before they are inserted, which takes quadratic time.
+        if keys.count > Limits.partitions, Set(keys).count > Limits.partitions { return .transactionTooLarge }
         var begun = self
         begun.join(keys, index: index, now: now)
         if let group, begun.position(ofGroup: group) == nil {
@@ -101,7 +103,7 @@ package struct Transaction: Equatable, Sendable {
     mutating func add(_ offsets: [CommittedOffset], group: ByteString) -> BrokerError? {
         guard isOngoing, let slot = position(ofGroup: group) else { return .invalidTransactionState }
         if groups.reduce(offsets.count, { $0 + $1.offsets.count }) > Limits.offsets { return .transactionTooLarge }
-        for offset in offsets { groups[slot].offsets.put(offset) }
+        groups[slot].offsets.put(contentsOf: offsets)
         return nil
     }
 

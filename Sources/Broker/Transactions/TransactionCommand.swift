@@ -11,7 +11,7 @@ package enum TransactionCommand: Equatable, Sendable {
     /// Ends a transaction. Its markers follow the command in the log entry; see `Admission.endTransaction`.
     case end(TransactionEnd)
     /// Forgets transactional ids last used before this time (milliseconds since 1970), unless a transaction is open.
-    case expire(before: Int64)
+    case expire(before: Int64, in: SlotRange = .all)
 }
 
 extension TransactionCommand {
@@ -31,7 +31,7 @@ extension TransactionCommand {
         case .addOffsets(let name, let producer, let group, let offsets):
             writer.command(Kind.addOffsets, name, producer, group, offsets)
         case .end(let end): writer.bytes(end.encode())
-        case .expire(let time): writer.command(Kind.expire, time)
+        case .expire(let time, let slots): writer.command(Kind.expire, time, slots)
         }
     }
 
@@ -48,7 +48,7 @@ extension TransactionCommand {
             self = .addOffsets(
                 name: try reader.read(), producer: try reader.read(), group: try reader.read(),
                 offsets: try reader.read())
-        case .expire: self = .expire(before: try reader.read())
+        case .expire: self = .expire(before: try reader.read(), in: try reader.read())
         }
     }
 }

@@ -71,11 +71,15 @@ struct TransactionDirectory: Sendable {
     }
 
     /// Forgets transactional ids that have no open transaction and were last used before `time`.
-    mutating func expire(before time: Int64) {
-        for slot in transactions.indices.reversed() where transactions[slot].isIdle(since: time) { remove(slot) }
+    mutating func expire(before time: Int64, in slots: SlotRange) {
+        for slot in slots.indices(below: transactions.count).reversed() where transactions[slot].isIdle(since: time) {
+            remove(slot)
+        }
     }
 
-    func hasExpired(before time: Int64) -> Bool { transactions.contains { $0.isIdle(since: time) } }
+    func hasExpired(before time: Int64, in slots: SlotRange) -> Bool {
+        transactions[slots.indices(below: transactions.count)].contains { $0.isIdle(since: time) }
+    }
 
     /// Corrects times that a slow clock has set (`ClockCommand`): all times between `start` and `time` become `time`.
     mutating func raise(from start: Int64, to time: Int64) {

@@ -43,6 +43,7 @@ final class LeaderTasks: CommitWaiter {
     private let rewriter: Rewriter
     private var clockCheck = ClockCheck()
     private var retention = RetentionScanner()
+    private var expiry = Expiry()
     private var timeouts = TransactionTimeouts()
     /// Whether a command that expires message ids has no outcome yet.
     private var isExpiringIDs = false
@@ -72,7 +73,7 @@ final class LeaderTasks: CommitWaiter {
         for end in timeouts.due(replica.broker, leader, now: now) {
             _ = leader.endTransaction(end, waiter: self, ticket: Ticket.transactionEnd.rawValue)
         }
-        propose(Expiry.commands(replica, schedule, now: now))
+        propose(expiry.commands(replica, schedule, now: now))
         if replica.membership.owesTestMark { propose([.testMark]) }
         // The records of this turn must get their time first, so that the times in the log ascend.
         if !isExpiringIDs, leader.dedupClock.isExpiryDue(replica.broker) {
