@@ -16,9 +16,9 @@ extension BrokerState {
 }
 
 extension TopicDirectory {
-    fileprivate mutating func expireProducers(through index: UInt64, in slots: SlotRange) {
+    fileprivate mutating func expireProducers(through index: UInt64, in range: SlotRange) {
         expireDeletedTopics(through: index)
-        for slot in slots.indices(below: topics.count) {
+        for slot in slots.positions(in: range) {
             for partition in topics[slot].partitions.indices {
                 // The producers of open transactions stay: a batch that such a producer repeats would be stored twice.
                 let open = topics[slot].partitions[partition].transactions.open
@@ -36,8 +36,8 @@ extension Broker {
     package func hasExpiredProducers(before time: Int64, in slots: SlotRange = .all) -> Bool {
         let index = state.lastIndex(storedBy: time.saturatingAdding(-1))
         return state.producers.hasExpired(through: index) || state.directory.hasDeletedTopic(through: index)
-            || state.directory.topics[slots.indices(below: state.directory.topics.count)].contains { topic in
-                topic.partitions.contains {
+            || state.directory.slots.positions(in: slots).contains { position in
+                state.directory.topics[position].partitions.contains {
                     $0.producers.hasExpired(through: index, keeping: $0.transactions.open)
                 }
             }

@@ -1,6 +1,7 @@
 import HoldfastBytes
 
-/// Part of a table that one command of expiry examines. The tables have the same order on all nodes.
+/// Part of a table that one command of expiry examines. The tables have the same order on all nodes. The slots of
+/// producers are topic numbers, because a snapshot does not keep the order of the topics.
 package struct SlotRange: Equatable, Sendable {
     package static let all = SlotRange(start: 0, end: .max)
 
@@ -34,12 +35,12 @@ extension Broker {
             switch table {
             case .offsets: max(state.offsets.elements.count, state.groups.elements.count)
             case .transactions: state.transactions.transactions.count
-            case .producers: state.directory.topics.count
+            case .producers: state.directory.slots.count
             }
         let end = min(Int(end), count)
         var (start, left) = (end, items)
         while start > 0, left > 0 {
-            start -= 1
+            start = table == .producers ? state.directory.slots.number(before: start) : start - 1
             left -= 1 + itemCount(of: table, at: start)
         }
         return SlotRange(start: UInt32(start), end: UInt32(end))
@@ -49,7 +50,10 @@ extension Broker {
         switch table {
         case .offsets: slot < state.offsets.elements.count ? state.offsets[slot].offsets.count : 0
         case .transactions: 0
-        case .producers: state.directory.topics[slot].partitions.reduce(0) { $0 + 1 + $1.producers.states.count }
+        case .producers:
+            state.directory.slot(UInt32(slot)).map {
+                state.directory.topics[$0].partitions.reduce(0) { $0 + 1 + $1.producers.states.count }
+            } ?? 0
         }
     }
 

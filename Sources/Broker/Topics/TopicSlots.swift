@@ -40,6 +40,24 @@ struct TopicSlots: Sendable {
         }
     }
 
+    /// The greatest number below `number` that may be in use, or the start of a page without topics.
+    func number(before number: Int) -> Int {
+        let page = (number - 1) / Self.pageSize
+        return pages[page].isEmpty ? page * Self.pageSize : number - 1
+    }
+
+    /// Positions of the topics whose numbers are in `range`. A range that begins at 0 has the exclusive queues, too.
+    func positions(in range: SlotRange) -> [Int] {
+        let numbers = range.indices(below: count)
+        var found = range.start == 0 ? exclusive.keys.sorted().compactMap { exclusive[$0] } : []
+        var next = numbers.upperBound
+        while next > numbers.lowerBound {
+            next = number(before: next)
+            if let position = self[UInt32(next)] { found.append(position) }
+        }
+        return found
+    }
+
     /// Calls `body` with the position of each topic, in order of topic numbers.
     func forEach(_ body: (Int) -> Void) {
         for page in pages {
