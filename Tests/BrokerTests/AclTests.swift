@@ -28,6 +28,22 @@ struct AclTests {
         table.authorize(operation, on: .topic, name, by: .user(user), at: host)
     }
 
+    @Test(arguments: [UInt64](1...20)) func theSearchFindsExactlyTheCoveringPrefixes(seed: UInt64) {
+        var random = SplitMix64(seed: seed)
+        func name() -> ByteString { ByteString((0..<random.below(6)).map { _ in UInt8(97 + random.below(2)) }) }
+        var table = AclTable()
+        for number in 0..<30 {
+            let type: AclResourceType = number % 4 == 0 ? .group : .topic
+            table.add([binding(name(), "a", .read, isPrefix: number % 3 > 0, type: type)], index: 1)
+        }
+        for type in [AclResourceType.topic, .group, .cluster] {
+            for wanted in (0..<30).map({ _ in name() }) {
+                let covering = table.entries.filter { $0.resource.type == type && $0.resource.covers(wanted) }
+                #expect(table.entries(about: type, wanted).sorted { $0.resource.precedes($1.resource) } == covering)
+            }
+        }
+    }
+
     @Test func operationsThatFollowFromOthers() {
         let table = table(binding("t", "a", .read), binding("t", "b", .alterConfigs), binding("t", "c", .all))
         #expect(verdict(table, .describe, "t", by: "a") == .allowed)

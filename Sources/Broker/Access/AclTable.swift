@@ -6,6 +6,14 @@ package struct AclTable: Sendable {
         package let resource: AclResource
         /// Rules for the resource, sorted, without duplicates; never empty.
         package internal(set) var rules: [AclRule]
+
+        /// Whether a rule for `principal` or for all users passes `test`. A resource can have rules for many users.
+        fileprivate func hasRule(for principal: Principal, where test: (AclRule) -> Bool) -> Bool {
+            func search(_ user: Principal) -> Bool {
+                rules[rules.lowerBound { $0.principal < user }...].prefix { $0.principal == user }.contains(where: test)
+            }
+            return search(principal) || search(.everyone)
+        }
     }
 
     package private(set) var entries: [Entry] = []
@@ -67,7 +75,7 @@ extension AclTable {
         package func authorize(_ operation: AclOperation, by principal: Principal, at host: ByteString?) -> Decision {
             if denies(operation, by: principal, at: host ?? "") { return .denied }
             let isAllowed = entries.contains { entry in
-                entry.rules.contains {
+                entry.hasRule(for: principal) {
                     !$0.isDenial && $0.operation.implies(operation) && $0.matches(principal, at: host ?? $0.host)
                 }
             }
@@ -76,7 +84,9 @@ extension AclTable {
 
         /// True if a deny rule matches the operation. Unlike in `authorize`, the lack of an allow rule is not a denial.
         package func denies(_ operation: AclOperation, by principal: Principal, at host: ByteString) -> Bool {
-            entries.contains { $0.rules.contains { $0.denies(operation) && $0.matches(principal, at: host) } }
+            entries.contains {
+                $0.hasRule(for: principal) { $0.denies(operation) && $0.matches(principal, at: host) }
+            }
         }
     }
 
@@ -122,7 +132,7 @@ extension AclTable {
         }
     }
 
-    /// Finds the rules for the resource `name`. Prefix rules are few, so they are searched linearly.
+    /// Finds the rules for the resource `name`.
     func entries(about type: AclResourceType, _ name: ByteString) -> [Entry] {
         var found: [Entry] = []
         for exact in name == AclResource.any ? [name] : [name, AclResource.any] {
@@ -130,10 +140,17 @@ extension AclTable {
             let slot = position(of: resource)
             if isKnown(resource, at: slot) { found.append(entries[slot]) }
         }
-        var slot = position(of: AclResource(type: type, name: "", isPrefix: true))
-        while slot < entries.count, entries[slot].resource.type == type {
-            if entries[slot].resource.covers(name) { found.append(entries[slot]) }
-            slot += 1
+        // All prefixes of `rest` that have rules are also prefixes of the last entry that does not sort after `rest`.
+        var rest = name
+        while true {
+            let resource = AclResource(type: type, name: rest, isPrefix: true)
+            let slot = entries.lowerBound { !resource.precedes($0.resource) } - 1
+            guard slot >= 0, entries[slot].resource.isPrefix, entries[slot].resource.type == type else { break }
+            let prefix = entries[slot].resource.name
+            let shared = zip(prefix, rest).prefix { $0 == $1 }.count
+            if shared == prefix.count { found.append(entries[slot]) }
+            if prefix.isEmpty { break }
+            rest = rest.prefix(min(shared, prefix.count - 1))
         }
         return found
     }
