@@ -75,7 +75,7 @@ extension BrokerState {
         producers = try ProducerRegistry(from: &reader)
         directory = try TopicDirectory(from: &reader)
         offsets = try NameTable(from: &reader)
-        topicsWithOffsets = Set(offsets.elements.lazy.flatMap(\.offsets).map(\.key.topic))
+        groupsByTopic = GroupsByTopic(offsets.elements)
         groups = try NameTable(from: &reader)
         configs = try ConfigTable(from: &reader)
         quotas = try QuotaTable(from: &reader)

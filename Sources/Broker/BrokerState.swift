@@ -10,8 +10,7 @@ struct BrokerState: Sendable {
     var directory = TopicDirectory()
     var producers = ProducerRegistry()
     var offsets = NameTable<GroupOffsets>()
-    /// Topics that may have committed offsets. Deleting a topic that is not in this set needs no scan of the groups.
-    var topicsWithOffsets: Set<UInt32> = []
+    var groupsByTopic = GroupsByTopic()
     var groups = NameTable<ConsumerGroup>()
     var locks = LockTable()
     var configs = ConfigTable()

@@ -66,7 +66,8 @@ package final class KafkaSession: ClientSession {
         do {
             if let header = try KafkaRequest.decodeProduce(frame: frame, into: &body) {
                 receive(header, &body, frame: frame)
-            } else if !gateway.shareTurns.hold(frame, of: link) {
+            } else if decoded != nil || !gateway.shareTurns.hold(frame, of: link) {
+                // A decoded request has had its turn among the share requests already.
                 if let request = try decode(frame) { receive(request, frame: frame) }
             }
         } catch {
@@ -101,7 +102,9 @@ package final class KafkaSession: ClientSession {
     private func receive(_ request: KafkaRequest, frame: ByteSlice) {
         let isLarge = request.itemCount > Self.manyItems
         requestBytes = isLarge ? request.itemCount * Self.bytesPerItem : 0
-        if hold(request.header, isLarge: isLarge, frame: frame) {
+        // A small heartbeat can make its group compute a large assignment.
+        let isCostly = isLarge || request.header.apiKey == .consumerGroupHeartbeat
+        if hold(request.header, isCostly: isCostly, frame: frame) {
             decoded = .success(request)
             return
         }
@@ -114,10 +117,10 @@ package final class KafkaSession: ClientSession {
     }
 
     /// Holds a request that cannot begin yet. Returns false if it can.
-    private func hold(_ header: KafkaRequestHeader, isLarge: Bool, frame: ByteSlice) -> Bool {
+    private func hold(_ header: KafkaRequestHeader, isCostly: Bool, frame: ByteSlice) -> Bool {
         if mustWaitForElection(header) {
             link.holdForLeader(frame)
-        } else if scans.isRunning(for: link) || isLarge && scans.isSpent {
+        } else if scans.isRunning(for: link) || isCostly && scans.isSpent {
             link.hold(frame)
             scans.whenFree(link) { [link] in link.release() }
         } else {

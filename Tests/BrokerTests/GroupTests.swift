@@ -31,6 +31,27 @@ struct GroupTests {
             key: PartitionKey(topic: topic, partition: partition), offset: offset, leaderEpoch: 1, metadata: "note")
     }
 
+    /// Topic 2 takes the position of the deleted topic. A node that starts from a snapshot has it at another position.
+    @Test func aRangeOfProducersNamesTopicsByNumber() throws {
+        var leader = try leader()
+        try leader.run(.topics(.create(name: "u", id: topicID(1), partitionCount: 1, configs: [])))
+        try leader.run(.topics(.create(name: "v", id: topicID(2), partitionCount: 1, configs: [])))
+        try leader.run(.topics(.delete(0)))
+        let range = leader.broker.slots(of: .producers, before: .max, items: 1)
+        let directory = leader.broker.state.directory
+        #expect(range == SlotRange(start: 2, end: 3))
+        #expect(directory.slots.positions(in: range).map { directory.topics[$0].name } == ["v"])
+    }
+
+    @Test func aDeletedTopicTakesTheOffsetsThatAPartialDeletionHasLeft() throws {
+        var leader = try leader()
+        try leader.run(.offsets(.commit(group: "g", offsets: [commit(0, 1), commit(1, 1)])))
+        try leader.run(.offsets(.delete(group: "g", keys: [PartitionKey(topic: 0, partition: 0)])))
+        #expect(leader.broker.offsets(ofGroup: "g").count == 1)
+        try leader.run(.topics(.delete(0)))
+        #expect(leader.broker.offsets(ofGroup: "g").isEmpty)
+    }
+
     @Test func theNewestGenerationCounts() throws {
         var leader = try leader()
         #expect(try leader.run(.groups(.store(generation(1, ["a"])))) == .done)

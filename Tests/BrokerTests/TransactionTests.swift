@@ -48,14 +48,14 @@ struct TransactionTests {
             try leader.run(.transactions(.addOffsets(name: "x", producer: producer, group: "g", offsets: offsets)))
                 == .offsetsCommitted(unknown: []))
         #expect(keys.map { leader.broker.partition($0)?.lastStableOffset } == [0, 0])
-        #expect(leader.broker.group(named: "g") == nil && leader.broker.unstableOffsets["g"] == [keys[0]])
+        #expect(leader.broker.group(named: "g") == nil && leader.broker.unstableOffsets(of: ["g"])["g"] == [keys[0]])
         let before = leader.broker.appliedIndex
         try leader.end("x", commits: true)
         #expect(try leader.apply() == [.producer(producer)])
         #expect(leader.broker.appliedIndex == before + 1)
         #expect(keys.map { leader.broker.partition($0)?.lastStableOffset } == [2, 2])
         #expect(leader.broker.offsets(ofGroup: "g").offset(of: keys[0])?.offset == 7)
-        #expect(leader.broker.unstableOffsets["g"] == nil)
+        #expect(leader.broker.unstableOffsets(of: ["g"])["g"] == nil)
         #expect(leader.broker.transaction(named: "x")?.phase == .committed)
     }
 

@@ -25,6 +25,7 @@ extension BrokerState {
             if groups[slot].memberCount > 0 { return .refused(.groupNotEmpty) }
             groups.remove(slot)
         }
+        groupsByTopic.remove(name, offsets[name]?.offsets.map(\.key) ?? [])
         if let slot = offsets.slot(name) { offsets.remove(slot) }
         locks.remove(group: name)
         for subscription in subscriptions.all(ofGroup: name) { subscriptions.remove(subscription.id) }

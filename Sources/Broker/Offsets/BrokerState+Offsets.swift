@@ -9,6 +9,7 @@ extension BrokerState {
             guard let slot = offsets.slot(name) else { break }
             let deleted = Set(keys)
             offsets[slot].offsets.removeAll { deleted.contains($0.key) }
+            groupsByTopic.remove(name, keys, keeping: offsets[slot].offsets)
         case .expire(let time, let slots): expireOffsets(before: confirmed(time), in: slots)
         }
         return .done
@@ -19,15 +20,15 @@ extension BrokerState {
         let known = committed.filter { directory.hasPartition($0.key) }
         if !known.isEmpty {
             let slot = offsets.slot(group) ?? offsets.insert(GroupOffsets(name: group, createdAt: clock))
+            let count = offsets[slot].offsets.count
             offsets[slot].put(known, at: clock)
-            for offset in known { topicsWithOffsets.insert(offset.key.topic) }
+            if offsets[slot].offsets.count > count { groupsByTopic.add(group, known) }
         }
         return known.count == committed.count ? [] : committed.map(\.key).filter { !directory.hasPartition($0) }
     }
 
     mutating func forgetOffsets(ofTopic topic: UInt32) {
-        guard topicsWithOffsets.remove(topic) != nil else { return }
-        for slot in offsets.elements.indices where offsets.elements[slot].offsets.contains(topic: topic) {
+        for slot in groupsByTopic.remove(topic: topic, of: offsets) {
             offsets[slot].offsets.remove(topic: topic)
         }
     }
@@ -37,7 +38,9 @@ extension BrokerState {
     /// Removes expired offsets and groups; see `OffsetCommand.expire` (KIP-211).
     private mutating func expireOffsets(before time: Int64, in slots: SlotRange) {
         for slot in slots.indices(below: offsets.elements.count).reversed() where isUnused(offsets[slot], since: time) {
+            let expired = offsets[slot].offsets.filter { $0.isExpired(before: time) }.map(\.key)
             offsets[slot].offsets.removeAll { $0.isExpired(before: time) }
+            groupsByTopic.remove(offsets[slot].name, expired, keeping: offsets[slot].offsets)
             if offsets[slot].offsets.isEmpty { offsets.remove(slot) }
         }
         for slot in slots.indices(below: groups.elements.count).reversed()

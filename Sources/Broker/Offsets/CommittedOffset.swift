@@ -50,7 +50,11 @@ extension [CommittedOffset] {
         for offset in offsets {
             if self.offset(of: offset.key) == nil { added.append(offset) } else { put(offset) }
         }
-        if added.isEmpty { return }
+        // A few insertions are faster than a sort.
+        guard added.count > 4 else {
+            for offset in added { put(offset) }
+            return
+        }
         self += added.reversed().uniqued(by: \.key)
         sort { $0.key < $1.key }
     }

@@ -20,11 +20,11 @@ extension Broker {
         state.transactions.hasExpired(before: state.confirmed(time), in: slots)
     }
 
-    /// For each consumer group, the partitions for which open transactions may commit offsets (KIP-447).
-    package var unstableOffsets: [ByteString: Set<PartitionKey>] {
+    /// For each of `groups`, the partitions for which open transactions may commit offsets (KIP-447).
+    package func unstableOffsets(of groups: Set<ByteString>) -> [ByteString: Set<PartitionKey>] {
         var found: [ByteString: Set<PartitionKey>] = [:]
         for open in ongoingTransactions {
-            for part in transaction(named: open)?.groups ?? [] {
+            for part in transaction(named: open)?.groups ?? [] where groups.contains(part.group) {
                 found[part.group, default: []].formUnion(part.offsets.map(\.key))
             }
         }

@@ -187,12 +187,12 @@ package final class ClientLink {
     package func release() {
         let frames = held
         held = []
-        // All frames but the first may be held again, many times in one turn.
-        hub.scans.charge(frames.count)
         for frame in frames {
             summary.receivedBytes -= frame.count
             receive(frame)
         }
+        // Frames may be held again, many times in one turn. The charge comes last, so that the first frame has budget.
+        hub.scans.charge(frames.count)
         if isPaused { resumeIfDrained() }
     }
 

@@ -13,7 +13,7 @@ enum Assignor: String, CaseIterable {
     struct Topic {
         let number: UInt32
         let partitions: Int
-        /// Members that read the topic, as positions in the list of members.
+        /// Members that read the topic, as ascending positions in the list of members.
         var readers: [Int]
     }
 
@@ -44,15 +44,20 @@ enum Assignor: String, CaseIterable {
     private static func topics(
         in subscriptions: [[ByteString]], _ find: (ByteString) -> (number: UInt32, partitions: Int)?
     ) -> [Topic] {
-        var topics: [UInt32: Topic] = [:]
+        var (topics, indexOfNumber, indexes) = ([Topic](), [UInt32: Int](), [Int]())
         for (position, names) in subscriptions.enumerated() {
-            for name in names {
-                guard let (number, partitions) = find(name) else { continue }
-                topics[number, default: Topic(number: number, partitions: partitions, readers: [])]
-                    .readers.append(position)
+            // Most members have the same subscription, whose names are looked up only once.
+            if position == 0 || names != subscriptions[position - 1] {
+                indexes = names.compactMap(find).map { number, partitions in
+                    if let index = indexOfNumber[number] { return index }
+                    indexOfNumber[number] = topics.count
+                    topics.append(Topic(number: number, partitions: partitions, readers: []))
+                    return topics.count - 1
+                }
             }
+            for index in indexes { topics[index].readers.append(position) }
         }
-        return topics.values.sorted { ($0.readers.count, $0.number) < ($1.readers.count, $1.number) }
+        return topics.sorted { ($0.readers.count, $0.number) < ($1.readers.count, $1.number) }
     }
 
     /// Gives each subscriber a contiguous range of each topic. Static members are sorted first, by instance id, so a
@@ -60,17 +65,23 @@ enum Assignor: String, CaseIterable {
     private static func assignRanges(
         _ topics: [Topic], _ members: [ConsumerMember], _ targets: inout [[PartitionKey]]
     ) {
-        for topic in topics {
-            let readers = topic.readers.sorted { left, right in
-                switch (members[left].instance, members[right].instance) {
-                case (let left?, let right?): left < right
-                case (_?, nil): true
-                case (nil, _?): false
-                case (nil, nil): members[left].id < members[right].id
-                }
+        let sorted = members.indices.sorted { left, right in
+            switch (members[left].instance, members[right].instance) {
+            case (let left?, let right?): left < right
+            case (_?, nil): true
+            case (nil, _?): false
+            case (nil, nil): members[left].id < members[right].id
+            }
+        }
+        var ranks = sorted
+        for (rank, position) in sorted.enumerated() { ranks[position] = rank }
+        var readers: [Int] = []
+        for (index, topic) in topics.enumerated() {
+            if index == 0 || topic.readers != topics[index - 1].readers {
+                readers = topic.readers.sorted { ranks[$0] < ranks[$1] }
             }
             var next = 0
-            for (order, reader) in readers.enumerated() {
+            for (order, reader) in readers.prefix(topic.partitions).enumerated() {
                 let share = topic.partitions / readers.count + (order < topic.partitions % readers.count ? 1 : 0)
                 for partition in next..<next + share {
                     targets[reader].append(PartitionKey(topic: topic.number, partition: UInt32(partition)))

@@ -144,6 +144,8 @@ package struct GroupSettings: Sendable {
     /// Maximum number of members (`group.max.size`), including clients that have a member id but have not joined yet.
     /// Kafka's default is no limit.
     package var maximumMembers = 10_000
+    /// Maximum number of subscribed topics of a group, summed over its members. The assignor's time grows with it.
+    package var maximumSubscriptions = 1_000_000
     /// Maximum number of assignment protocols that a member may offer. Clients usually offer only a few.
     package var maximumProtocols = 32
     /// Maximum total size of a group's subscriptions, and also of its assignments, in bytes.

@@ -52,7 +52,8 @@ extension ConsumerProtocolGroup {
         if let before, before.id != member.id { next.remove(before.id) }
         if before.map({ $0 != member }) ?? true { next.put(member) }
         let hasNewSubscription = before.map { !$0.hasSameSubscription(as: member) } ?? true
-        if hasNewSubscription, next.members.reduce(0, { $0 + $1.byteCount }) > settings.maximumBytes {
+        if hasNewSubscription, isTooLarge(next.members) {
+            patterns.retain(state.members)
             throw GroupError(code: .groupMaxSizeReached)
         }
         let hasOtherTopics = topicsHaveChanged(next)
@@ -67,6 +68,11 @@ extension ConsumerProtocolGroup {
             touch(after, now: now, restartsRebalanceTimeout: after.revoking != before?.revoking)
         }
         if before?.id != member.id { pruneDeadlines() }
+    }
+
+    private func isTooLarge(_ members: [ConsumerMember]) -> Bool {
+        members.reduce(0) { $0 + $1.byteCount } > settings.maximumBytes
+            || members.reduce(0) { $0 + patterns.topicCount(of: $1) } > settings.maximumSubscriptions
     }
 
     func checkSize() throws(GroupError) {

@@ -106,6 +106,7 @@ final class ConsumerProtocolGroup {
         for (position, target) in targets.enumerated() where next[position].target != target {
             next[position].target = target
         }
+        catalog.gateway.hub.scans.charge(targets.reduce(0) { $0 + $1.count })
         markChecked()
     }
 
@@ -117,7 +118,22 @@ final class ConsumerProtocolGroup {
     /// Matches that the next check of the targets needs; none if no check is due.
     var uncheckedMatches: [TopicMatches] { checkedStamp == catalog.stamp ? [] : patterns.all(of: state.members) }
 
-    func subscriptions(of members: [ConsumerMember]) -> [[ByteString]] { members.map { patterns.topics(of: $0) } }
+    /// Topics of each member. If new topics have brought the patterns above the limit, the last members get none.
+    func subscriptions(of members: [ConsumerMember]) -> [[ByteString]] {
+        var room = settings.maximumSubscriptions
+        return members.map { member in
+            let count = patterns.topicCount(of: member)
+            guard count <= room else { return [] }
+            room -= count
+            catalog.gateway.hub.scans.charge(1 + count)
+            return patterns.topics(of: member)
+        }
+    }
+
+    /// All topics that the members read. A name may occur more than once.
+    func topics(in subscriptions: [[ByteString]]) -> [ByteString] {
+        subscriptions.indices.flatMap { $0 > 0 && subscriptions[$0] == subscriptions[$0 - 1] ? [] : subscriptions[$0] }
+    }
 
     private func preferredAssignor(of members: [ConsumerMember]) -> Assignor {
         let votes = members.compactMap { $0.assignor.flatMap(Assignor.init) }
@@ -152,7 +168,7 @@ final class ConsumerProtocolGroup {
                 if names.dropFirst(names.lowerBound { $0 < topic }).first != topic { return true }
             }
         }
-        for name in Set(subscriptions.joined()) {
+        for name in Set(topics(in: subscriptions)) {
             if let topic = catalog.find(name) { wanted[topic.number] = topic.partitions }
         }
         var covered: [UInt32: Int] = [:]

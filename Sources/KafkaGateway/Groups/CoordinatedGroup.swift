@@ -54,7 +54,7 @@ extension ConsumerProtocolGroup: CoordinatedGroup {
     var typeName: ByteString { "consumer" }
     var protocolType: ByteString { "consumer" }
     var hasMembers: Bool { !state.members.isEmpty }
-    var subscribedTopics: [ByteString]? { subscriptions(of: state.members).flatMap { $0 } }
+    var subscribedTopics: [ByteString]? { topics(in: subscriptions(of: state.members)) }
 
     func checkCommit(
         _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: Instant

@@ -172,7 +172,8 @@ extension KafkaSession {
         _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: OffsetFetchRequest,
         _ committed: [[CommittedOffset]], failing: @escaping (KafkaErrorCode) -> OffsetFetchResponse
     ) {
-        let unstable = request.requireStable ? gateway.broker.unstableOffsets : [:]
+        let unstable =
+            request.requireStable ? gateway.broker.unstableOffsets(of: Set(request.groups.map(\.groupId))) : [:]
         let parts = zip(request.groups, committed).lazy.flatMap { $0.parts(committed: $1) }
         fill(ticket, header, from: parts) { [self] part, committed in
             try requireCoordinator()

@@ -8,11 +8,13 @@ import HoldfastRecords
 
 /// Copies changed offsets to the topic `__consumer_offsets` once a second, for tools that read them there. A new leader
 /// copies all offsets again: it does not know what its predecessor has copied. Compaction removes duplicates.
+/// A sweep over many offsets takes several ticks. The next sweep finds an offset that has moved meanwhile.
 final class OffsetsPublisher {
     static let topic: ByteString = "__consumer_offsets"
     private static let interval = Duration.seconds(1)
     /// Size at which a batch is full, in bytes. The remaining offsets are copied a second later.
     private static let maximumBytes = 512 * 1024
+    private static let itemsPerTick = 10_000
 
     private struct GroupPartition: Hashable {
         let group: ByteString
@@ -24,8 +26,18 @@ final class OffsetsPublisher {
         let offset: CommittedOffset
     }
 
+    /// Progress of a sweep: first forwards through the committed offsets, then backwards through `sources`.
+    private struct Cursor {
+        var group = 0
+        var offset = 0
+        var source = Int.max
+    }
+
     private unowned let gateway: KafkaGateway
     private var published: [GroupPartition: Published] = [:]
+    /// Keys of `published`.
+    private var sources: [GroupPartition] = []
+    private var cursor = Cursor()
     /// Time at which changed offsets are copied next.
     private var nextRun = Instant.zero
 
@@ -33,7 +45,7 @@ final class OffsetsPublisher {
 
     func tick(now: Instant) {
         guard gateway.settings.publishesOffsets, gateway.replica.leader != nil else {
-            published = [:]
+            (published, sources, cursor) = ([:], [], Cursor())
             return
         }
         guard now >= nextRun else { return }
@@ -42,7 +54,7 @@ final class OffsetsPublisher {
             // If the creation of the topic fails, this method tries again a second later.
             return gateway.hub.propose([creation]) { _ in }
         }
-        publish(to: PartitionKey(topic: number, partition: 0))
+        if publish(to: PartitionKey(topic: number, partition: 0)) { nextRun = now }
     }
 
     private var creation: Command {
@@ -52,48 +64,45 @@ final class OffsetsPublisher {
                 configs: [ConfigEntry(name: "cleanup.policy", value: "compact")]))
     }
 
-    private func publish(to partition: PartitionKey) {
-        let changes = changes()
-        guard !changes.isEmpty else { return }
-        var batch = RecordBatchBuilder()
-        let time = gateway.node.clock.wallMilliseconds
-        for (source, change) in changes where batch.byteCount < Self.maximumBytes {
-            batch.append(
-                key: Self.key(source, topic: change.topic), value: change.offset.map(Self.value), timestamp: time)
-        }
-        let count = batch.recordCount
-        guard case .accepted = gateway.replica.leader?.admit(batch.finish(), to: partition) else { return }
-        for (source, change) in changes.prefix(count) {
-            published[source] = change.offset.map { Published(topic: change.topic, offset: $0) }
-        }
-    }
-
-    /// Committed offsets that differ from the published ones. The offset is nil if it was deleted.
-    private func changes() -> [(source: GroupPartition, change: (topic: ByteString, offset: CommittedOffset?))] {
-        let broker = gateway.broker
-        var changes: [(source: GroupPartition, change: (topic: ByteString, offset: CommittedOffset?))] = []
-        var current = 0
-        for group in broker.committedOffsets {
-            for offset in group.offsets {
-                guard let topic = broker.topic(number: offset.key.topic)?.name else { continue }
-                current += 1
-                let source = GroupPartition(group: group.name, key: offset.key)
-                if published[source]?.offset == offset { continue }
-                changes.append((source, (topic, offset)))
+    /// Copies the changes in the next part of the sweep. Returns true if the sweep should go on in the next tick.
+    private func publish(to partition: PartitionKey) -> Bool {
+        let (broker, time) = (gateway.broker, gateway.node.clock.wallMilliseconds)
+        let groups = broker.committedOffsets
+        var (batch, next) = (RecordBatchBuilder(), cursor)
+        var (changed, removed) = ([(GroupPartition, Published)](), [Int]())
+        next.source = min(next.source, sources.count)
+        for _ in 0..<Self.itemsPerTick {
+            if batch.byteCount >= Self.maximumBytes || next.group >= groups.count && next.source == 0 { break }
+            if next.group >= groups.count {
+                next.source -= 1
+                let source = sources[next.source]
+                guard broker.offsets(ofGroup: source.group).offset(of: source.key) == nil, let old = published[source]
+                else { continue }
+                batch.append(key: Self.key(source, topic: old.topic), value: nil, timestamp: time)
+                removed.append(next.source)
+            } else if next.offset >= groups[next.group].offsets.count {
+                (next.group, next.offset) = (next.group + 1, 0)
+            } else {
+                let offset = groups[next.group].offsets[next.offset]
+                let source = GroupPartition(group: groups[next.group].name, key: offset.key)
+                next.offset += 1
+                guard published[source]?.offset != offset, let topic = broker.topic(number: offset.key.topic)?.name
+                else { continue }
+                batch.append(key: Self.key(source, topic: topic), value: Self.value(offset), timestamp: time)
+                changed.append((source, Published(topic: topic, offset: offset)))
             }
         }
-        let added = changes.count { published[$0.source] == nil }
-        if published.count + added > current { changes += removals() }
-        return changes
-    }
-
-    private func removals() -> [(source: GroupPartition, change: (topic: ByteString, offset: CommittedOffset?))] {
-        let deleted = published.filter { source, _ in
-            gateway.broker.offsets(ofGroup: source.group).offset(of: source.key) == nil
+        let (isFull, isDone) = (batch.byteCount >= Self.maximumBytes, next.group >= groups.count && next.source == 0)
+        if batch.recordCount > 0 {
+            guard case .accepted = gateway.replica.leader?.admit(batch.finish(), to: partition) else { return false }
         }
-        return deleted.sorted { ($0.key.group, $0.key.key) < ($1.key.group, $1.key.key) }.map {
-            ($0.key, ($0.value.topic, nil))
+        for position in removed {
+            sources.swapAt(position, sources.count - 1)
+            published[sources.removeLast()] = nil
         }
+        for (source, new) in changed where published.updateValue(new, forKey: source) == nil { sources.append(source) }
+        cursor = isDone ? Cursor() : next
+        return !isDone && !isFull
     }
 
     /// Record key in Kafka's format OffsetCommitKey, version 1.

@@ -35,8 +35,12 @@ struct SubscribedPatterns {
         if member.pattern == nil { return member.topics }
         // The member keeps its topics until its matches are known.
         let names = find(member)?.names ?? catalog.named(member.target).map(\.topic).sorted()
-        return member.topics.isEmpty ? names : Set(names).union(member.topics).sorted()
+        if member.topics.isEmpty { return names }
+        return (names + member.topics).sorted().reduce(into: []) { if $0.last != $1 { $0.append($1) } }
     }
+
+    /// Number of topics that `member` names, plus those that its pattern is known to match.
+    func topicCount(of member: ConsumerMember) -> Int { member.topics.count + (find(member)?.names?.count ?? 0) }
 
     /// Removes the matches that none of `members` uses.
     mutating func retain(_ members: [ConsumerMember]) {

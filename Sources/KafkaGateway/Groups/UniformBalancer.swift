@@ -18,10 +18,11 @@ struct UniformBalancer {
         loads = Array(repeating: 0, count: members.count)
         var indexOfNumber: [UInt32: Int] = [:]
         for (index, topic) in topics.enumerated() { indexOfNumber[topic.number] = index }
-        let reading = topics.map { Set($0.readers) }
         for (position, member) in members.enumerated() {
             for key in member.target {
-                guard let index = indexOfNumber[key.topic], reading[index].contains(position) else { continue }
+                guard let index = indexOfNumber[key.topic] else { continue }
+                let readers = topics[index].readers
+                guard readers[readers.lowerBound { $0 < position }...].first == position else { continue }
                 let partition = Int(key.partition)
                 guard partition < owners[index].count, owners[index][partition] < 0 else { continue }
                 owners[index][partition] = position
@@ -53,6 +54,8 @@ struct UniformBalancer {
 
     /// Moves partitions of one topic from members with many to members with few. Returns whether any has moved.
     private mutating func rebalance(_ index: Int) -> Bool {
+        let lowest = topics[index].readers.reduce(Int.max) { min($0, loads[$1]) }
+        guard owners[index].contains(where: { $0 >= 0 && loads[$0] - lowest >= 2 }) else { return false }
         var owned: [Int: [Int]] = [:]
         for (partition, owner) in owners[index].enumerated() where owner >= 0 {
             owned[owner, default: []].append(partition)

@@ -33,27 +33,28 @@ extension KafkaSession {
     func offsetForLeaderEpoch(_ header: KafkaRequestHeader, _ request: OffsetForLeaderEpochRequest) {
         let ticket = reserve(holding: 0)
         replica.readBarrier { [self] isCurrent in
-            guard !isClosed else { return }
-            fill(ticket, header, endOffsets(request, refusal: isCurrent ? nil : .notLeaderOrFollower))
+            let parts = request.topics.lazy.flatMap { topic in
+                topic.partitions.parts(of: 512).lazy.map { (topic.name, $0) }
+            }
+            fill(ticket, header, from: parts) { [self] name, partitions -> OffsetForLeaderEpochResponse.Topic? in
+                let refusal = rights.refusal(.describe, .topic, name) ?? (isCurrent ? nil : .notLeaderOrFollower)
+                let number = gateway.broker.topicNumber(named: name)
+                return .init(
+                    name: name,
+                    partitions: partitions.map { partition in
+                        guard let refusal else { return endOffset(of: partition, in: number) }
+                        return .init(errorCode: refusal, partition: partition.partition)
+                    })
+            } response: { parts in
+                OffsetForLeaderEpochResponse(
+                    topics: parts.joiningParts { topic, part in
+                        if topic.name == part.name { topic.partitions += part.partitions }
+                        return topic.name == part.name
+                    })
+            } failure: { _ in
+                nil
+            }
         }
-    }
-
-    private func endOffsets(
-        _ request: OffsetForLeaderEpochRequest, refusal: KafkaErrorCode?
-    ) -> OffsetForLeaderEpochResponse {
-        OffsetForLeaderEpochResponse(
-            topics: request.topics.map { topic in
-                if let refusal = rights.refusal(.describe, .topic, topic.name) ?? refusal {
-                    return OffsetForLeaderEpochResponse.Topic(
-                        name: topic.name,
-                        partitions: topic.partitions.map {
-                            .init(errorCode: refusal, partition: $0.partition)
-                        })
-                }
-                let number = gateway.broker.topicNumber(named: topic.name)
-                return OffsetForLeaderEpochResponse.Topic(
-                    name: topic.name, partitions: topic.partitions.map { endOffset(of: $0, in: number) })
-            })
     }
 
     private func endOffset(

@@ -39,11 +39,11 @@ extension ApiKey {
         case .metadata, .describeTopicPartitions, .deleteTopics, .findCoordinator, .describeGroups, .deleteGroups,
             .consumerGroupDescribe, .shareGroupDescribe, .describeTransactions:
             ListLimits(100_000)
-        case .produce: ListLimits(20_000, 50_000)
+        case .produce, .offsetDelete: ListLimits(20_000, 50_000)
         case .addPartitionsToTxn, .txnOffsetCommit, .describeQuorum, .alterClientQuotas, .alterConfigs,
             .incrementalAlterConfigs, .alterShareGroupOffsets, .deleteRecords:
             ListLimits(20_000, 100_000)
-        case .fetch, .listOffsets, .offsetForLeaderEpoch, .offsetCommit, .offsetDelete, .describeConfigs,
+        case .fetch, .listOffsets, .offsetForLeaderEpoch, .offsetCommit, .describeConfigs,
             .describeLogDirs, .describeProducers, .electLeaders, .listPartitionReassignments:
             ListLimits(100_000, 200_000)
         // A member names its topics twice: as its subscription, and with the partitions that it owns.
@@ -63,7 +63,9 @@ extension KafkaRequest.Body {
     mutating func removeRepeats() {
         switch self {
         case .metadata(var request):
-            request.topics = request.topics?.uniqued { TopicKey(id: $0.topicId, name: $0.wantedName) }
+            request.topics = request.topics?.uniqued {
+                TopicKey(id: $0.wantedName == nil ? $0.topicId : nil, name: $0.wantedName)
+            }
             self = .metadata(request)
         case .describeTopicPartitions(var request):
             request.topics = request.topics.uniqued(by: \.name)
@@ -104,7 +106,7 @@ extension KafkaRequest.Body {
 }
 
 private struct TopicKey: Hashable {
-    let id: KafkaUUID
+    let id: KafkaUUID?
     let name: ByteString?
 }
 

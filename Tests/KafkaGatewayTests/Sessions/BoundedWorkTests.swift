@@ -23,6 +23,15 @@ struct BoundedWorkTests {
         return cluster
     }
 
+    @Test func theTopicsOfAPatternCountTowardsTheSizeOfAGroup() throws {
+        let cluster = try TestCluster.ready(kafka: { $0.groups.maximumSubscriptions = 3 })
+        for name in Self.names(2) { try cluster.connect().create(name) }
+        let (first, second) = (try ConsumerClient(cluster, "a"), try ConsumerClient(cluster, "b"))
+        for member in [first, second] { (member.topics, member.pattern) = ([], "company.*") }
+        #expect(try first.beat().errorCode == .none)
+        #expect(try second.beat().errorCode == .groupMaxSizeReached)
+    }
+
     @Test func aRequestWithTooManyNamesClosesTheConnection() throws {
         let cluster = try TestCluster.ready()
         let client = try cluster.connect()
