@@ -5,7 +5,7 @@ package enum NameKind: String, CaseIterable, Sendable {
     case rocketMQGroup = "RocketMQ group name"
     case rocketMQClient = "RocketMQ client id"
     /// Name of a queue, an exchange, a virtual host or a policy, or a routing key.
-    case amqp = "AMQP name"
+    case queue = "AMQP name"
     case user = "user name"
     case tag = "user tag"
     /// User in an access rule or a quota. It can be the subject of a certificate, which is longer than a user's name.
@@ -31,7 +31,7 @@ package enum NameKind: String, CaseIterable, Sendable {
         // Most clients read the length as a signed byte.
         case .rocketMQTopic: 127
         case .topic: 249
-        case .amqp, .user: 255
+        case .queue, .user: 255
         case .rocketMQClient: 512
         case .principal, .host, .rack, .groupProtocol: 1024
         // Kafka Streams and Kafka Connect build these from several other names.

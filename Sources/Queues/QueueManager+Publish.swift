@@ -132,8 +132,8 @@ extension QueueManager {
         }
     }
 
-    /// Fills in the headers of a spool's progress message: which earlier messages of its transaction are `unrouted`, and
-    /// how many `copies` they need. Raises `copies` to the number that the spool's earlier transactions still need.
+    /// Fills in the headers of a spool's progress message: which messages of its transaction are `unrouted`, and how
+    /// many `copies` they need. Raises `copies` to the number that the spool's earlier transactions still need.
     package func record(unrouted: [Bool], copies: inout Int, in progress: inout Publication) {
         let format = context.environment.format
         guard case .success(var properties) = Result(catching: { try format.init(progress.message.properties) }) else {

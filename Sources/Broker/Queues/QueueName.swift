@@ -4,7 +4,7 @@ import HoldfastRecords
 /// Name of a queue or an exchange in its virtual host. Both parts have at most 255 bytes.
 package struct QueueName: Hashable, Comparable, Sendable {
     /// Length of the longest `topicName`.
-    package static let maximumTopicLength = 2 * 3 * NameKind.amqp.maximumBytes + 1
+    package static let maximumTopicLength = 2 * 3 * NameKind.queue.maximumBytes + 1
     private static let defaultHost: ByteString = "/"
 
     package let host: ByteString

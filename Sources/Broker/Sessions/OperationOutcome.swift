@@ -67,7 +67,7 @@ extension [OperationOutcome] {
     }
 
     /// Returns the outcomes for the client, now that the operations have `copies` copies. A publish that needs more is
-    /// refused, and a transaction fails with `refusal`. Both stay stored. A spool instead gets its progress message back.
+    /// refused, and a transaction fails with `refusal`. Both stay stored. A spool gets its progress message back.
     package func resolved(copies: Int, refusal: @autoclosure () -> QueueRefusal) -> Self {
         map { outcome in
             var result = outcome

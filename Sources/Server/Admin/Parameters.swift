@@ -27,7 +27,7 @@ struct Parameters {
     /// Name or routing key of at most 255 bytes. `\xNN` stands for one byte.
     mutating func shortString(_ name: ByteString) throws(AdminError) -> ByteString? {
         guard let value = take(name) else { return nil }
-        guard let bytes = value.name?.unescaped, bytes.count <= NameKind.amqp.maximumBytes else {
+        guard let bytes = value.name?.unescaped, bytes.count <= NameKind.queue.maximumBytes else {
             throw .badRequest("'\(name)' is not a text of at most 255 bytes")
         }
         return bytes

@@ -23,7 +23,7 @@ struct DefinitionFields {
     /// A name or a routing key. `\xNN` stands for one byte.
     func name(_ key: String, default fallback: ByteString? = nil) throws(AdminError) -> ByteString {
         let name = try text(key, default: fallback).unescaped
-        guard name.count <= NameKind.amqp.maximumBytes else { throw .badRequest("'\(key)' has more than 255 bytes") }
+        guard name.count <= NameKind.queue.maximumBytes else { throw .badRequest("'\(key)' has more than 255 bytes") }
         return name
     }
 

@@ -153,7 +153,7 @@ extension DefinitionFields {
         let (type, description) = (find("default_queue_type"), find("description"))
         if type == nil, description == nil { return nil }
         var options = VirtualHost.Options()
-        options.description = description?.unescaped.prefix(NameKind.amqp.maximumBytes) ?? ""
+        options.description = description?.unescaped.prefix(NameKind.queue.maximumBytes) ?? ""
         guard let type, type != "undefined" else { return options }
         guard let known = QueueType(name: type) else { throw .badRequest("'default_queue_type' is unknown") }
         options.defaultQueueType = known
