@@ -91,6 +91,7 @@ package final class KafkaSession: ClientSession {
 
     private func receive(_ header: KafkaRequestHeader, _ body: inout ProduceRequest, frame: ByteSlice) {
         if holdForEarlierRequests(header, frame: frame) { return }
+        if link.holdForQuota(.producerByteRate, clientID: header.clientId, frame) { return }
         complete(&body)
         if holdForRecordCheck(body, frame: frame) || link.holdForTurn(frame, of: flow) { return }
         if begin(header) { produce(header, body, frame: frame) }
@@ -121,7 +122,9 @@ package final class KafkaSession: ClientSession {
             link.hold(frame)
             scans.whenFree(link) { [link] in link.release() }
         } else {
+            let fetches = header.apiKey == .fetch || header.apiKey == .shareFetch
             return holdForEarlierRequests(header, frame: frame)
+                || fetches && link.holdForQuota(.consumerByteRate, clientID: header.clientId, frame)
         }
         return true
     }

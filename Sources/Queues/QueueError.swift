@@ -46,6 +46,8 @@ package enum QueueError: Error, Equatable, Sendable {
     case standardExchange(QueueName)
     /// An internal exchange takes no messages from clients.
     case internalExchange(QueueName)
+    /// The user has lost its right while the request has waited.
+    case accessRefused(QueueResource, user: ByteString)
     case inUse(QueueResource)
     case notEmpty(QueueName)
     /// A stream lacks `feature`, which other queues have.
@@ -95,6 +97,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .notFound, .broker(.unknownTopic), .broker(.unknownExchange): .notFound
         case .locked, .disconnected: .locked
         case .exclusiveConsumer, .defaultExchange, .reservedName, .standardExchange, .internalExchange: .forbidden
+        case .accessRefused: .forbidden
         case .notEnoughReplicas, .notEnoughReplicasAfterCommit: .unavailable
         default: .conflict
         }
@@ -112,6 +115,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .reservedName(let name): "the name of \(QueueResource.exchange(name)) has a reserved prefix"
         case .standardExchange(let name): "\(QueueResource.exchange(name)) is a standard one, and cannot be deleted"
         case .internalExchange(let name): "\(QueueResource.exchange(name)) takes messages only from other exchanges"
+        case .accessRefused(let resource, let user): "access to \(resource) refused for user '\(user)'"
         case .inUse(let resource): "\(resource) is in use"
         case .notEmpty(let name): "\(QueueResource.queue(name)) is not empty"
         case .notForStreams(let name, let feature): "\(feature) not supported by stream \(QueueResource.queue(name))"

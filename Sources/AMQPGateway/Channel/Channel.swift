@@ -81,6 +81,10 @@ final class Channel {
         case .txCommit: try commit()
         default:
             guard session.mayRespond(to: frame) else { return }
+            switch method {
+            case .get, .consume: if session.link.mustAwaitQuota(.consumerByteRate) { return session.postpone(frame) }
+            default: break
+            }
             let method = method.withoutLineEnds
             if gateway.settings.isSpool, try handleInSpool(method, frame) { return }
             try handleRare(method)

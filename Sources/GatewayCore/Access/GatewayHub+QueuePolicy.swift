@@ -34,9 +34,6 @@ extension GatewayHub: QueuePolicy {
     }
 
     package func chargeProduce(_ bytes: Int, to user: ByteString) -> Int {
-        guard broker.quotas.changedAt > 0 else { return 0 }
-        // AMQP clients have no client id.
-        let bucket = quotas.bucket(.producerByteRate, user: user, client: "")
-        return Int(bucket?.charge(Double(bytes), now: now) ?? 0)
+        charge(.producerByteRate, bytes: bytes, to: user)
     }
 }

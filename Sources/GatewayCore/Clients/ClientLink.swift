@@ -19,6 +19,8 @@ package final class ClientLink {
     var usage = QuotaUsage()
     /// Time until which a quota keeps the link from reading; `zero` if the link is not throttled.
     var mutedUntil = Instant.zero
+    /// Whether the held frames wait for `mutedUntil`.
+    var holdsForQuota = false
     package private(set) var isClosed = false
     var activity: ClientActivity
     package var summary: ClientSummary

@@ -30,7 +30,10 @@ package protocol GatewayReporting: AnyObject {
     /// Whether the gateway has `redrive`. It then serves the groups of all protocols.
     var redrivesGroups: Bool { get }
     /// Returns at most `limit` dead letters to a group's consumers. Call it on the leader.
-    func redrive(group: ByteString, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void)
+    /// The copies count towards the quota of `payer`, unless that name is empty.
+    func redrive(
+        group: ByteString, limit: Int, payer: ByteString,
+        completion: @escaping (Result<RedriveCounts, OperationError>) -> Void)
 }
 
 extension GatewayReporting {
@@ -48,7 +51,8 @@ extension GatewayReporting {
     package var redrivesGroups: Bool { false }
 
     package func redrive(
-        group: ByteString, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
+        group: ByteString, limit: Int, payer: ByteString,
+        completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
     ) { completion(.failure(.refused(.unknownGroup))) }
 }
 

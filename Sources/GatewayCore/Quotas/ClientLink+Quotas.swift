@@ -11,6 +11,10 @@ struct QuotaUsage {
     /// Time up to which the current request's processing is charged to the request time quota, by
     /// `GatewayHub.stopwatch`. Nil between requests, and if no such quota applies.
     fileprivate var chargedUntil: Instant?
+    /// Whether `mustAwaitQuota` has seen a request that stores messages, and one that reads messages.
+    fileprivate var hasBegun = (produce: false, fetch: false)
+
+    fileprivate func bucket(ofBytes kind: QuotaKind) -> QuotaBucket? { kind == .producerByteRate ? produce : fetch }
 }
 
 /// Throttling as in KIP-219: a response tells the client how long to wait; meanwhile the link does not read.
@@ -18,8 +22,13 @@ extension ClientLink {
     /// Looks up the client's quotas and starts timing a request. Call this before the request is handled. `clientID` is
     /// the name that the client gives itself in the request.
     package func beginQuotas(clientID: ByteSlice?) {
+        if findQuotas(clientID: clientID) { usage.chargedUntil = usage.request == nil ? nil : hub.stopwatch?() }
+    }
+
+    /// Returns false if no quota can apply to the link.
+    private func findQuotas(clientID: ByteSlice?) -> Bool {
         let table = hub.broker.quotas
-        guard table.changedAt > 0, !isForwarded else { return }
+        guard table.changedAt > 0, !isForwarded else { return false }
         if usage.changedAt != table.changedAt || usage.clientID != clientID {
             let user = client.user
             let name = ByteString(clientID ?? .empty)
@@ -29,7 +38,35 @@ extension ClientLink {
                 fetch: hub.quotas.bucket(.consumerByteRate, user: user, client: name),
                 request: hub.quotas.bucket(.requestPercentage, user: user, client: name))
         }
-        usage.chargedUntil = usage.request == nil ? nil : hub.stopwatch?()
+        return true
+    }
+
+    /// Whether the connection's first request that stores or reads messages must wait, because the quota is used up.
+    /// The link is muted then. Otherwise a client would pass its quota with a new connection for each request.
+    package func mustAwaitQuota(_ kind: QuotaKind, clientID: ByteSlice? = nil) -> Bool {
+        guard findQuotas(clientID: clientID), !mustLogIn, let bucket = usage.bucket(ofBytes: kind) else { return false }
+        let isProduce = kind == .producerByteRate
+        if isProduce ? usage.hasBegun.produce : usage.hasBegun.fetch { return false }
+        if isProduce { usage.hasBegun.produce = true } else { usage.hasBegun.fetch = true }
+        return throttle(bucket.charge(0, now: hub.now)) > 0
+    }
+
+    /// Like `mustAwaitQuota`, and holds the request's frame until the wait is over.
+    package func holdForQuota(_ kind: QuotaKind, clientID: ByteSlice? = nil, _ frame: ByteSlice) -> Bool {
+        guard mustAwaitQuota(kind, clientID: clientID) else { return false }
+        holdsForQuota = true
+        hold(frame)
+        return true
+    }
+
+    /// Charges the `bytes` of messages to `user`, for a protocol without client ids. The connection may have ended
+    /// since the request, or may have another user by now.
+    package func charge(_ kind: QuotaKind, bytes: Int, to user: ByteString) {
+        let changedAt = hub.broker.quotas.changedAt
+        guard changedAt > 0 else { return }
+        let isKnown = usage.changedAt == changedAt && user == client.user
+        let bucket = isKnown ? usage.bucket(ofBytes: kind) : hub.quotas.bucket(kind, user: user, client: "")
+        if let wait = bucket?.charge(Double(bytes), now: hub.now), isOpen { _ = throttle(wait) }
     }
 
     /// Charges the request's processing time. Call this when the event loop has finished its work on the request, even
@@ -46,7 +83,6 @@ extension ClientLink {
         return max(throttle(bucket.charge(Double(bytes), now: hub.now)), hasResponse ? chargeTime() : 0)
     }
 
-    package var hasProduceQuota: Bool { usage.produce != nil }
     package var hasFetchQuota: Bool { usage.fetch != nil }
 
     /// Charges the `bytes` of the records in a response. Returns the milliseconds that the client should wait.
@@ -80,6 +116,21 @@ extension ClientLink {
 
     func unmute() {
         mutedUntil = .zero
+        if holdsForQuota {
+            holdsForQuota = false
+            release()
+        }
         resume()
     }
+}
+
+extension GatewayHub {
+    /// Charges the `bytes` of messages to a user without a connection or a client id. Returns the milliseconds that the
+    /// user should wait.
+    @discardableResult package func charge(_ kind: QuotaKind, bytes: Int, to user: ByteString) -> Int {
+        guard broker.quotas.changedAt > 0 else { return 0 }
+        return Int(quotas.bucket(kind, user: user, client: "")?.charge(Double(bytes), now: now) ?? 0)
+    }
+
+    package func isUsedUp(_ kind: QuotaKind, of user: ByteString) -> Bool { charge(kind, bytes: 0, to: user) > 0 }
 }

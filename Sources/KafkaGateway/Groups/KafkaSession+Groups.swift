@@ -55,8 +55,11 @@ extension KafkaSession {
         }
         let ticket = reserve(holding: 0)
         let client = GroupClient(id: header.clientIdText ?? "", host: "/\(link.client.host)")
+        let (name, member) = (request.groupId, request.memberId)
         group.join(request, version: header.apiVersion, client: client, now: now) { [weak self] response in
-            self?.fill(ticket, header, response)
+            // The rules may have changed while the request has waited.
+            let denial = self?.rights.refusal(.read, .group, name)
+            self?.fill(ticket, header, denial.map { JoinGroupResponse.failed($0, memberId: member) } ?? response)
         }
         coordinator.finishMigration(group)
     }
@@ -67,7 +70,10 @@ extension KafkaSession {
             return respond(header, SyncGroupResponse.failed(.unknownMemberId))
         }
         let ticket = reserve(holding: 0)
-        group.sync(request, now: now) { [weak self] response in self?.fill(ticket, header, response) }
+        group.sync(request, now: now) { [weak self, name = request.groupId] response in
+            let denial = self?.rights.refusal(.read, .group, name)
+            self?.fill(ticket, header, denial.map(SyncGroupResponse.failed) ?? response)
+        }
     }
 
     func heartbeat(_ header: KafkaRequestHeader, _ request: HeartbeatRequest) {

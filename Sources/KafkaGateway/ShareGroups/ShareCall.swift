@@ -19,6 +19,8 @@ final class ShareCall {
     private let header: KafkaRequestHeader
     private let ticket: ResponseQueue.Ticket
     private let frameBytes: Int
+    /// Log index of the last change of access rules when the request arrived.
+    private let rulesChangedAt: UInt64
     private var response = ShareFetchResponse()
     private var topicSlots: [KafkaUUID: Int] = [:]
     private var partitionSlots: [[Int32: Int]] = []
@@ -30,6 +32,7 @@ final class ShareCall {
     init(_ connection: KafkaSession, _ header: KafkaRequestHeader, frame: ByteSlice) {
         (self.connection, gateway, self.header) = (connection, connection.gateway, header)
         (ticket, frameBytes) = (connection.reserve(holding: 0), frame.count)
+        rulesChangedAt = connection.gateway.broker.acls.changedAt
     }
 
     /// ShareAcknowledge (key 79), which is a ShareFetch that neither changes the session's partitions nor takes.
@@ -179,10 +182,10 @@ final class ShareCall {
         (take.maximumCount, take.maximumBytes) = (Int(request.maxRecords), Int(request.maxBytes))
         take.waitMilliseconds = request.minBytes > 0 ? Int64(request.maxWaitMs) : 0
         openSteps += 1
-        manager.take(take, demand: demand) { [self, sources, ids] result in
+        manager.take(take, demand: demand) { [self, sources, ids, group = take.group] result in
             switch result {
             case .success(let answer):
-                for taken in answer { add(taken, topic: ids[taken.key.topic] ?? .zero) }
+                for taken in answer { add(taken, topic: ids[taken.key.topic] ?? .zero, for: group) }
             case .failure(let error):
                 let refusal = error == .notLeading ? Self.notLeader : ApiError(OperationError(error))
                 for source in sources { fail(source.partitions ?? [], of: ids[source.topic] ?? .zero, refusal) }
@@ -191,14 +194,23 @@ final class ShareCall {
         }
     }
 
+    private var hasNewRules: Bool { gateway.broker.acls.changedAt != rulesChangedAt && !connection.rights.areUnlimited }
+
     private func demand() -> Demand {
-        guard connection.link.isOpen else { return .gone }
+        // After a change of the rules, the client's next request checks them. So a denied client locks no record.
+        guard connection.link.isOpen, !hasNewRules else { return .gone }
         let limit = gateway.hub.responseBudget < 0 ? 0 : TakeRequest.maximumAnswerBytes
         return connection.link.queuedBytes > limit ? .paused : .ready
     }
 
-    private func add(_ taken: TakenMessages, topic id: KafkaUUID) {
+    private func add(_ taken: TakenMessages, topic id: KafkaUUID, for group: ByteString) {
         let (topic, partition) = place(id, Int32(taken.key.partition))
+        if hasNewRules,
+            let refusal = connection.rights.error(.read, .group, group)
+                ?? connection.shareRefusal(ofTopic: taken.key.topic)
+        {
+            return fail((topic, partition), refusal)
+        }
         var records = taken.batches.first ?? .empty
         if taken.batches.count > 1 {
             var writer = ByteWriter(capacity: taken.batches.reduce(0) { $0 + $1.count })

@@ -37,7 +37,8 @@ final class AdminQueue {
         (self.gateway, jobs, self.timeout) = (gateway, FairQueue(concurrency: concurrency), timeout)
     }
 
-    /// Runs `body` when it is the client's turn. `body` either throws, or ends the job exactly once.
+    /// Runs `body` when it is the client's turn. `body` either throws, or ends the job exactly once. It checks the
+    /// client's rights again, because the rules may have changed meanwhile.
     func run(_ request: Request, _ body: @escaping (AdminJob) throws(RocketMQError) -> Void) throws(RocketMQError) {
         let responder = try request.responder.holding(Self.overhead + request.frame.count)
         let (link, deadline) = (request.session.link, gateway.hub.now + timeout)
@@ -142,7 +143,7 @@ extension RocketMQError {
     }
 }
 
-extension Request {
+extension Responder {
     func requireDescribingCluster() throws(RocketMQError) {
         guard rights.mustRefuse(.describe, .cluster, AclResource.clusterName) else { return }
         throw RocketMQError(.noPermission, "\(rights.client.principal) lacks the right 'describe' on the cluster")

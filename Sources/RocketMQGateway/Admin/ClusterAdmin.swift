@@ -52,7 +52,7 @@ final class ClusterAdmin {
 
     /// Handles the request for the state of this node (28).
     func describeNode(_ request: Request) throws(RocketMQError) {
-        try request.requireDescribingCluster()
+        try request.responder.requireDescribingCluster()
         let (status, traffic) = (hub.node.status, gateway.totalTraffic)
         var values: [(ByteString, ByteString)] = [
             ("brokerVersionDesc", "Holdfast"), ("brokerVersion", "\(RemotingCommand.ownVersion)"),

@@ -38,7 +38,8 @@ final class GroupAdmin {
         for (name, fixed) in Self.fixedSettings where json.member(named: name) ?? fixed != fixed {
             throw .unsupported("changing \(name)", "every group has \(fixed.encoded)")
         }
-        try queue.run(request) { [unowned gateway] job in
+        try queue.run(request) { [unowned gateway] job throws(RocketMQError) in
+            try job.responder.require(.read, group: group)
             job.rights.auditChange("create group", AclResourceType.group.label(group))
             gateway.topics.create(RocketMQTopic(retriesOf: group), deadline: job.deadline) { job.end($0.error) }
         }
@@ -54,7 +55,10 @@ final class GroupAdmin {
         let name: StaticString = fields["cleanOffset"] == nil ? "removeOffset" : "cleanOffset"
         let deletesOffsets: Bool = try fields.optional(name) ?? false
         let call = AdminChangeCall(kind: deletesOffsets ? .deleteGroup : .checkGroupIsEmpty, name: group)
-        try queue.run(request) { $0.change(call) }
+        try queue.run(request) { job throws(RocketMQError) in
+            try job.responder.require(.delete, group: group)
+            job.change(call)
+        }
     }
 
     // MARK: Descriptions
@@ -83,6 +87,7 @@ final class GroupAdmin {
         let wanted = try names.map { name throws(RocketMQError) in try RocketMQTopic(name) }
         for topic in wanted { try request.require(.describe, topic) }
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            try job.responder.require(.describe, group: group)
             let offsets = hub.broker.offsets(ofGroup: group)
             let numbers =
                 wanted.isEmpty ? offsets.map(\.key.topic) : wanted.compactMap { gateway.topics.find($0)?.number }
@@ -127,13 +132,18 @@ final class GroupAdmin {
 
     /// Handles the request for the producers of a group, on all nodes (204). No access rule names a producer group.
     func listProducers(_ request: Request) throws(RocketMQError) {
-        try request.requireDescribingCluster()
+        try request.responder.requireDescribingCluster()
         let group: ByteString = try request.command.fields.required("producerGroup")
         try list(ListConnectionsCall(group: group, isProducerGroup: true), request)
     }
 
     private func list(_ call: ListConnectionsCall, _ request: Request) throws(RocketMQError) {
-        try queue.run(request) { [unowned self] job in
+        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            if call.isProducerGroup {
+                try job.responder.requireDescribingCluster()
+            } else {
+                try job.responder.require(.describe, group: call.group)
+            }
             hub.proxy.call(call, deadline: job.deadline) { result in
                 switch result {
                 case .success(let body?): job.respond(body: body)

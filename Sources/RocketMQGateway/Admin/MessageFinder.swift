@@ -43,7 +43,7 @@ final class MessageFinder {
                     else { return job.fail(result.error.map { RocketMQError($0) } ?? missing) }
                     var writer = ByteWriter()
                     MessageEncoder(topic, key, host).append(record, to: &writer)
-                    job.respond(body: writer.finish())
+                    job.respond(messages: writer.finish(), of: topic)
                 }
             }
         }
@@ -61,8 +61,18 @@ final class MessageFinder {
             throw RocketMQError(.queryNotFound, "only one node searches by key; it is at \(other)")
         }
         try searches.run(request) { [unowned gateway] job throws(RocketMQError) in
+            try job.responder.require(.read, topic)
             KeySearch(gateway, query, topic, job).start(in: try gateway.topics.readable(topic))
         }
+    }
+}
+
+extension AdminJob {
+    /// Responds with messages, and charges them. The rules may have changed while they were read.
+    fileprivate func respond(fields: HeaderFields = [:], messages: ByteSlice, of topic: RocketMQTopic) {
+        do { try responder.require(.read, topic) } catch { return fail(error) }
+        responder.charge(.consumerByteRate, bytes: messages.count)
+        respond(fields: fields, body: messages)
     }
 }
 
@@ -162,7 +172,7 @@ private final class KeySearch {
         if count > 0 {
             let now = hub.node.clock.wallMilliseconds
             let fields: HeaderFields = ["indexLastUpdateTimestamp": now, "indexLastUpdatePhyoffset": 0]
-            return job.respond(fields: fields, body: output.finish())
+            return job.respond(fields: fields, messages: output.finish(), of: topic)
         }
         let part = !remainders.isEmpty ? "newest messages" : hasUnreadableParts ? "readable messages" : "messages"
         job.fail(RocketMQError(.queryNotFound, "none of the \(part) in that time has the key"))

@@ -38,6 +38,8 @@ final class OffsetResets {
         let given: Int64 = try fields.optional("offset") ?? -1
         let mayAdvance: Bool = try fields.optional("isForce") ?? false
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            try job.responder.require(.read, group: group)
+            try job.responder.require(.read, topic)
             let stored = try gateway.topics.readable(topic)
             var reset = OffsetReset(group: group, timestamp: timestamp, topic: stored.name)
             var keys = stored.partitions.indices.map { PartitionKey(topic: stored.number, partition: UInt32($0)) }
@@ -76,6 +78,7 @@ final class OffsetResets {
         let (partition, isUpper) = (header.partition, header.isUpperBoundary)
         let timestamp = min(max(header.timestamp, 0), .max - 1) + (isUpper ? 1 : 0)
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
+            try job.responder.require(.describe, topic)
             let key = try gateway.topics.readableKey(partition, of: topic)
             // The end comes first. A message that arrives during the search is then not skipped.
             let end = hub.broker.partition(key)?.lastStableOffset ?? 0

@@ -27,11 +27,10 @@ final class TopicAdmin {
     func update(_ request: Request) throws(RocketMQError) {
         let topic = try RocketMQTopic(try request.command.fields.required("topic"))
         let count = try Self.partitionCount(in: request.command.fields, of: topic)
-        let mayCreate = request.rights.allowCreating(topic: topic.storedName)
-        if !mayCreate { try request.require(.alter, topic) }
+        if !request.rights.allowCreating(topic: topic.storedName) { try request.require(.alter, topic) }
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
             if hub.broker.topicNumber(named: topic.storedName) == nil {
-                if !mayCreate { try job.responder.require(.create, topic) }
+                if !job.rights.allowCreating(topic: topic.storedName) { try job.responder.require(.create, topic) }
                 job.rights.auditCreation(of: topic)
                 return gateway.topics.create(topic, partitions: count, deadline: job.deadline) { job.end($0.error) }
             }
@@ -151,7 +150,10 @@ final class TopicAdmin {
     ) throws(RocketMQError) {
         let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
         try request.require(right, topic)
-        try queue.run(request) { job throws(RocketMQError) in try body(topic, job) }
+        try queue.run(request) { job throws(RocketMQError) in
+            try job.responder.require(right, topic)
+            try body(topic, job)
+        }
     }
 
     private func visibleTopic(_ number: UInt32, _ job: AdminJob) -> (topic: RocketMQTopic, partitions: Int)? {

@@ -212,6 +212,9 @@ private final class Pull: LongPollRequest {
             if rights.mustRefuse(.read, .topic, topic.storedName) {
                 throw RocketMQError(.noPermission, "the right to read topic \(topic.name) was revoked")
             }
+            if rights.mustRefuse(.read, .group, group) {
+                throw RocketMQError(.noPermission, "the right to read group \(group) was revoked")
+            }
             (limits.filter, limits.firstBytes) = (try filter(), session.responseRoom)
             limits.bytes = min(limits.bytes, limits.firstBytes)
         } catch {
@@ -237,7 +240,7 @@ private final class Pull: LongPollRequest {
         var writer = ByteWriter(capacity: records.reduce(0) { $0 + 320 + ($1.value?.count ?? 0) })
         for record in records { encoder.append(record, to: &writer) }
         session.gateway.traffic.countOut(Int64(records.count), bytes: writer.count, topic: key.topic)
-        if session.link.hasFetchQuota { _ = session.link.chargeFetch(writer.count) }
+        session.link.charge(.consumerByteRate, bytes: writer.count, to: rights.client.user)
         respond(.success, body: writer.finish())
     }
 

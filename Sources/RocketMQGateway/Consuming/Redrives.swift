@@ -20,6 +20,8 @@ final class Redrives {
         /// End of the dead letters when the redrive began. Messages that fail again are not moved again.
         let end: Int64
         let limit: Int
+        /// User whose quota the copies count for; empty for the operator.
+        let payer: ByteString
         var moved = 0
         /// Offset from which the redrive searches for a dead letter with a target. Those before it have none.
         var searchOffset: Int64 = 0
@@ -45,7 +47,7 @@ final class Redrives {
     /// Moves at most `limit` dead letters. They begin with a retry count of 0. The error is `unknownTopic` if the group
     /// never had any, and `refused(.entryFull)` while another redrive of the group is under way. A redrive stops with
     /// `refused(.unreadableRecords)` at a record whose copy would lack its headers.
-    func redrive(group: ByteString, limit: Int, completion: @escaping Completion) {
+    func redrive(group: ByteString, limit: Int, payer: ByteString = "", completion: @escaping Completion) {
         guard hub.replica.leader != nil else { return completion(.failure(.notLeader)) }
         guard let topic = hub.broker.topicNumber(named: HoldfastBroker.Subscription.deadLetterTopic(ofGroup: group)),
             hub.broker.isQueue(topic: topic) == false, case let source = PartitionKey(topic: topic, partition: 0),
@@ -56,7 +58,7 @@ final class Redrives {
             running.remove(group)
             completion($0)
         }
-        step(Redrive(group: group, source: source, end: end, limit: limit, completion: finish))
+        step(Redrive(group: group, source: source, end: end, limit: limit, payer: payer, completion: finish))
     }
 
     private func step(_ redrive: Redrive) {
@@ -108,6 +110,14 @@ final class Redrives {
         guard kept.isEmpty || hub.broker.dedup[redrive.source.topic] == nil else {
             let reason = "this redrive needs a dead-letter topic without deduplication"
             return redrive.completion(.failure(.reservedTopic(reason: reason)))
+        }
+        if !redrive.payer.isEmpty {
+            let bytes = (retries + kept).reduce(0) { sum, copy in
+                copy.headers.reduce(sum + (copy.key?.count ?? 0) + (copy.value?.count ?? 0)) {
+                    $0 + $1.name.count + ($1.value?.count ?? 0)
+                }
+            }
+            hub.charge(.producerByteRate, bytes: bytes, to: redrive.payer)
         }
         var (next, open, failure) = (redrive, originals.count + 1, OperationError?.none)
         next.moved += letters.count - kept.count

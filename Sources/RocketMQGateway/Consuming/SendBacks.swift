@@ -120,8 +120,10 @@ final class SendBacks {
         if let topic = hub.broker.name(ofTopic: key.topic).flatMap(RocketMQTopic.init(storedName:)),
             hub.broker.isQueue(topic: key.topic) == false, let partition = hub.broker.partition(key)
         {
-            if sendBack.rights.mustRefuse(.read, .topic, topic.storedName) {
-                end(sendBack, RocketMQError(.noPermission, "the client may not read the topic of the message"))
+            if sendBack.rights.mustRefuse(.read, .topic, topic.storedName)
+                || sendBack.rights.mustRefuse(.read, .group, sendBack.header.group)
+            {
+                end(sendBack, RocketMQError(.noPermission, "the client may not read the message's topic or the group"))
                 return nil
             }
             let offset = offset(at: sendBack.locator, group: sendBack.header.group)
@@ -169,8 +171,7 @@ final class SendBacks {
         }
         copyBytes += bytes
         // The copy counts as the client's own write.
-        let link = sendBack.responder.session.link
-        if link.hasProduceQuota, link.isOpen { _ = link.chargeProduce(bytes, hasResponse: true) }
+        sendBack.responder.charge(.producerByteRate, bytes: bytes)
         let finish = { [unowned self] (error: OperationError?) in
             copyBytes -= bytes
             onStored(sendBack, isDead: isDead, error)

@@ -87,7 +87,7 @@ final class GRPCConsumers {
                 _ = try open(topic, for: group, call)
                 try requireRoom(call.session, renews: renews)
                 try deliver(taken, of: topic, token: token, for: time, to: call)
-                if renews { renewals.add(receipts, group: group, topic: number, of: call.session) }
+                if renews { renewals.add(receipts, group: group, topic: number, of: call) }
             } catch {
                 let hasGone = !call.isOpen
                 call.fail(error)
@@ -144,9 +144,9 @@ final class GRPCConsumers {
                     })
             }
         }
-        let (bytes, link) = (responses.reduce(0) { $0 + $1.count }, call.session.link)
+        let bytes = responses.reduce(0) { $0 + $1.count }
         gateway.traffic.countOut(Int64(responses.count), bytes: bytes, topic: taken[0].key.topic)
-        if link.hasFetchQuota { _ = link.chargeFetch(bytes) }
+        call.responder.charge(.consumerByteRate, bytes: bytes)
         let timestamp = ProtobufWriter.encode { $0.duration(3, .milliseconds(hub.proxy.leaderMilliseconds)) }
         call.respond(more: responses + [timestamp]) { _ in }
     }

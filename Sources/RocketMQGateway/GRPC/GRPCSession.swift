@@ -68,6 +68,11 @@ final class GRPCSession: ClientSession {
         guard base.needsNoSignature || gateway.authenticator.admit(request, headers: headers, isNew: isNew) else {
             return
         }
+        if method == .sendMessage || method == .receiveMessage,
+            request.holdForQuota(method == .sendMessage ? .producerByteRate : .consumerByteRate)
+        {
+            return
+        }
         if link.summary.name == nil { link.summary.setName(headers[.clientID]) }
         link.rights.beginRequest()
         link.beginQuotas(clientID: nil)

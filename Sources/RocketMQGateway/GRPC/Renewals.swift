@@ -1,13 +1,15 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastQueues
 
 /// Keeps the messages of this node's push consumers invisible while they work on them. The renewals of a message end
-/// when its consumer decides, disconnects or falls silent, and when the leader refuses one.
+/// when its consumer decides, disconnects, falls silent or loses its rights, and when the leader refuses one.
 final class Renewals {
     /// The undecided messages of one response.
     private struct Delivery {
         let session: GRPCSession
+        let rights: Rights
         let group: ByteString
         let topic: UInt32
         let end: Instant
@@ -36,11 +38,12 @@ final class Renewals {
     }
 
     /// Adds the messages of one token, or replaces them.
-    func add(_ receipts: [TakeReceipt], group: ByteString, topic: UInt32, of session: GRPCSession) {
+    func add(_ receipts: [TakeReceipt], group: ByteString, topic: UInt32, of call: GRPCCall) {
+        let (session, rights) = (call.session, call.responder.rights)
         guard let token = receipts.first?.token else { return }
         if let old = deliveries[token] { remove(Array(old.receipts), of: old.session) }
         let new = Delivery(
-            session: session, group: group, topic: topic, end: hub.now + settings.maximumRenewalAge,
+            session: session, rights: rights, group: group, topic: topic, end: hub.now + settings.maximumRenewalAge,
             receipts: Set(receipts), due: hub.now + settings.renewalInterval)
         deliveries[token] = new
         order.append((token, new.due))
@@ -69,7 +72,10 @@ final class Renewals {
             work += 8 + receipts.count
             // A quota keeps the node from reading the client's heartbeats.
             let isAlive = session.link.isMuted || now - session.lastCall < settings.maximumSilence
-            guard session.link.isOpen, isAlive, now < delivery.end else {
+            let mayRead =
+                delivery.rights.allow(.read, .group, delivery.group)
+                && delivery.rights.allow(.read, .topic, hub.broker.name(ofTopic: delivery.topic) ?? "")
+            guard session.link.isOpen, isAlive, mayRead, now < delivery.end else {
                 remove(receipts, of: session)
                 continue
             }

@@ -36,9 +36,12 @@ extension RocketMQGateway {
     package var redrivesGroups: Bool { true }
 
     package func redrive(
-        group: ByteString, limit: Int, completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
+        group: ByteString, limit: Int, payer: ByteString = "",
+        completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
     ) {
-        consumers.redrives.redrive(group: group, limit: limit) { completion($0.map { (Int64($0.moved), $0.left) }) }
+        consumers.redrives.redrive(group: group, limit: limit, payer: payer) {
+            completion($0.map { (Int64($0.moved), $0.left) })
+        }
     }
 
     package func members(ofGroup name: ByteString) -> [MemberReport] {

@@ -59,8 +59,7 @@ final class Sends {
         guard var send = try decode(request, header, topic, key) else { return }
         if named.holdsRetries, topic.holdsDeadLetters { send.delay = nil }
         try gateway.spool?.check(send, to: topic)
-        let link = request.session.link
-        if link.hasProduceQuota { _ = link.chargeProduce(send.bytes, hasResponse: !request.responder.isOneway) }
+        request.responder.charge(.producerByteRate, bytes: send.bytes)
         try store(send, header, to: key, request.responder)
     }
 

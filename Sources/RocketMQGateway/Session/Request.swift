@@ -19,6 +19,13 @@ struct Request {
 
     func fail(_ error: RocketMQError) { responder.fail(error) }
 
+    /// Returns true if the request has ended for now. The session receives its frame again when the quota allows.
+    func holdForQuota(_ kind: QuotaKind?) -> Bool {
+        guard let kind, session.link.holdForQuota(kind, frame) else { return false }
+        responder.finish()
+        return true
+    }
+
     func require(_ operation: AclOperation, _ topic: RocketMQTopic) throws(RocketMQError) {
         try responder.require(operation, topic)
     }
@@ -36,6 +43,9 @@ extension Rights {
 
 extension Responder {
     var rights: Rights { heldRights ?? session.link.rights }
+
+    /// Charges the `bytes` of messages to the request's signer.
+    func charge(_ kind: QuotaKind, bytes: Int) { session.link.charge(kind, bytes: bytes, to: rights.client.user) }
 
     /// Throws unless the client has this right. The topics of a group follow the group's rules.
     func require(_ operation: AclOperation, _ topic: RocketMQTopic) throws(RocketMQError) {

@@ -66,7 +66,9 @@ final class RocketMQSession: ClientSession {
     }
 
     private func handle(_ request: Request) throws(RocketMQError) {
-        guard try gateway.bodies.admit(request) else { return }
+        guard !request.holdForQuota(request.command.requestCode?.quota), try gateway.bodies.admit(request) else {
+            return
+        }
         if let spool = gateway.spool, try spool.handle(request) { return }
         switch request.command.requestCode {
         case .sendMessage, .sendMessageV2, .sendBatchMessage: try gateway.sends.send(request)
@@ -187,5 +189,16 @@ final class RocketMQSession: ClientSession {
         gateway.transactions.producers.onEnd(self)
         gateway.consumers.onEnd(self)
         (pieces, pieceBytes, output) = ([], 0, ByteWriter(capacity: 0))
+    }
+}
+
+extension RequestCode {
+    /// Quota for the messages that the request stores or reads; nil if it has none.
+    fileprivate var quota: QuotaKind? {
+        switch self {
+        case .sendMessage, .sendMessageV2, .sendBatchMessage, .consumerSendMessageBack: .producerByteRate
+        case .pullMessage, .litePullMessage, .popMessage, .viewMessageByID, .queryMessage: .consumerByteRate
+        default: nil
+        }
     }
 }

@@ -101,26 +101,31 @@ final class Transactions {
         let first = (sessions.firstIndex { $0.number == sender } ?? 0) + max(Int(check.count) - 1, 0)
         for step in sessions.indices {
             let session = sessions[(first + step) % sessions.count]
-            if session.link.rights.allow(.write, .topic, topic.storedName), send(check, of: topic, to: session) {
-                return
+            let (link, user) = (session.link, session.link.client.user)
+            if link.rights.allow(.write, .topic, topic.storedName), !hub.isUsedUp(.consumerByteRate, of: user),
+                let bytes = send(check, of: topic, to: session)
+            {
+                return link.charge(.consumerByteRate, bytes: bytes, to: user)
             }
         }
         hub.halfMessages.reportUndelivered(check)
     }
 
-    private func send(_ check: HalfMessageCheck, of topic: RocketMQTopic, to session: RocketMQSession) -> Bool {
+    /// Returns the size of the message, in bytes; nil if the session cannot get it.
+    private func send(_ check: HalfMessageCheck, of topic: RocketMQTopic, to session: RocketMQSession) -> Int? {
         var record = check.record
         record.headers.append(RecordHeader(name: "TRANSACTION_CHECK_TIMES", value: ByteSlice(utf8: "\(check.count)")))
         var message = MessageEncoder(topic, check.position.key, session.storeHost).message(record)
         message.partition = Int32(check.target.partition)
-        if let grpc = session.grpc { return grpc.send(check, message) }
-        var body = ByteWriter(capacity: message.encodedSize)
+        let size = message.encodedSize
+        if let grpc = session.grpc { return grpc.send(check, message) ? size : nil }
+        var body = ByteWriter(capacity: size)
         message.encode(into: &body)
         let header = CheckTransactionRequest.with {
             ($0.topic, $0.offset, $0.locator) = (topic.name, check.position.offset, message.locator)
             ($0.messageID, $0.transactionID) = (check.transactionID, check.transactionID)
             $0.offsetMessageID = "\(OffsetMessageID(host: session.storeHost, locator: message.locator))"
         }
-        return session.send(oneway: .checkTransactionState, fields: header.fields, body: body.finish())
+        return session.send(oneway: .checkTransactionState, fields: header.fields, body: body.finish()) ? size : nil
     }
 }

@@ -169,12 +169,24 @@ final class AdminAPI: AdminHandler {
             }
             if route.target != .peer { try authorize(parameters, isChange: route.method == .post) }
             let handler = route.handler(resources)
+            // The rules may change while a request waits for its turn, and while a read runs.
+            let check = route.target == .peer ? nil : RightsCheck(caller, context)
+            let checkAgain = { [parameters] () throws(AdminError) -> Void in try check?.require(for: parameters) }
+            let respond = { (response: HTTPResponse) in
+                respondToErrors(respond) { () throws(AdminError) in
+                    if route.method == .get, response.status == 200 { try checkAgain() }
+                    respond(response)
+                }
+            }
             guard route.isScan else { return try handler(&parameters, respond) }
             guard scans.count + resources.messages.pendingSearches < Self.maximumWaiting else {
                 throw AdminError(503, "busy", "node \(localID) has too many requests of this kind; ask again")
             }
             scans.schedule {
-                respondToErrors(respond) { () throws(AdminError) in try handler(&parameters, respond) }
+                respondToErrors(respond) { () throws(AdminError) in
+                    try checkAgain()
+                    try handler(&parameters, respond)
+                }
             }
         }
     }

@@ -77,6 +77,13 @@ extension AdminHandler {
         replica.compute({ [whole = source + document] in whole.response }, respond)
     }
 
+    /// Throws if the user's quota is used up. An empty name stands for a caller that is no user, and has no quota.
+    func requireQuota(_ kind: QuotaKind, of user: ByteString) throws(AdminError) {
+        guard !user.isEmpty, hub.isUsedUp(kind, of: user) else { return }
+        let use = kind == .producerByteRate ? "producing" : "consuming"
+        throw AdminError(503, "busy", "the user's quota for \(use) is used up; ask again")
+    }
+
     /// Throws if a parameter is unknown, or if this node is not a ready leader.
     func beginChange(_ parameters: Parameters) throws(AdminError) {
         try parameters.finish()

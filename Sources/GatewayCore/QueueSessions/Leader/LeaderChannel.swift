@@ -135,6 +135,10 @@ final class LeaderChannel {
     /// Adds the whole transaction to the pending log entry, or nothing of it. Returns its outcome.
     func commit(_ settlements: [Settlement], isFromSpool: Bool) throws(QueueError) -> OperationOutcome.Kind? {
         defer { rollBack() }
+        session.publisher.forgetRights()
+        for (publication, options) in staged {
+            try session.publisher.requireRight(exchange: publication.exchange, key: publication.routingKey, options)
+        }
         var publications = try manager.withoutDeletedQueues(staged.map(\.publication))
         var copies = manager.neededCopies(of: publications.lazy.compactMap { $0 })
         var progress: UInt32?

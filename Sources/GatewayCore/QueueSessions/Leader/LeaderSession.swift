@@ -32,7 +32,7 @@ final class LeaderSession {
     let identity: Attachment
     /// Tracks the automatic deletions that begin when the connection or one of its consumers ends.
     let cascade = Cascade()
-    private let publisher: SessionPublisher
+    let publisher: SessionPublisher
     private let flow = WriteFlow()
     /// Whether the session is restored, and still reaches its node.
     private(set) var isAttached = false
@@ -199,6 +199,7 @@ final class LeaderSession {
         -> Progress
     {
         publisher.refreshQuota()
+        publisher.forgetRights()
         while batch.count > 0, !channel.hasFailed {
             if manager.isBusy { return .outOfBudget }
             do throws(QueueError) {

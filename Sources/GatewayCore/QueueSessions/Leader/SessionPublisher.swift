@@ -17,6 +17,8 @@ final class SessionPublisher: Publisher {
     /// Log index of the last change of quotas when `quota` was looked up.
     private var quotasChangedAt: UInt64 = 0
     private var throttledUntil = Instant.zero
+    /// The exchange or queue to which the user was last allowed to publish, since `forgetRights`.
+    private var allowed: (name: ByteString, isExchange: Bool)?
 
     init(_ identity: Attachment, _ manager: QueueManager, _ hub: GatewayHub) {
         (self.hub, self.manager, replica) = (hub, manager, hub.replica)
@@ -31,6 +33,23 @@ final class SessionPublisher: Publisher {
         (quotasChangedAt, throttledUntil) = (changedAt, hub.now + .milliseconds(quota?.charge(0, now: hub.now) ?? 0))
     }
 
+    /// Call this before each run of messages. The rules may have changed since the last one.
+    func forgetRights() { allowed = nil }
+
+    /// Repeats the check of the client's node. The message may have waited for a quota, a leader or a commit since.
+    func requireRight(exchange: ByteString, key: ByteString, _ options: PublishOptions) throws(QueueError) {
+        guard !rights.areUnlimited, outbox == nil, !options.contains(.reply) else { return }
+        let (name, isExchange) = (!exchange.isEmpty ? exchange : key.isEmpty ? "amq.default" : key, !exchange.isEmpty)
+        if let allowed, allowed.isExchange == isExchange, allowed.name == name { return }
+        try require(isExchange ? .write : .publishByName, on: QueueName(host: host, name: name), isExchange: isExchange)
+        allowed = (name, isExchange)
+    }
+
+    func require(_ action: QueueAction, on name: QueueName, isExchange: Bool = false) throws(QueueError) {
+        guard rights.mustRefuse(action, on: name, isExchange: isExchange) else { return }
+        throw .accessRefused(isExchange ? .exchange(name) : .queue(name), user: rights.client.user)
+    }
+
     var isThrottled: Bool { quota != nil && hub.now < throttledUntil }
 
     /// Finds the queues for a message. The result has none if the message is unroutable.
@@ -40,6 +59,7 @@ final class SessionPublisher: Publisher {
         // One message can name many queues.
         rights.beginRequest()
         defer { rights.hasLoggedRefusal = nil }
+        try requireRight(exchange: given.message.exchange, key: given.message.routingKey, options)
         let publication = try manager.route(
             given, host: host, by: isLimited ? self : nil, isMandatory: options.contains(.mandatory))
         guard let quota else { return publication }

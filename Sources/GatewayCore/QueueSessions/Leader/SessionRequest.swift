@@ -131,6 +131,8 @@ struct SessionRequest {
     private func get(_ name: QueueName, _ options: ConsumerOptions) {
         guard let channel, !channel.isClosed else { return finish(.failure(.disconnected)) }
         guard !session.link.isOverloaded else { return retry() }
+        // The rules may have changed while the request has waited.
+        do { try session.publisher.require(.read, on: name) } catch { return finish(.failure(error)) }
         announceClaims()
         manager.get(name, options, by: session.id) { result in
             guard case .success(let (delivery, ready)?) = result else { return finish(result.map { _ in }) }

@@ -260,7 +260,8 @@ final class GroupResource: AdminHandler {
             throw .badRequest("group '\(name)' is not a RocketMQ group or a share group, so it has no dead letters")
         }
         if report.deadLetterTopic == nil { return respond((["moved": 0, "left": 0] as Document).response) }
-        gateway.redrive(group: name, limit: limit) { result in
+        try requireQuota(.producerByteRate, of: parameters.caller.owner)
+        gateway.redrive(group: name, limit: limit, payer: parameters.caller.owner) { result in
             switch result {
             case .success(let counts): respond((["moved": counts.moved, "left": counts.left] as Document).response)
             case .failure(.refused(.entryFull)):

@@ -37,12 +37,8 @@ final class MessageResource: AdminHandler {
         batch.append(key: key, value: value, headers: headers, timestamp: context.loop.wallMilliseconds)
         let target = PartitionKey(topic: topic.number, partition: UInt32(partition))
         let bytes = batch.finish()
-        if parameters.caller.isUser {
-            guard hub.chargeProduce(0, to: parameters.caller.owner) == 0 else {
-                throw AdminError(503, "busy", "the user's quota for producing is used up; ask again")
-            }
-            _ = hub.chargeProduce(bytes.count, to: parameters.caller.owner)
-        }
+        try requireQuota(.producerByteRate, of: parameters.caller.owner)
+        if parameters.caller.isUser { hub.charge(.producerByteRate, bytes: bytes.count, to: parameters.caller.owner) }
         hub.partitions.append(bytes, to: target, level: .quorum) { [context] result in
             switch result {
             case .success(let records):
@@ -60,6 +56,7 @@ final class MessageResource: AdminHandler {
         var (from, before) = (try parameters.offsets("from"), try parameters.offsets("before"))
         var query = try MessageQuery(&parameters)
         try parameters.finish()
+        let respond = try charging(parameters.caller, respond)
         // An id that encodes a place in the requested range needs no search.
         if let id = query.id, let (key, offset) = place(ofMessageID: id), let own = broker.name(ofTopic: key.topic),
             name.isEmpty || name == own, number == nil || number == Int(key.partition)
@@ -103,6 +100,16 @@ final class MessageResource: AdminHandler {
                 }
             })
         if searches.count == 1 { searches[0].run() }
+    }
+
+    /// Returns a responder that charges the response to the caller's quota. Throws if that quota is used up.
+    private func charging(_ caller: AdminCaller, _ respond: @escaping Responder) throws(AdminError) -> Responder {
+        guard caller.isUser else { return respond }
+        try requireQuota(.consumerByteRate, of: caller.owner)
+        return { [hub] response in
+            hub.charge(.consumerByteRate, bytes: response.body.count, to: caller.owner)
+            respond(response)
+        }
     }
 
     private func place(ofMessageID id: ByteString) -> (key: PartitionKey, offset: Int64)? {

@@ -65,6 +65,7 @@ extension ManagementAPI {
         guard let settlement = modes[try call.fields.text("ackmode")], let count = try call.fields.number("count"),
             encoding == "auto" || encoding == "base64"
         else { throw .badRequest("'ackmode', 'count' or 'encoding' is missing or wrong") }
+        try requireQuota(.consumerByteRate, of: call.user)
         let (client, deadline) = (try LocalAMQPClient(call, self), context.loop.now + Self.leaderTimeout / 2)
         var (taken, bytes) = ([LocalAMQPClient.Reply](), 0)
         func settle() {
