@@ -105,16 +105,26 @@ struct AccessTests {
         .apiVersions, .saslHandshake, .saslAuthenticate, .describeCluster, .listGroups, .listTransactions,
     ]
 
-    @Test func everyKindOfRequestIsRefusedWithoutARight() throws {
+    /// With `isDenied`, the client first has all rights, and deny rules arrive while its connection is open.
+    @Test(arguments: [false, true]) func everyKindOfRequestIsRefusedWithoutARight(isDenied: Bool) throws {
         let covered = Set(Self.requests.map { type(of: $0).apiKey })
         #expect(covered.union(Self.open) == Set(ApiKey.allCases))
         let cluster = try Self.cluster()
         let root = try cluster.connect(user: "root")
         try root.create("t")
         let replica = cluster.gateways[0].node.replica
-        for request in Self.requests {
+        let resources: [(type: AclResourceType, name: ByteString)] = [
+            (.topic, "*"), (.group, "*"), (.transactionalID, "*"), (.cluster, AclResource.clusterName),
+        ]
+        let strangers = try Self.requests.map { _ in try cluster.connect(user: isDenied ? "eve" : nil) }
+        if isDenied {
+            for one in resources { try add(Self.acl("eve", .all, one.type, one.name), by: root) }
+            // The connections cache that they are allowed.
+            for stranger in strangers { #expect(try stranger.fetch("t", from: 0).errorCode == .none) }
+            for one in resources { try add(Self.acl("eve", .all, one.type, one.name, permission: 2), by: root) }
+        }
+        for (request, stranger) in zip(Self.requests, strangers) {
             let before = (cluster.gateways[0].hub.metrics.refusedForRights, replica.raft.lastPosition.index)
-            let stranger = try cluster.connect()
             try stranger.send(request)
             cluster.settle()
             #expect(stranger.connection.frameCount == 1, "\(request)")
@@ -183,6 +193,23 @@ struct AccessTests {
         #expect(try root.produce(.batch(["secret"]), to: "orders").errorCode == .none)
         let answer: FetchResponse = try alice.receive()
         #expect(answer.partitions.map(\.errorCode) == [.topicAuthorizationFailed])
+    }
+
+    @Test func aNewDenialReachesAWaitingJoin() throws {
+        let cluster = try Self.cluster()
+        let (root, alice) = (try cluster.connect(user: "root"), try cluster.connect(user: "alice"))
+        try add(Self.acl("alice", .read, .group, "g"), by: root)
+        let join = JoinGroupRequest(
+            groupId: "g", sessionTimeoutMs: 10_000, memberId: "", protocolType: "consumer",
+            protocols: [.init(name: "range", metadata: .empty)])
+        // In version 0 a member needs no id yet. The second member waits for the first to join again.
+        try root.send(join, version: 0)
+        cluster.run(milliseconds: 4000)
+        try alice.send(join, version: 0)
+        try add(Self.acl("alice", .read, .group, "g", permission: 2), by: try cluster.connect(user: "root"))
+        #expect(alice.connection.isSilent)
+        cluster.run(milliseconds: 20_000)
+        #expect(try alice.receive(JoinGroupResponse.self).errorCode == .groupAuthorizationFailed)
     }
 
     @Test func aRightToOneResourceDoesNotOpenOthers() throws {

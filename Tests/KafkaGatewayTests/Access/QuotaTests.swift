@@ -138,10 +138,25 @@ struct QuotaTests {
         #expect((5000...5500).contains(response.throttleTimeMs))
         #expect(!client.connection.isReading)
         let other = try cluster.connect()
-        let next: FetchResponse = try other.call(.one("t", from: 3))
-        #expect((5000...5500).contains(next.throttleTimeMs))
-        cluster.run(milliseconds: 6000)
+        try other.send(.one("t", from: 3))
+        cluster.run(milliseconds: 4000)
+        #expect(other.connection.isSilent)
+        cluster.run(milliseconds: 2000)
+        #expect(try other.receive(FetchResponse.self).throttleTimeMs == 0)
         #expect(client.connection.isReading && other.connection.isReading)
+    }
+
+    @Test func aNewConnectionDoesNotPassTheQuotaOfProducers() throws {
+        let cluster = try TestCluster.ready()
+        let (client, other) = (try cluster.connect(), try cluster.connect())
+        try client.create("t")
+        #expect(try set(client, [Self.client], [("producer_byte_rate", 1000)]) == .none)
+        _ = try client.produce(.batch([String(repeating: "x", count: 12_000)]), to: "t")
+        try other.send(.one(.batch(["y"]), to: "t"))
+        cluster.run(milliseconds: 1500)
+        #expect(other.connection.isSilent)
+        cluster.run(milliseconds: 1500)
+        #expect(try other.receive(ProduceResponse.self).partitions[0].errorCode == .none)
     }
 
     /// `request_percentage` limits time on the event loop. The wait is at most one second.

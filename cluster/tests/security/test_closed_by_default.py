@@ -163,3 +163,14 @@ def test_rules_map_subjects_to_users_and_a_certificate_needs_one(new_cluster, sc
         with pytest.raises((AMQPConnectionError, OSError)):
             connect(name)
     wait_until(lambda: "no rule applies" in node.log.read_text(), 30, "the refusal in the log")
+
+
+def test_reads_of_messages_count_towards_the_quota(cluster):
+    node = cluster.leader()
+    tool(cluster, "user", "set", "reader", stdin="reader\n")
+    allow(cluster, "--user", "reader", "--topic", "private-topic", "--operation", "read")
+    Api(node, admin_token(cluster))("/message/send", topic="private-topic", value="x" * 4000)
+    holdfast(cluster, "quota", "set", "--user", "reader", "consumer_byte_rate=1", "--bootstrap", node.bootstrap)
+    wait_applied(cluster)
+    reader = Api(node, login="reader:reader")
+    assert [reader.exchange("GET", "/api/v1/messages?topic=private-topic")[0] for _ in range(2)] == [200, 503]
