@@ -8,13 +8,13 @@ extension Broker {
         index: UInt64, term: UInt64, timestamp: Int64, payload: ByteSlice, changes: inout BrokerChanges
     ) throws(ApplyError) -> ApplyResult {
         if index <= appliedIndex { throw .outOfOrder(index: index, applied: appliedIndex) }
-        let command: Command
+        let (command, author): (Command, Principal)
         do {
-            command = try Command.decode(payload)
+            (command, author) = try Command.decodeWithAuthor(payload)
         } catch {
             throw .undecodable(index: index, error)
         }
-        return state.apply(command, index: index, term: term, timestamp: timestamp, &changes)
+        return state.apply(command, by: author, index: index, term: term, timestamp: timestamp, &changes)
     }
 
     /// Returns the result that the command would have now, without applying it.
@@ -24,13 +24,14 @@ extension Broker {
         if case .topics(let command) = command { return directory.preview(command) }
         var copy = state
         var changes = BrokerChanges()
-        return copy.perform(command, &changes)
+        return copy.perform(command, by: .anonymous, &changes)
     }
 }
 
 extension BrokerState {
     fileprivate mutating func apply(
-        _ command: Command, index: UInt64, term: UInt64, timestamp: Int64, _ changes: inout BrokerChanges
+        _ command: Command, by author: Principal, index: UInt64, term: UInt64, timestamp: Int64,
+        _ changes: inout BrokerChanges
     ) -> ApplyResult {
         // A new leader may have a slow clock. Its timestamps are unconfirmed until it has checked the other nodes'
         // clocks.
@@ -39,17 +40,17 @@ extension BrokerState {
         appliedTerm = term
         clock = max(clock, timestamp)
         storageTimes.record(index, at: clock)
-        return perform(command, &changes)
+        return perform(command, by: author, &changes)
     }
 
-    mutating func perform(_ command: Command, _ changes: inout BrokerChanges) -> ApplyResult {
+    mutating func perform(_ command: Command, by author: Principal, _ changes: inout BrokerChanges) -> ApplyResult {
         if let refusal = command.refusal(at: level) ?? openVirtualHost(for: command) { return .refused(refusal) }
         changes.parts.formUnion(command.changedParts)
         return switch command {
         case .records(let command): apply(command, &changes)
         case .topics(let command): apply(command, &changes)
-        case .producers(let command): apply(command)
-        case .transactions(let command): apply(command, &changes)
+        case .producers(let command): apply(command, by: author)
+        case .transactions(let command): apply(command, by: author, &changes)
         case .offsets(let command): apply(command)
         case .groups(let command): apply(command)
         case .access(let command): access.apply(command, index: appliedIndex)

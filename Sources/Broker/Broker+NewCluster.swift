@@ -10,7 +10,7 @@ extension Broker {
     /// Applies a command that is not in the log. It must not add batches.
     package mutating func applyUnlogged(_ command: Command) -> ApplyResult {
         var changes = BrokerChanges()
-        return state.perform(command, &changes)
+        return state.perform(command, by: .cluster, &changes)
     }
 
     /// Forgets the producers of a partition that has lost batches, so that their next batches may have any sequence.

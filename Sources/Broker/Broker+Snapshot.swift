@@ -27,7 +27,7 @@ extension Broker {
 }
 
 extension BrokerState {
-    static let snapshotVersion: UInt16 = 17
+    static let snapshotVersion: UInt16 = 18
 
     fileprivate func encode(hasIndex: Bool) -> [ByteSlice] {
         var snapshot = SnapshotWriter(hasIndex: hasIndex)

@@ -1,17 +1,22 @@
 import HoldfastBytes
 
 /// Layout of a command: kind (u8), version (u8), fields (`BinaryCodable`). Each command has its own kind.
+///
+/// The *author* of a command is the principal who owns what it makes. An author that is not anonymous comes before the
+/// command, with a kind and a version of its own. A command with batches has no author.
 extension Command {
     /// Version of the layout. All kinds of commands have this version.
     static let version: UInt8 = 1
 
     private enum Kind: UInt8 {
+        case author = 254
         case testMark = 255
     }
 
     /// Encodes the command, without the batches that may follow it in the log entry.
-    package func encode() -> ByteSlice {
+    package func encode(by author: Principal = .anonymous) -> ByteSlice {
         var writer = ByteWriter(capacity: 128)
+        if author != .anonymous { writer.command(Kind.author, author) }
         switch self {
         case .records(let command): command.encode(into: &writer)
         case .topics(let command): command.encode(into: &writer)
@@ -38,17 +43,31 @@ extension Command {
     /// Decodes the command in the payload of a log entry. Batches that follow the command are not read, so the caller
     /// may pass only the part of the payload before the first batch.
     package static func decode(_ payload: ByteSlice) throws(DecodeError) -> Command {
+        try decodeWithAuthor(payload).command
+    }
+
+    static func decodeWithAuthor(_ payload: ByteSlice) throws(DecodeError) -> (command: Command, author: Principal) {
         var reader = ByteReader(payload)
-        let kind = try reader.uint8()
-        let version = try reader.uint8()
-        if version != Self.version { throw .badValue("command version", Int64(version)) }
+        let kind = try readKind(&reader)
         switch ProduceTable.Kind(rawValue: kind) {
-        case .produce: return .records(.produce(try ProduceTable(payload: payload)))
-        case .replacement: return .records(.replace(try Replacement(payload: payload)))
-        case .transactionEnd: return .transactions(.end(try TransactionEnd(payload: payload)))
-        case .queueUpdate: return .queues(.update(try QueueUpdate(payload: payload)))
+        case .produce: return (.records(.produce(try ProduceTable(payload: payload))), .anonymous)
+        case .replacement: return (.records(.replace(try Replacement(payload: payload))), .anonymous)
+        case .transactionEnd: return (.transactions(.end(try TransactionEnd(payload: payload))), .anonymous)
+        case .queueUpdate: return (.queues(.update(try QueueUpdate(payload: payload))), .anonymous)
         case nil: break
         }
+        guard kind == Kind.author.rawValue else { return (try decode(kind, from: &reader), .anonymous) }
+        let (author, inner) = (try Principal(from: &reader), try readKind(&reader))
+        return (try decode(inner, from: &reader), author)
+    }
+
+    private static func readKind(_ reader: inout ByteReader) throws(DecodeError) -> UInt8 {
+        let (kind, version) = (try reader.uint8(), try reader.uint8())
+        if version != Self.version { throw .badValue("command version", Int64(version)) }
+        return kind
+    }
+
+    private static func decode(_ kind: UInt8, from reader: inout ByteReader) throws(DecodeError) -> Command {
         let command: Command
         if let kind = RecordCommand.Kind(rawValue: kind) {
             command = .records(try RecordCommand(kind, from: &reader))

@@ -237,12 +237,14 @@ package final class GatewayHub {
 
     // MARK: Commands
 
-    /// Proposes commands on the leader. `completion` gets one outcome per command, in order.
+    /// Proposes commands on the leader. `author` owns what they make. `completion` gets one outcome per command, in
+    /// order.
     package func propose(
-        _ commands: [Command], deadline: Instant? = nil, completion: @escaping ([CommandBatch.Outcome]) -> Void
+        _ commands: [Command], by author: Principal = .anonymous, deadline: Instant? = nil,
+        completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
         let batch = CommandBatch(count: commands.count, deadline: deadline ?? defaultDeadline, completion: completion)
-        batch.propose(commands, to: replica)
+        batch.propose(commands, by: author, to: replica)
         users.onProposed(commands)
         acknowledgements.add(batch)
     }

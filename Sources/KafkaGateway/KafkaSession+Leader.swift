@@ -47,6 +47,6 @@ extension KafkaSession {
         _ commands: [Command], for call: LeaderCall, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
         commands.forEach(audit)
-        gateway.hub.propose(commands, deadline: call.deadline, completion: completion)
+        gateway.hub.propose(commands, by: link.client.principal, deadline: call.deadline, completion: completion)
     }
 }

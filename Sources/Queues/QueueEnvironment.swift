@@ -17,7 +17,7 @@ package final class QueueEnvironment: QueueServiceFactory {
     package var halfMessages = HalfMessageSettings()
     /// Finds a producer of a group, preferably on the given node. The result sends a check to that producer; it is nil
     /// if the group has no producer that can get one now.
-    package var findProducer: ((_ group: ByteString, _ node: UInt32) -> ((HalfMessageCheck) -> Void)?)?
+    package var findProducer: ((ProducerGroup, _ node: UInt32) -> ((HalfMessageCheck) -> Void)?)?
     /// Number of ranges in all `AttemptTable`s from which failed deliveries are counted only in the leader's memory.
     package var maximumAttemptRanges = 500_000
     package var subscriptionLimits = SubscriptionLimits()

@@ -28,35 +28,45 @@ extension QueueManager {
         return Publication(message, MessageAttributes(), key: key, to: [try registry.existing(queue: name, for: 0).id])
     }
 
-    /// Adds a message to its queues, in one log entry. Returns false if a queue is full; the other queues get their
-    /// copies. Otherwise `success` is logged as the outcome of `operation`.
+    /// False if `awaitsTransaction` is false for every message.
+    package var mayAwaitTransactions: Bool { context.broker.hasDedupWindows && context.leader.hasOpenTransactions }
+
+    /// Whether an open transaction has the message's id in one of its queues. The message must wait for the end of that
+    /// transaction, which decides whether it is a repeat.
+    package func awaitsTransaction(_ publication: Publication) -> Bool {
+        var filter = RepeatFilter()
+        return publication.queues.contains {
+            if case .undecided = filter.check(publication.message.properties, in: $0, context) { true } else { false }
+        }
+    }
+
+    /// Adds a message to its queues, in one log entry. Returns false if a queue is full or `awaitsTransaction`; the
+    /// other queues get their copies. Otherwise `success` is logged as the outcome of `operation`.
     package func publish(
         _ publication: Publication, as operation: OperationID? = nil, success: OperationOutcome.Kind? = nil
     ) -> Bool {
         guard isOpen else { return false }
         log.ensureCapacity(for: publication.byteCount)
-        var full: [LeaderQueue] = []
+        var (full, isUndecided) = ([LeaderQueue](), false)
         var copies = MessageWriter.Copies()
         var filter = RepeatFilter()
         for id in publication.queues {
             guard let queue = registry.queue(id) else { continue }
-            guard case .new(let messageID) = filter.check(publication.message.properties, in: id, context) else {
-                log.addRepeat(in: UInt32(id))
-                continue
-            }
-            if writer.hasCapacity(in: queue, for: publication.message) {
-                writer.store(publication, &copies, in: queue, id: messageID)
-            } else {
-                full.append(queue)
+            switch filter.check(publication.message.properties, in: id, context) {
+            case .repeated: log.addRepeat(in: UInt32(id))
+            case .undecided: isUndecided = true
+            case .new where !writer.hasCapacity(in: queue, for: publication.message): full.append(queue)
+            case .new(let messageID): writer.store(publication, &copies, in: queue, id: messageID)
             }
         }
         writer.finish(publication, copies)
-        log.record(operation, full.isEmpty ? success : .refused)
+        let isTaken = full.isEmpty && !isUndecided
+        log.record(operation, isTaken ? success : .refused)
         // The dead letters come last, because they get only the space that is left in the entry.
         for queue in full where queue.settings.overflow == .rejectAndDeadLetter {
             deadLetters.add(refused: publication, by: queue)
         }
-        return full.isEmpty
+        return isTaken
     }
 
     /// Counts a published message that was dropped, because it reached no queue and no client.
@@ -156,7 +166,7 @@ extension QueueManager {
             (context.settings.maximumQueueEntryBytes, context.settings.maximumQueuesPerMessage / 2)
         if bytes > maximumBytes { throw .transactionTooLarge(bytes: bytes, limit: maximumBytes) }
         try requireFitting(copies: publications.reduce(0) { $0 + $1.copyCount })
-        let (repeats, ids) = RepeatFilter.apply(to: &publications, context)
+        let (repeats, ids) = try RepeatFilter.apply(to: &publications, context)
         var added: [QueueID: MessageCount] = [:]
         for publication in publications {
             let size = publication.message.body.count

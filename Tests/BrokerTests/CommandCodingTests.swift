@@ -17,6 +17,7 @@ struct CommandCodingTests {
                 ])),
         .topics(.delete(7)),
         .topics(.addPartitions(topic: 7, total: 12)),
+        .topics(.addSources(topic: 0, names: ["b", "a"])),
         .topics(
             .configure(
                 topic: 1, changes: [ConfigChange(name: "a", value: nil), ConfigChange(name: "b", value: "c")],
@@ -345,9 +346,17 @@ struct CommandCodingTests {
         }
     }
 
+    @Test func onlyACommandWithoutBatchesHasAnAuthor() throws {
+        let decoded = try Command.decodeWithAuthor(commands[0].encode(by: .user("é")))
+        #expect(decoded.command == commands[0] && decoded.author == .user("é"))
+        let produce = Command.records(.produce(ProduceTable(items: [])))
+        #expect(throws: DecodeError.self) { try Command.decode(produce.encode(by: .user("é"))) }
+    }
+
     @Test func unknownKindOrVersionThrows() {
         let withTable: [ProduceTable.Kind] = [.produce, .transactionEnd, .replacement]
-        let kinds = Set(commands.map { $0.encode()[0] } + withTable.map(\.rawValue))
+        let kinds = Set(
+            commands.map { $0.encode()[0] } + withTable.map(\.rawValue) + [Command.testMark.encode(by: .cluster)[0]])
         for kind in 0...UInt8.max {
             let known = kinds.contains(kind)
             let error = #expect(throws: DecodeError.self) { try Command.decode(ByteSlice([kind, known ? 2 : 1])) }

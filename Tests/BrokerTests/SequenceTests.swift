@@ -158,7 +158,7 @@ struct SequenceTests {
     @Test func theRegistryGivesOutIdsAndEpochs() {
         var registry = ProducerRegistry()
         func give(_ bumping: ProducerIdentity?, _ index: UInt64) -> ProducerIdentity {
-            registry.allocate(bumping: bumping, index: index)
+            registry.allocate(bumping: bumping, for: .anonymous, index: index)
         }
         #expect(give(nil, 10) == ProducerIdentity(id: 0, epoch: 0))
         #expect(give(nil, 50) == ProducerIdentity(id: 1, epoch: 0))

@@ -40,8 +40,8 @@ extension ProxyCluster {
         let (hub, record) = (hub(try member ?? follower()), NewRecord(value: ByteSlice(utf8: text), timestamp: 0))
         return try ask {
             hub.halfMessages.append(
-                record, to: key, producerGroup: "g", transactionID: ByteString(text), deadline: hub.now + .seconds(2),
-                completion: $0)
+                record, to: key, producerGroup: "g", transactionID: ByteString(text), owner: .anonymous,
+                deadline: hub.now + .seconds(2), completion: $0)
         }.offset
     }
 
@@ -88,7 +88,7 @@ struct WaitingTests {
     }
 
     private func addProducer(at member: Machine, _ nodes: ProxyCluster, _ checks: Checks = Checks()) -> Checks {
-        nodes.hub(member).halfMessages.addProducer(group: "g")
+        nodes.hub(member).halfMessages.addProducer(group: ProducerGroup("g", of: .anonymous))
         nodes.hub(member).halfMessages.observeChecks { [clock = member.clock] in
             #expect($0.record.value?.text == $0.transactionID.description && $0.record.headers.isEmpty)
             checks.all.append(($0.transactionID.description, $0.count, clock.now))
@@ -386,7 +386,9 @@ struct WaitingTests {
         try nodes.half("good")
         nodes.cluster.run(milliseconds: 500)
         #expect(own.all.map(\.id) == ["good"] && own.all[0].at - start >= .milliseconds(300) && others.all.isEmpty)
-        for member in [leader, follower] { nodes.hub(member).halfMessages.removeProducer(group: "g") }
+        for member in [leader, follower] {
+            nodes.hub(member).halfMessages.removeProducer(group: ProducerGroup("g", of: .anonymous))
+        }
         nodes.skip(seconds: 3 * 86_400)
         let events = try nodes.counts.events
         #expect([events.dropped, events.unreadable, events.checks, events.parked] == [1, 1, 1, 1])

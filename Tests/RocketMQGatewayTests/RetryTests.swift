@@ -112,6 +112,34 @@ struct RetryTests {
         #expect(try client.message(at: 0, of: "%RETRY%g").reconsumeTimes == 2)
     }
 
+    @Test func copiesNeedTheRightOnTheirSource() throws {
+        let cluster = try RocketMQCluster(clients: { $0.access.isEnforced = true })
+        try cluster.createTopic("own")
+        try cluster.allow("eve", .all, .topic, "own")
+        for user in ["payroll", "colleague", "eve"] as [ByteString] {
+            try cluster.allow(user, .read, .group, "g")
+            if user != "eve" { try cluster.allow(user, .all, .topic, "t") }
+        }
+        let (owner, eve) = (try cluster.connect(user: "payroll"), try cluster.connect(user: "eve"))
+        let copy = RemotingCommand.send("copy", to: "%RETRY%g", ["RETRY_TOPIC": "t"])
+        #expect(try eve.code(copy) == .noPermission)
+        try owner.call(.send("private"))
+        #expect(try owner.code(.sendBack(try owner.message(at: 0).locator, level: -1)) == .success)
+        #expect(try owner.code(copy) == .success && cluster.bodies(".RETRY.g") == ["copy"])
+
+        let colleague = try cluster.connect(user: "colleague")
+        for topic in ["%DLQ%g", "%RETRY%g"] as [ByteString] {
+            #expect(try eve.code(.pull(from: 0, of: topic)) == .noPermission)
+            #expect(try colleague.call(.pull(from: 0, of: topic)).pulled.count == 1)
+        }
+        try eve.call(.send("lock out", to: "own"))
+        #expect(try eve.code(.sendBack(try eve.message(at: 0, of: "own").locator, level: -1)) == .noPermission)
+        // Kafka clients and the HTTP ports use the same `Rights`.
+        let (own, foreign) = (try #require(owner.link?.rights), try #require(eve.link?.rights))
+        #expect(own.allow(.read, .topic, ".DLQ.g") && !own.allow(.write, .topic, ".RETRY.g"))
+        #expect(!foreign.allow(.read, .topic, ".DLQ.g"))
+    }
+
     private func redrive(_ limit: Int) -> String {
         var outcome = "none"
         cluster.leader.rocketMQ?.consumers.redrives.redrive(group: "g", limit: limit) { result in
@@ -156,6 +184,7 @@ struct RetryTests {
         try cluster.apply(.topics(.delete(try cluster.key(".RETRY.g").topic)))
         #expect([2, 9].map(redrive) == ["2 moved, 1 left", "1 moved, 0 left"])
         let messages = try client.call(.pull(from: 0, of: "%RETRY%g")).pulled
+        #expect(try cluster.hub.broker.sources(ofTopic: ".RETRY.g") == ["t"])
         #expect(messages.map(\.reconsumeTimes) == [0, 0, 0] && messages[2].properties["RETRY_TOPIC"]?.text == "t")
     }
 }

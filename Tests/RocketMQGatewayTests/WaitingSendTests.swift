@@ -153,6 +153,21 @@ struct WaitingSendTests {
         #expect(try owner.code(end("m", offset, .commit)) == .success && cluster.bodies() == ["m"])
     }
 
+    @Test func anotherWriterOfTheTopicNeitherSeesNorEndsAHalfMessage() throws {
+        let cluster = try Self.cluster(isEnforced: true)
+        for user in ["shop", "eve", "root"] as [ByteString] { try cluster.allow(user, .write, .topic, "t") }
+        try cluster.allow("root", .alter, .cluster, AclResource.clusterName)
+        let (shop, eve) = (try cluster.connect(user: "shop"), try cluster.connect(user: "eve"))
+        try eve.call(Self.heartbeat)
+        let (first, second) = (try prepare("m", shop), try prepare("n", shop))
+        shop.disconnect()
+        cluster.run(milliseconds: 5000)
+        #expect(try checks(eve).isEmpty && eve.code(end("m", first, .rollback)) == .noPermission)
+        #expect(try cluster.connect(user: "shop").code(end("m", first, .commit)) == .success)
+        #expect(try cluster.connect(user: "root").code(end("n", second, .commit)) == .success)
+        #expect(try cluster.bodies() == ["m", "n"])
+    }
+
     @Test func aProducerWithoutTheRightUsesUpNoChecks() throws {
         let cluster = try Self.cluster(isEnforced: true)
         try cluster.allow("owner", .write, .topic, "t")
@@ -177,7 +192,7 @@ struct WaitingSendTests {
                 RemotingCommand(
                     .heartbeat, body: Heartbeat(clientID: "c", producerGroups: groups.map { ByteString($0) }).body))
         }
-        #expect(clients[20].gateway.transactions.producers.sessions(of: "p").count == 1)
+        #expect(clients[20].gateway.transactions.producers.sessions(of: .init("p", of: .anonymous)).count == 1)
     }
 
     @Test func waitingMessagesNeedTheCopiesThatTheirTopicWants() throws {

@@ -7,10 +7,14 @@ package struct Principal: Hashable, Comparable, Sendable {
         case user
         /// A consumer or producer group. It owns what its clients make without a login. No access rule names it.
         case group
+        /// The cluster itself, and its operator. No access rule names it.
+        case cluster
     }
 
     /// A client without a login.
     package static let anonymous = user("ANONYMOUS")
+    /// Owner of what the nodes make for themselves, and of what the operator makes with the cluster's key.
+    package static let cluster = Principal(.cluster, "")
     /// All users, in an access rule.
     package static let everyone = user("*")
 
@@ -30,7 +34,13 @@ package struct Principal: Hashable, Comparable, Sendable {
     }
 
     /// The principal in Kafka's form, such as "User:NAME".
-    package var text: ByteString { "\(kind == .user ? Self.userPrefix : "Group:")\(name)" }
+    package var text: ByteString {
+        switch kind {
+        case .user: "\(Self.userPrefix)\(name)"
+        case .group: "Group:\(name)"
+        case .cluster: "the operator"
+        }
+    }
 
     package static func < (left: Self, right: Self) -> Bool {
         left.kind == right.kind ? left.name < right.name : left.kind.rawValue < right.kind.rawValue

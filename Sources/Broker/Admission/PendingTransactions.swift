@@ -20,6 +20,8 @@ struct PendingTransactions: Sendable {
     /// The partitions of `joins` by producer, sorted.
     private var joined: [Int64: [PartitionKey]] = [:]
 
+    var hasJoins: Bool { !joins.isEmpty }
+
     func isEnding(_ producer: Int64) -> Bool { ending.contains { $0.producer == producer } }
     /// Whether the unapplied end of the producer's transaction is a commit; nil if there is no such end.
     func endCommits(_ producer: Int64) -> Bool? { ending.first { $0.producer == producer }?.commits }

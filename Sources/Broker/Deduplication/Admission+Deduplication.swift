@@ -12,14 +12,8 @@ package enum Original: Equatable, Sendable {
 /// Id of a message for the queues that is no repeat.
 package struct NewID: Sendable {
     package let digest: IDDigest
-    /// Producer whose open transaction has this id, and must be aborted if the message is stored.
-    private(set) var replacedProducer: Int64?
 
-    /// Returns nil if the message is a repeat of `original`.
-    package init?(_ digest: IDDigest, after original: Original?) {
-        self.digest = digest
-        if case .open(let producer) = original { replacedProducer = producer } else if original != nil { return nil }
-    }
+    package init(_ digest: IDDigest) { self.digest = digest }
 }
 
 extension Admission {
@@ -38,7 +32,6 @@ extension Admission {
     }
 
     private func original(inTransactionOf producer: Int64) -> Original? {
-        if ids.aborting.contains(producer) { return nil }
         guard let commits = transactions.endCommits(producer) else { return .open(producer: producer) }
         return commits ? .accepted : nil
     }

@@ -7,8 +7,6 @@ package struct PendingIDs: Sendable {
     package var stamp: DedupStamp?
     /// Number of repeats in the batches that this leader has admitted.
     package private(set) var repeatCount = 0
-    /// Producers whose transaction the leader must abort before its next entry with ids.
-    package var aborting: [Int64] = []
     /// Ids of messages that the queues have accepted, but not proposed yet.
     private(set) var reservedIDs: Set<IDDigest> = []
     /// Ids in the open entry and in the sealed ones, except those of transactions.
@@ -28,10 +26,7 @@ package struct PendingIDs: Sendable {
     }
 
     /// Makes a message that the queues have accepted the original for its id.
-    package mutating func reserve(_ id: NewID) {
-        if let producer = id.replacedProducer, !aborting.contains(producer) { aborting.append(producer) }
-        reservedIDs.insert(id.digest)
-    }
+    package mutating func reserve(_ id: NewID) { reservedIDs.insert(id.digest) }
 
     /// Counts a repeat that the queues have dropped.
     package mutating func countRepeat(in topic: UInt32) { repeatsOfTopic[topic, default: 0] &+= 1 }

@@ -1,11 +1,13 @@
 extension BrokerState {
-    mutating func apply(_ command: ProducerCommand) -> ApplyResult {
+    mutating func apply(_ command: ProducerCommand, by author: Principal) -> ApplyResult {
         switch command {
         case .allocate(let bumping):
+            if let refusal = producers.refusal(of: author) { return .refused(refusal) }
             // A transactional producer that does not give its transactional id gets a new producer id instead of a new
             // epoch.
             let isTransactional = bumping.map { transactions.slot(producer: $0.id) != nil } ?? false
-            return .producer(producers.allocate(bumping: isTransactional ? nil : bumping, index: appliedIndex))
+            return .producer(
+                producers.allocate(bumping: isTransactional ? nil : bumping, for: author, index: appliedIndex))
         case .expire(let time):
             let index = lastIndex(storedBy: time.saturatingAdding(-1))
             producers.expire(through: index)
@@ -32,6 +34,9 @@ extension TopicDirectory {
 }
 
 extension Broker {
+    /// Principal who may use a producer id; nil if this node knows of none.
+    package func owner(ofProducer id: Int64) -> Principal? { state.producers.owner(of: id) }
+
     /// True if `ProducerCommand.expire` with this time would change the state.
     package func hasExpiredProducers(before time: Int64) -> Bool {
         let index = state.lastIndex(storedBy: time.saturatingAdding(-1))

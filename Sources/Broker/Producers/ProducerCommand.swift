@@ -2,8 +2,8 @@ import HoldfastBytes
 
 package enum ProducerCommand: Equatable, Sendable {
     /// Gives a producer its id and epoch. If `bumping` is the producer's current identity, the producer keeps its id
-    /// and gets the next epoch. The producer gets a new id if `bumping` is nil, expired or outdated, or has the last
-    /// epoch.
+    /// and gets the next epoch. The producer gets a new id if `bumping` is nil, expired or outdated, has the last
+    /// epoch, or does not belong to the command's author.
     case allocate(bumping: ProducerIdentity?)
     /// Forgets everything about idempotent producers that is older than this time (milliseconds since 1970): their ids,
     /// their state in partitions, and the names of deleted topics that they may have written to.

@@ -1,36 +1,72 @@
 import HoldfastBytes
 
-/// Producer ids that were assigned, and have not expired yet. The first id is 0.
+/// Producer ids that were assigned, and have not expired yet.
+///
+/// An id has the number of its owner in the high bits, and a serial number in the low bits. So the owner is known even
+/// after the id has expired, while partitions still remember the producer. The anonymous user has the number 0.
 struct ProducerRegistry: Sendable {
+    private static let serialBits: Int64 = 44
+    static let maximumOwners = 1 << 19
+
     struct Entry: Hashable, Sendable {
         var epoch: Int16
         /// Log index of the entry that assigned the id.
         var allocatedAt: UInt64
+        /// Number of the id's owner.
+        var owner: UInt32
     }
 
+    /// Serial number of the next id.
     private(set) var nextId: Int64 = 0
-    /// One entry for each unexpired id, in order. The last entry is for the id `nextId - 1`.
+    /// One entry for each unexpired id, in order. The last entry is for the serial number `nextId - 1`.
     private(set) var entries: [Entry] = []
+    /// All principals that have ever had an id, by their numbers.
+    private var owners = [Principal.anonymous]
+    private var numberOfOwner: [Principal: UInt32] = [.anonymous: 0]
 
-    private var firstId: Int64 { nextId - Int64(entries.count) }
-
-    func entry(of id: Int64) -> Entry? {
-        id >= firstId && id < nextId ? entries[Int(id - firstId)] : nil
+    private func position(of id: Int64) -> Int? {
+        let position = Int(id & (1 << Self.serialBits - 1)) - (Int(nextId) - entries.count)
+        return entries.indices.contains(position) && entries[position].owner == id >> Self.serialBits ? position : nil
     }
 
-    mutating func allocate(bumping: ProducerIdentity?, index: UInt64) -> ProducerIdentity {
-        if let bumping, let known = entry(of: bumping.id), bumping.epoch >= known.epoch, bumping.epoch < Int16.max - 1 {
-            entries[Int(bumping.id - firstId)].epoch = bumping.epoch + 1
+    func entry(of id: Int64) -> Entry? { position(of: id).map { entries[$0] } }
+
+    /// Owner of an id, which need not be assigned yet; nil if no principal has its number.
+    func owner(of id: Int64) -> Principal? {
+        let number = Int(id >> Self.serialBits)
+        return owners.indices.contains(number) ? owners[number] : nil
+    }
+
+    /// Error if `owner` can get no id; otherwise nil.
+    func refusal(of owner: Principal) -> BrokerError? {
+        guard owners.count >= Self.maximumOwners, numberOfOwner[owner] == nil else { return nil }
+        return .tooMany("users with producer ids", limit: Self.maximumOwners)
+    }
+
+    /// Gives the next epoch of `bumping` if `owner` has that id, and otherwise a new id.
+    mutating func allocate(bumping: ProducerIdentity?, for owner: Principal, index: UInt64) -> ProducerIdentity {
+        if let bumping, let position = position(of: bumping.id), self.owner(of: bumping.id) == owner,
+            bumping.epoch >= entries[position].epoch, bumping.epoch < Int16.max - 1
+        {
+            entries[position].epoch = bumping.epoch + 1
             return ProducerIdentity(id: bumping.id, epoch: bumping.epoch + 1)
         }
-        entries.append(Entry(epoch: 0, allocatedAt: index))
+        let number = numberOfOwner[owner] ?? register(owner)
+        entries.append(Entry(epoch: 0, allocatedAt: index, owner: number))
         nextId += 1
-        return ProducerIdentity(id: nextId - 1, epoch: 0)
+        return ProducerIdentity(id: Int64(number) << Self.serialBits | (nextId - 1), epoch: 0)
+    }
+
+    private mutating func register(_ owner: Principal) -> UInt32 {
+        let number = UInt32(owners.count)
+        owners.append(owner)
+        numberOfOwner[owner] = number
+        return number
     }
 
     /// Stores the new epoch of a transactional producer.
     mutating func record(_ identity: ProducerIdentity) {
-        if entry(of: identity.id) != nil { entries[Int(identity.id - firstId)].epoch = identity.epoch }
+        if let position = position(of: identity.id) { entries[position].epoch = identity.epoch }
     }
 
     /// Forgets ids that were assigned by entries up to `index`.
@@ -50,11 +86,12 @@ struct ProducerRegistry: Sendable {
 }
 
 extension ProducerRegistry.Entry: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(epoch, allocatedAt) }
+    package func encode(into writer: inout ByteWriter) { writer.write(epoch, allocatedAt, owner) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         epoch = try reader.read()
         allocatedAt = try reader.read()
+        owner = try reader.read()
     }
 }
 
@@ -62,11 +99,21 @@ extension ProducerRegistry {
     func encode(into snapshot: inout SnapshotWriter) {
         snapshot.writer.write(nextId)
         snapshot.list(entries)
+        snapshot.list(Array(owners.dropFirst()))
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         nextId = try reader.read()
         entries = try reader.read()
         if nextId < Int64(entries.count) { throw .badValue("next producer id", nextId) }
+        for owner in try reader.read() as [Principal] {
+            guard numberOfOwner[owner] == nil, refusal(of: owner) == nil else {
+                throw .badValue("owner of producers", 0)
+            }
+            _ = register(owner)
+        }
+        for entry in entries where entry.owner >= owners.count {
+            throw .badValue("owner of a producer", Int64(entry.owner))
+        }
     }
 }

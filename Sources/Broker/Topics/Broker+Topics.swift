@@ -20,6 +20,20 @@ extension Broker {
     package func topicID(ofTopic number: UInt32) -> TopicID? {
         directory.visibleSlot(number).map { directory.topics[$0].id }
     }
+    /// See `Topic.sources`. Empty if there is no such topic.
+    package func sources(ofTopic name: ByteString) -> [ByteString] {
+        topicNumber(named: name).flatMap(directory.slot).map { directory.topics[$0].sources } ?? []
+    }
+
+    /// Names that the topic `target` must get as its `Topic.sources` before it takes a copy from the topic `origin`.
+    /// A copy of a copy keeps its first source.
+    package func missingSources(of target: UInt32, forCopyFrom origin: ByteString) -> [ByteString] {
+        let known = directory.slot(target).map { directory.topics[$0].sources } ?? []
+        return (TopicName.isOfGroup(origin) ? sources(ofTopic: origin) : [origin]).filter { name in
+            known.dropFirst(known.lowerBound { $0 < name }).first != name
+        }
+    }
+
     /// See `Topic.isAutomatic`. False if there is no such topic.
     package func isAutomatic(topic number: UInt32) -> Bool {
         directory.visibleSlot(number).map { directory.topics[$0].isAutomatic } ?? false

@@ -15,11 +15,14 @@ package struct Topic: Sendable {
     package internal(set) var partitions: [PartitionState]
     /// State of the queue whose messages this topic stores; nil for an ordinary topic.
     package internal(set) var queue: QueueState?
+    /// Names of the topics whose records were ever copied to this topic of a group, sorted. Its readers need the right
+    /// to read each of them.
+    package internal(set) var sources: [ByteString] = []
 }
 
 extension Topic {
     func encode(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(number, id, name, recreatedAt, isAutomatic, overrides, UInt32(partitions.count))
+        snapshot.writer.write(number, id, name, recreatedAt, isAutomatic, overrides, sources, UInt32(partitions.count))
         for partition in partitions { partition.encode(into: &snapshot) }
     }
 
@@ -30,6 +33,7 @@ extension Topic {
         recreatedAt = try reader.read()
         isAutomatic = try reader.read()
         overrides = try reader.read()
+        sources = try reader.read()
         // The defaults come later in the snapshot. `resolveSettings` then sets the final values.
         settings = TopicSettings(overrides)
         partitions = []

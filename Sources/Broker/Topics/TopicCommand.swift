@@ -11,6 +11,8 @@ package enum TopicCommand: Equatable, Sendable {
     /// Changes a topic's settings. If `replacesAll` is true, settings that are not in `changes` return to their
     /// defaults.
     case configure(topic: UInt32, changes: [ConfigChange], replacesAll: Bool)
+    /// Adds names to `Topic.sources`. It must be applied before the first copy from one of these topics is stored.
+    case addSources(topic: UInt32, names: [ByteString])
 }
 
 extension TopicCommand {
@@ -19,6 +21,7 @@ extension TopicCommand {
         case delete = 2
         case addPartitions = 3
         case configure = 4
+        case addSources = 34
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -29,6 +32,7 @@ extension TopicCommand {
         case .addPartitions(let topic, let total): writer.command(Kind.addPartitions, topic, total)
         case .configure(let topic, let changes, let replacesAll):
             writer.command(Kind.configure, topic, replacesAll, changes)
+        case .addSources(let topic, let names): writer.command(Kind.addSources, topic, names)
         }
     }
 
@@ -43,6 +47,7 @@ extension TopicCommand {
         case .configure:
             let (topic, replacesAll): (UInt32, Bool) = (try reader.read(), try reader.read())
             self = .configure(topic: topic, changes: try reader.read(), replacesAll: replacesAll)
+        case .addSources: self = .addSources(topic: try reader.read(), names: try reader.read())
         }
     }
 }

@@ -12,6 +12,8 @@ extension TopicDirectory {
         case .configure(let topic, let changes, let replacesAll):
             validateConfigure(topic, changes, replacesAll).map { .refused($0) }
                 ?? configure(topic, changes, replacesAll: replacesAll, defaults: defaults)
+        case .addSources(let topic, let names):
+            validateAddSources(topic, names).map { .refused($0) } ?? addSources(topic, names)
         }
     }
 
@@ -26,6 +28,7 @@ extension TopicDirectory {
         case .configure(let topic, let changes, let replacesAll):
             validateConfigure(topic, changes, replacesAll).map { .refused($0) } ?? .done
         case .delete(let topic): deletableSlot(topic) == nil ? .refused(.unknownTopic) : .done
+        case .addSources(let topic, let names): validateAddSources(topic, names).map { .refused($0) } ?? .done
         }
     }
 
@@ -93,6 +96,18 @@ extension TopicDirectory {
         let current = topics[slot].partitions.count
         if Int(total) <= current { return .partitionCountNotLarger(current: current, requested: Int(total)) }
         return validatePartitionCount(total: total, added: total - UInt32(current))
+    }
+
+    private mutating func addSources(_ topic: UInt32, _ names: [ByteString]) -> ApplyResult {
+        if let slot = slot(topic) { topics[slot].sources = Set(topics[slot].sources + names).sorted() }
+        return .done
+    }
+
+    private func validateAddSources(_ topic: UInt32, _ names: [ByteString]) -> BrokerError? {
+        guard let slot = slot(topic) else { return .unknownTopic }
+        if topics[slot].queue != nil { return .topicIsQueue }
+        guard Set(topics[slot].sources + names).count > limits.sourcesPerTopic else { return nil }
+        return .tooMany("source topics for the retries or dead letters of one group", limit: limits.sourcesPerTopic)
     }
 
     private mutating func configure(

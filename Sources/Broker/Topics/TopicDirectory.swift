@@ -20,6 +20,7 @@ struct TopicDirectory: Sendable {
         /// Maximum number of topics of RocketMQ groups. They count in `topics`, too.
         var groupTopics = 50_000
         var partitionsPerTopic = 10_000
+        var sourcesPerTopic = 1_000
         var partitions = 200_000
         /// Maximum number of queues. Queues count neither as topics nor as partitions.
         var queues = 250_000

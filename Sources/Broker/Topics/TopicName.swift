@@ -20,6 +20,11 @@ package enum TopicName {
     /// Beginnings of the names of a RocketMQ group's topics. Consumers create these topics without a right to create.
     static let groupPrefixes: [ByteString] = [".RETRY.", ".DLQ."]
 
+    /// Whether the topic holds the retries or the dead letters of a group.
+    package static func isOfGroup(_ name: ByteString) -> Bool {
+        name.first == UInt8(ascii: ".") && groupPrefixes.contains(where: name.hasPrefix)
+    }
+
     /// Whether `name` collides with no other name. Nobody can choose another name for a topic that the cluster makes
     /// for RocketMQ, so no similar name may keep it from being created.
     static func isExemptFromCollisions(_ name: ByteString) -> Bool {

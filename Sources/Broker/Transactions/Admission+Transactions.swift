@@ -5,6 +5,9 @@ extension Admission {
     /// True if the end of the producer's transaction is in the log, but not applied yet.
     package func isEnding(_ producer: Int64) -> Bool { transactions.isEnding(producer) }
 
+    /// True if batches that are not applied yet add partitions to transactions.
+    package var opensTransactions: Bool { transactions.hasJoins }
+
     /// True if the transaction is open, or if admitted batches will open it.
     package func isOpen(_ transaction: Transaction) -> Bool {
         transaction.isOngoing || !transactions.partitions(joinedBy: transaction.producer.id).isEmpty

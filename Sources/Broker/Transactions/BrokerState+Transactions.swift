@@ -1,10 +1,12 @@
 import HoldfastBytes
 
 extension BrokerState {
-    mutating func apply(_ command: TransactionCommand, _ changes: inout BrokerChanges) -> ApplyResult {
+    mutating func apply(_ command: TransactionCommand, by author: Principal, _ changes: inout BrokerChanges)
+        -> ApplyResult
+    {
         switch command {
         case .initialize(let name, let timeout, let expected):
-            return initialize(name, timeoutMilliseconds: timeout, expected: expected)
+            return initialize(name, for: author, timeoutMilliseconds: timeout, expected: expected)
         case .add(let name, let producer, let partitions, let group):
             return transactions.change(name, producer) { [appliedIndex, clock] transaction in
                 transaction.add(partitions, group: group, index: appliedIndex, now: clock)
@@ -22,21 +24,28 @@ extension BrokerState {
     }
 
     private mutating func initialize(
-        _ name: ByteString, timeoutMilliseconds: Int32, expected: ProducerIdentity?
+        _ name: ByteString, for owner: Principal, timeoutMilliseconds: Int32, expected: ProducerIdentity?
     ) -> ApplyResult {
+        if let refusal = producers.refusal(of: owner) { return .refused(refusal) }
         guard let slot = transactions.slot(named: name) else {
             if transactions.transactions.count >= Transaction.Limits.transactions {
                 return .refused(.tooManyTransactions)
             }
-            let producer = producers.allocate(bumping: nil, index: appliedIndex)
+            let producer = producers.allocate(bumping: nil, for: owner, index: appliedIndex)
             transactions.insert(
                 Transaction(
-                    name: name, producer: producer, timeoutMilliseconds: timeoutMilliseconds, updatedAt: clock))
+                    name: name, owner: owner, producer: producer, timeoutMilliseconds: timeoutMilliseconds,
+                    updatedAt: clock))
             return .producer(producer)
         }
         if let refusal = transactions[slot].validateEpochBump(expected) { return .refused(refusal) }
         if transactions[slot].isOngoing { return .refused(.concurrentTransactions) }
-        renew(slot, timeoutMilliseconds: timeoutMilliseconds, expected: expected)
+        let isOwn = transactions[slot].owner == owner
+        renew(slot, timeoutMilliseconds: timeoutMilliseconds, expected: isOwn ? expected : nil)
+        if !isOwn {
+            let producer = producers.allocate(bumping: nil, for: owner, index: appliedIndex)
+            transactions.update(slot) { ($0.owner, $0.producer) = (owner, producer) }
+        }
         return .producer(transactions[slot].producer)
     }
 
@@ -54,11 +63,11 @@ extension BrokerState {
     /// Gives the transactional id its next epoch, or a new producer id if no epoch is left. With `keepsProducer`, the
     /// old identity is remembered, so that its producer can request the new identity.
     private mutating func bump(_ slot: Int, keepsProducer: Bool) {
-        let old = transactions[slot].producer
+        let (old, owner) = (transactions[slot].producer, transactions[slot].owner)
         let isEpochExhausted = old.epoch >= Int16.max - 1
         let new =
             isEpochExhausted
-            ? producers.allocate(bumping: nil, index: appliedIndex)
+            ? producers.allocate(bumping: nil, for: owner, index: appliedIndex)
             : ProducerIdentity(id: old.id, epoch: old.epoch + 1)
         producers.record(new)
         transactions.update(slot) { transaction in

@@ -19,12 +19,13 @@ extension Transaction.Phase: BinaryCodable {}
 extension Transaction: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.write(
-            name, producer, previous, timeoutMilliseconds, phase, partitions, groups, startIndex,
+            name, owner, producer, previous, timeoutMilliseconds, phase, partitions, groups, startIndex,
             startedAt, updatedAt)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
+        owner = try reader.read()
         producer = try reader.read()
         previous = try reader.read()
         timeoutMilliseconds = try reader.read()

@@ -27,6 +27,8 @@ package struct Transaction: Equatable, Sendable {
 
     /// The transactional id.
     package let name: ByteString
+    /// Owner of `producer`.
+    package internal(set) var owner: Principal
     package internal(set) var producer: ProducerIdentity
     /// The producer's identity before its last epoch bump; nil if there was none, or if that producer was fenced. A
     /// producer that has missed its new identity retries with the previous identity (KIP-360, KIP-890).

@@ -2,7 +2,8 @@ import HoldfastBytes
 
 package enum TransactionCommand: Equatable, Sendable {
     /// Gives a transactional id to a producer. Refused while a transaction is open. If `expected` is set, the producer
-    /// has this identity already, and asks for the next epoch (KIP-360).
+    /// has this identity already, and asks for the next epoch (KIP-360). If another user has had the transactional id,
+    /// it passes to the command's author, with a new producer id.
     case initialize(name: ByteString, timeoutMilliseconds: Int32, expected: ProducerIdentity?)
     /// Adds partitions and a group to the producer's transaction. The first addition begins the transaction.
     case add(name: ByteString, producer: ProducerIdentity, partitions: [PartitionKey], group: ByteString?)

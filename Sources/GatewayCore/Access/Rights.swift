@@ -31,10 +31,22 @@ package final class Rights {
 
     package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
         if areUnlimited { return true }
-        return decide(Query(operation: operation, type: type, name: name, isAboutDenial: false)) {
+        let isAllowed = decide(Query(operation: operation, type: type, name: name, isAboutDenial: false)) {
             hub.allows($0.authorize($1, by: client.principal, at: client.host))
         }
+        guard isAllowed, type == .topic, operation == .read || operation == .write, TopicName.isOfGroup(name),
+            owner(ofTopic: name) != nil
+        else { return isAllowed }
+        // Consumers trust the headers that name a copy's source. So only the nodes write copies, after a check.
+        return (operation == .read || isAdministrator)
+            && hub.broker.sources(ofTopic: name).allSatisfy { allow(.read, .topic, $0) }
     }
+
+    /// Whether the client may alter the cluster. It can then grant itself any right.
+    package var isAdministrator: Bool { allow(.alter, .cluster, AclResource.clusterName) }
+
+    /// Whether the client may use and end what belongs to `owner`.
+    package func allowActing(for owner: Principal?) -> Bool { owner == client.principal || isAdministrator }
 
     /// Whether a rule explicitly denies the operation. The mere lack of an allowing rule does not count.
     package func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {

@@ -28,10 +28,10 @@ package final class CommandBatch: CommitWaiter {
 
     var isComplete: Bool { completion == nil }
 
-    func propose(_ commands: [Command], to replica: Replica) {
+    func propose(_ commands: [Command], by author: Principal, to replica: Replica) {
         if commands.isEmpty { return finish() }
         for (position, command) in commands.enumerated() {
-            onProposed(position, replica.leader?.propose(command, waiter: self, ticket: UInt64(position)))
+            onProposed(position, replica.leader?.propose(command, by: author, waiter: self, ticket: UInt64(position)))
         }
     }
 

@@ -51,6 +51,20 @@ extension CreateTopicCall {
     }
 }
 
+/// Call that proposes `TopicCommand.addSources`.
+struct AddSourcesCall: LeaderCall {
+    /// Log index at which the topic has the sources.
+    typealias Response = UInt64
+    static let id: CallID = 3
+
+    let topic: UInt32
+    let names: [ByteString]
+
+    init(topic: UInt32, names: [ByteString]) { (self.topic, self.names) = (topic, names) }
+    init(from reader: inout ByteReader) throws(DecodeError) { (topic, names) = (try reader.read(), try reader.read()) }
+    func encode(into writer: inout ByteWriter) { writer.write(topic, names) }
+}
+
 extension BinaryCodable {
     var proxyPayload: ByteSlice {
         var writer = ByteWriter()

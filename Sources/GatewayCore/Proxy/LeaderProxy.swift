@@ -102,6 +102,21 @@ package final class LeaderProxy {
         completion: @escaping (OperationError?) -> Void
     ) {
         let request = CreateTopicCall(name: name, partitions: Int64(partitions), configs: configs)
+        change(by: request, deadline: deadline, completion)
+    }
+
+    /// Adds names to `Topic.sources`. `completion` gets nil when this node knows them.
+    package func addSources(
+        _ names: [ByteString], to topic: UInt32, deadline: Instant, completion: @escaping (OperationError?) -> Void
+    ) {
+        if names.isEmpty { return completion(nil) }
+        change(by: AddSourcesCall(topic: topic, names: names), deadline: deadline, completion)
+    }
+
+    /// Runs a call whose response is a log index, and waits until this node has applied that entry.
+    private func change<Call: LeaderCall>(
+        by request: Call, deadline: Instant, _ completion: @escaping (OperationError?) -> Void
+    ) where Call.Response == UInt64 {
         call(request, deadline: deadline) { [unowned hub] result in
             switch result {
             case .success(let index):
@@ -158,7 +173,7 @@ package final class LeaderProxy {
 
     private func serveOwnCalls() {
         serve(AllocateProducerCall.self) { [unowned hub] _, _, respond in
-            hub.propose([.producers(.allocate(bumping: nil))]) { outcomes in
+            hub.propose([.producers(.allocate(bumping: nil))], by: .cluster) { outcomes in
                 if case .applied(.producer(let producer)) = outcomes[0] { return respond(.success(producer.id)) }
                 respond(.failure(OperationError(outcomes[0]) ?? .unreadable))
             }
@@ -166,6 +181,11 @@ package final class LeaderProxy {
         serve(CompleteCredentialsCall.self) { [unowned hub] call, _, respond in
             hub.propose([.accounts(.completeCredentials(user: call.user, call.credentials))]) { outcomes in
                 respond(OperationError(outcomes[0]).map { .failure($0) } ?? .success(EmptyResponse()))
+            }
+        }
+        serve(AddSourcesCall.self) { [unowned hub] call, _, respond in
+            hub.propose([.topics(.addSources(topic: call.topic, names: call.names))]) { outcomes in
+                respond(OperationError(outcomes[0]).map { .failure($0) } ?? .success(hub.replica.appliedIndex))
             }
         }
         serve(CreateTopicCall.self) { [unowned hub] call, _, respond in

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastQueues
 
@@ -9,7 +10,7 @@ final class PendingAppend {
     private(set) var records: EncodedRecords?
     let recordCount: Int
     /// Owner of a half message, which is always alone in its append; nil for other records.
-    let owner: ByteString?
+    let owner: Principal?
     /// Upper bound of the records' size in a batch, in bytes.
     let size: Int
     let deadline: Instant

@@ -15,7 +15,7 @@ enum BatchOutcome: Equatable {
     /// The batch is not stored, and never will be. The error is nil if the batch was only lost on its way.
     case notStored(OperationError?)
     /// Like `notStored`, because the batch has a half message whose owner has used up its share.
-    case exceedsShare(owner: ByteString)
+    case exceedsShare(owner: Principal)
     /// The batch is in the log, but must not be acknowledged.
     case unconfirmed(OperationError)
 }

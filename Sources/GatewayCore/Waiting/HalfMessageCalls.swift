@@ -21,6 +21,7 @@ struct EndHalfMessageCall: LeaderCall {
 extension EndHalfMessageCall {
     func encode(into writer: inout ByteWriter) {
         writer.write(end.offset, end.decision, end.isParked, end.producerGroup, end.transactionID, end.allowedTopics)
+        writer.write(end.owner)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -29,6 +30,7 @@ extension EndHalfMessageCall {
         end.producerGroup = try reader.read()
         end.transactionID = try reader.read()
         end.allowedTopics = try reader.read()
+        end.owner = try reader.read()
         self.end = end
     }
 }
@@ -46,9 +48,9 @@ struct ProducerGroupsCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 22
 
-    let groups: [ByteString]
+    let groups: [ProducerGroup]
 
-    init(groups: [ByteString]) { self.groups = groups }
+    init(groups: [ProducerGroup]) { self.groups = groups }
     init(from reader: inout ByteReader) throws(DecodeError) { groups = try reader.read() }
     func encode(into writer: inout ByteWriter) { writer.write(groups) }
 }

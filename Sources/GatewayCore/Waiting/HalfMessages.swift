@@ -16,13 +16,13 @@ package final class HalfMessages {
 
     private unowned let hub: GatewayHub
     /// Number of producers on this node, by group.
-    private var producers: [ByteString: Int] = [:]
+    private var producers: [ProducerGroup: Int] = [:]
     /// Whether the leader may lack a change of the groups in `producers`.
     private var isReportDue = false
     private var isReporting = false
     private var observers: [(HalfMessageCheck) -> Void] = []
     /// On the leader, the producer groups that each node has reported.
-    private var reports: [(session: ProxySession, groups: Set<ByteString>)] = []
+    private var reports: [(session: ProxySession, groups: Set<ProducerGroup>)] = []
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
@@ -34,26 +34,25 @@ package final class HalfMessages {
     // MARK: Producers
 
     /// Stores a half message for the partition `key`. The caller checks the client's rights. For `deadline` and the
-    /// errors, see `LeaderProxy.append`. The message counts in the share of `client`'s user. Without a login, it counts
-    /// in the share of its topic. While that share is used up, the error is `queueFull`.
+    /// errors, see `LeaderProxy.append`. While the share of `owner` is used up, the error is `queueFull`.
     package func append(
         _ record: NewRecord, to key: PartitionKey, producerGroup: ByteString, transactionID: ByteString,
-        firstCheckAfter: Duration? = nil, client: ClientIdentity? = nil, deadline: Instant,
+        firstCheckAfter: Duration? = nil, owner: Principal, deadline: Instant,
         completion: @escaping WaitingCompletion
     ) {
         let size = max(producerGroup.count, transactionID.count)
         guard size <= Self.maximumNameBytes else {
             return completion(.failure(.refused(.headersTooLarge(size: size, limit: Self.maximumNameBytes))))
         }
-        let user = client.flatMap { $0.isAnonymous ? nil : $0.principal.text }
         let origin = WaitingEnvelope.Origin(
             producerGroup: producerGroup, transactionID: transactionID, node: hub.replica.node.rawValue,
-            firstCheck: firstCheckAfter?.wholeMilliseconds, owner: user ?? "Topic:\(key.topic)")
+            firstCheck: firstCheckAfter?.wholeMilliseconds, owner: owner)
         hub.proxy.internalQueues.append(record, to: key, .end(origin), deadline: deadline, completion: completion)
     }
 
     /// Commits or rolls back the open message at `offset`. The first end of a message wins. A nil `transactionID` is
-    /// not compared. `rights` must allow writing to the message's topic; nil allows everything.
+    /// not compared. `rights` must be those of the sender or an administrator, and must allow writing to the message's
+    /// topic; nil allows everything.
     package func end(
         offset: Int64, producerGroup: ByteString, transactionID: ByteString?, _ decision: HalfMessageDecision,
         rights: Rights?,
@@ -62,6 +61,7 @@ package final class HalfMessages {
         var end = HalfMessageEnd(offset: offset, decision)
         (end.producerGroup, end.transactionID) = (producerGroup, transactionID)
         if rights?.areUnlimited == false { end.allowedTopics = [] }
+        if let rights, !rights.isAdministrator { end.owner = rights.client.principal }
         call(end, rights, deadline: deadline, completion)
     }
 
@@ -80,9 +80,9 @@ package final class HalfMessages {
 
     /// Counts a producer of this node that can respond to the checks of `group`. Returns false, and counts nothing, if
     /// the name is too long or the node has too many groups.
-    @discardableResult package func addProducer(group: ByteString) -> Bool {
+    @discardableResult package func addProducer(group: ProducerGroup) -> Bool {
         if producers[group] == nil {
-            guard producers.count < Self.maximumGroups, group.count <= Self.maximumNameBytes else { return false }
+            guard producers.count < Self.maximumGroups, group.name.count <= Self.maximumNameBytes else { return false }
             isReportDue = true
         }
         producers[group, default: 0] += 1
@@ -90,7 +90,7 @@ package final class HalfMessages {
     }
 
     /// Undoes one successful call of `addProducer`.
-    package func removeProducer(group: ByteString) {
+    package func removeProducer(group: ProducerGroup) {
         guard let count = producers[group] else { return }
         producers[group] = count > 1 ? count - 1 : nil
         if count == 1 { isReportDue = true }
@@ -171,7 +171,7 @@ package final class HalfMessages {
 
     /// Finds a node that has a producer of `group`, and room for a check: `node`, or else the next one by id. Returns
     /// the function that sends the check.
-    private func findProducer(of group: ByteString, preferring node: UInt32) -> ((HalfMessageCheck) -> Void)? {
+    private func findProducer(of group: ProducerGroup, preferring node: UInt32) -> ((HalfMessageCheck) -> Void)? {
         let sessions = reports.filter { $0.groups.contains(group) && $0.session.hasRoom }.map(\.session)
         guard let session = sessions.min(by: { $0.node.rawValue &- node < $1.node.rawValue &- node }) else {
             return nil

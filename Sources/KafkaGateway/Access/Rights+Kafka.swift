@@ -34,6 +34,18 @@ extension Rights {
         refusal(operation, .topic, name).map { ApiError($0, lack(of: "\(operation)", on: "the topic")) }
     }
 
+    /// Error code if a producer id belongs to another user. The code is `unknown` if this node knows no owner. That
+    /// code must be retriable, because a deposed leader lacks the newest owners.
+    func refusal(ofProducer id: Int64, in broker: Broker, foreign: KafkaErrorCode, unknown: KafkaErrorCode)
+        -> KafkaErrorCode?
+    {
+        let owner = broker.owner(ofProducer: id)
+        if id < 0 || allowActing(for: owner) { return nil }
+        guard owner != nil else { return unknown }
+        auditRefusal("write", "producer id \(id)")
+        return foreign
+    }
+
     /// Error if the client may not describe all topics of a group.
     func error(describingTopics names: [ByteString]) -> ApiError? {
         guard names.contains(where: { mustRefuse(.describe, .topic, $0) }) else { return nil }

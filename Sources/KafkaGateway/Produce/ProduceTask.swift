@@ -95,10 +95,12 @@ struct ProduceTask {
         guard let records = partition.records else { return session.failure(partition.index, .invalidRecord) }
         if partition.index < 0 { return session.failure(partition.index, .unknownTopicOrPartition) }
         if owner == nil, rights.areUnlimited { return nil }
-        guard let writer = BatchOrigin(transactional: records)?.producer else { return nil }
+        guard let writer = BatchOrigin(transactional: records)?.producer else {
+            return BatchOrigin(records).flatMap { refusal(ofProducer: $0.producer, in: partition.index) }
+        }
         // The batch is in a transaction, but the request has no transactional id for which to check the rights.
         if owner == nil { return session.failure(partition.index, .transactionalIdAuthorizationFailed) }
-        if writer == owner { return nil }
+        if writer == owner { return refusal(ofProducer: writer, in: partition.index) }
         // The producer used up its epochs and got a new id, so this batch is from an ended transaction. Report a wrong
         // epoch, because other errors are fatal for the producer.
         if request.transactionalId.flatMap({ gateway.broker.transaction(named: $0) })?.previous?.id == writer {
@@ -107,6 +109,12 @@ struct ProduceTask {
         return session.failure(
             partition.index, .invalidProducerIdMapping,
             message: "producer \(writer) does not have the request's transactional id")
+    }
+
+    private func refusal(ofProducer id: Int64, in partition: Int32) -> ProduceResponse.Partition? {
+        session.rights.refusal(
+            ofProducer: id, in: gateway.broker, foreign: .clusterAuthorizationFailed, unknown: .notLeaderOrFollower
+        ).map { session.failure(partition, $0, message: "producer id \(id) does not belong to this user") }
     }
 
     private mutating func append(

@@ -19,6 +19,9 @@ extension KafkaSession {
             header, frame: frame, timeoutMs: nil,
             execute: { [unowned self] call in
                 propose([.producers(.allocate(bumping: bumping))], for: call) { outcomes in
+                    if case .applied(.refused(let error)) = outcomes[0] {
+                        return call.respond(Self.failed(KafkaErrorCode(error)))
+                    }
                     guard case .applied(.producer(let identity)) = outcomes[0] else {
                         return call.refuse(.noLeader)
                     }

@@ -43,6 +43,7 @@ extension KafkaSession {
         let refusal =
             rights.refusal(.write, .transactionalID, request.transactionalId)
             ?? rights.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal
+            ?? refusal(ofTransactionalProducer: request.producerId)
         if let refusal { return refusal }
         if request.groupId.isEmpty { return .invalidGroupId }
         if request.transactionalId.isEmpty { return .invalidRequest }

@@ -19,7 +19,7 @@ extension KafkaSession {
         if let refusal { return respond(header, InitProducerIdResponse(errorCode: refusal, producerEpoch: -1)) }
         let ticket = reserve(holding: 0)
         gateway.transactions.initialize(
-            name, timeoutMilliseconds: request.transactionTimeoutMs, expected: expected
+            name, for: rights, timeoutMilliseconds: request.transactionTimeoutMs, expected: expected
         ) { [weak self] outcome in
             switch outcome {
             case .applied(.producer(let producer)):
@@ -88,7 +88,9 @@ extension KafkaSession {
 
     /// EndTxn (key 26): commits or aborts the transaction with one log entry.
     func endTxn(_ header: KafkaRequestHeader, _ request: EndTxnRequest) {
-        let refusal = rights.refusal(.write, .transactionalID, request.transactionalId) ?? gateway.coordinator.refusal
+        let refusal =
+            rights.refusal(.write, .transactionalID, request.transactionalId) ?? gateway.coordinator.refusal
+            ?? refusal(ofTransactionalProducer: request.producerId)
         if let refusal { return respond(header, EndTxnResponse(errorCode: refusal)) }
         if request.transactionalId.isEmpty { return respond(header, EndTxnResponse(errorCode: .invalidRequest)) }
         if request.committed { gateway.hub.acknowledgements.willCommit(transaction: request.transactionalId) }
@@ -108,10 +110,15 @@ extension KafkaSession {
         }
     }
 
+    /// Error code if another user has the producer id. The broker checks that the id is that of the transaction.
+    func refusal(ofTransactionalProducer id: Int64) -> KafkaErrorCode? {
+        rights.refusal(ofProducer: id, in: gateway.broker, foreign: .invalidProducerIdMapping, unknown: .notCoordinator)
+    }
+
     /// Error code for a request that adds partitions or offsets to a transaction; nil if the request is accepted.
     private func transactionRefusal(_ name: ByteString, _ producer: ProducerIdentity) -> KafkaErrorCode? {
         if let refusal = rights.refusal(.write, .transactionalID, name) { return refusal }
-        if let refusal = gateway.coordinator.refusal { return refusal }
+        if let refusal = gateway.coordinator.refusal ?? refusal(ofTransactionalProducer: producer.id) { return refusal }
         if name.isEmpty { return .invalidRequest }
         return gateway.transactions.isEnding(producer.id) ? .concurrentTransactions : nil
     }

@@ -19,8 +19,11 @@ final class TransactionCoordinator {
 
     /// Serves InitProducerId: gives the producer its id and epoch for the transactional id `name`. If the previous
     /// producer with this name left a transaction open, one log entry both aborts it and assigns the id and epoch.
+    ///
+    /// The transactional id passes to another user only while no transaction is open. That user tries again until the
+    /// transaction has ended or timed out. An administrator need not wait.
     func initialize(
-        _ name: ByteString, timeoutMilliseconds: Int32, expected: ProducerIdentity?,
+        _ name: ByteString, for rights: Rights, timeoutMilliseconds: Int32, expected: ProducerIdentity?,
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
         let open = gateway.broker.transaction(named: name)
@@ -28,14 +31,20 @@ final class TransactionCoordinator {
         if let open, let expected, expected == open.previous, isOpen(open) || open.phase == .committed {
             return completion(.applied(.refused(.producerFenced)))
         }
-        guard let open, isOpen(open), open.validateEpochBump(expected) == nil else {
-            let command = Command.transactions(
-                .initialize(
-                    name: name, timeoutMilliseconds: timeoutMilliseconds, expected: expected))
-            return gateway.hub.propose([command]) { completion($0[0]) }
+        let user = rights.client.principal
+        let assign = { [unowned gateway] (expected: ProducerIdentity?) in
+            let command = TransactionCommand.initialize(
+                name: name, timeoutMilliseconds: timeoutMilliseconds, expected: expected)
+            gateway.hub.propose([.transactions(command)], by: user) { completion($0[0]) }
+        }
+        guard let open, isOpen(open), open.validateEpochBump(expected) == nil else { return assign(expected) }
+        guard rights.allowActing(for: open.owner) else {
+            return completion(.applied(.refused(.concurrentTransactions)))
         }
         let next = TransactionEnd.Next.initialize(timeoutMilliseconds: timeoutMilliseconds, expected: expected)
-        end(open, commits: false, next: next, completion: completion)
+        end(open, commits: false, next: next) { outcome in
+            if open.owner != user, case .applied(.producer) = outcome { assign(nil) } else { completion(outcome) }
+        }
     }
 
     /// Commits or aborts a transaction. If this was already done, reports success: the client missed the first

@@ -131,10 +131,12 @@ package final class Leader {
         guard index == expected else { fatalError("records of term \(term) sealed for \(expected), not appended") }
     }
 
-    /// Proposes one command as an entry of its own.
-    package func propose(_ command: Command, waiter: any CommitWaiter, ticket: UInt64) -> AppendResult {
+    /// Proposes one command as an entry of its own. `author` owns what the command makes.
+    package func propose(
+        _ command: Command, by author: Principal = .anonymous, waiter: any CommitWaiter, ticket: UInt64
+    ) -> AppendResult {
         guard isActive else { return .notLeading }
-        let (payload, settings) = (command.encode(), context.settings)
+        let (payload, settings) = (command.encode(by: author), context.settings)
         if payload.count > settings.maximumProposalBytes {
             return .refused(.messageTooLarge(size: payload.count, limit: settings.maximumProposalBytes))
         }
@@ -152,12 +154,6 @@ package final class Leader {
 
     /// Proposes to commit or abort a transaction. The caller has checked that the producer may end it now.
     package func endTransaction(_ end: TransactionEnd, waiter: any CommitWaiter, ticket: UInt64) -> AppendResult {
-        let isReplaced = admission.ids.aborting.contains(end.producer.id)
-        abortReplacedTransactions()
-        return isReplaced ? .notLeading : appendEnd(end, waiter, ticket)
-    }
-
-    private func appendEnd(_ end: TransactionEnd, _ waiter: (any CommitWaiter)?, _ ticket: UInt64) -> AppendResult {
         appendInOrder(waiter, ticket) {
             admission.endTransaction(end, index: $0, broker: machine.broker, now: appender.nextTimestamp)
         }
@@ -168,7 +164,6 @@ package final class Leader {
         _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], sessions: [SessionChange],
         subscriptions: [SubscriptionStep] = [], waiter: any CommitWaiter
     ) -> AppendResult {
-        abortReplacedTransactions()
         stampIDs()
         var stored: Set<UInt32> = []
         for batch in batches {
@@ -214,10 +209,7 @@ package final class Leader {
         guard acceptsProposals else { return nil }
         let (size, limit) = (max(batches.count, ids?.maximumBytes ?? 0), context.settings.maximumProposalBytes)
         if size > limit { return .rejected(.messageTooLarge(size: size, limit: limit)) }
-        if let ids {
-            abortReplacedTransactions()
-            if admission.ids.hasReserved(anyOf: ids) { queueService?.flush() }
-        }
+        if let ids, admission.ids.hasReserved(anyOf: ids) { queueService?.flush() }
         if admission.openBytes + size > context.settings.maximumEntryBytes { flushOpenEntry() }
         guard isActive else { return nil }
         var now = appender.nextTimestamp
@@ -268,15 +260,6 @@ package final class Leader {
 
     private func stampIDs() { if admission.ids.needsStamp { admission.ids.stamp = dedupClock.stamp } }
 
-    /// Aborts the open transactions from which `reserve` has taken an id.
-    private func abortReplacedTransactions() {
-        while acceptsProposals, let producer = admission.ids.aborting.popLast() {
-            guard let open = machine.broker.transaction(ofProducer: producer) else { continue }
-            context.metrics.replacedTransactions += 1
-            _ = appendEnd(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: .bump), nil, 0)
-        }
-    }
-
     // MARK: Waiting
 
     /// Calls `waiter` once the entry at `index` is applied or leadership is lost.
@@ -296,6 +279,9 @@ package final class Leader {
     }
 
     // MARK: Transactions
+
+    /// Whether any transaction is open, counting the entries that are not applied yet.
+    package var hasOpenTransactions: Bool { !machine.broker.ongoingTransactions.isEmpty || admission.opensTransactions }
 
     /// Whether the end of this producer's transaction is proposed, but not applied yet.
     package func isEndingTransaction(of producer: Int64) -> Bool { admission.isEnding(producer) }

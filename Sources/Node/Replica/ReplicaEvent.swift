@@ -85,7 +85,5 @@ package struct ReplicaMetrics: Sendable {
     package var outcomeQueries: UInt64 = 0
     /// Transactions that this node, as the leader, has aborted because they took too long.
     package var timedOutTransactions: UInt64 = 0
-    /// Transactions that this node has aborted, because a queue has accepted a message with one of their ids.
-    package var replacedTransactions: UInt64 = 0
     package var roleChanges: UInt64 = 0
 }

@@ -10,6 +10,8 @@ struct RepeatFilter {
         /// The message is no repeat. The id is nil if the message has none, or the queue has no deduplication.
         case new(NewID?)
         case repeated
+        /// An open transaction has a message with the same id, and may still abort.
+        case undecided
     }
 
     /// Ids of the transaction's earlier messages; nil for a single publish.
@@ -22,8 +24,11 @@ struct RepeatFilter {
         guard let topic = UInt32(exactly: queue), let hasher = context.leader.idHasher(ofTopic: topic),
             let digest = digest(of: properties, hasher, context)
         else { return .new(nil) }
-        let id = NewID(digest, after: context.leader.original(of: digest, in: topic))
-        return id == nil || earlier?.insert(digest).inserted == false ? .repeated : .new(id)
+        switch context.leader.original(of: digest, in: topic) {
+        case .open: return .undecided
+        case .committed, .accepted: return .repeated
+        case nil: return earlier?.insert(digest).inserted == false ? .repeated : .new(NewID(digest))
+        }
     }
 
     private mutating func digest(of properties: ByteSlice, _ hasher: IDHasher, _ context: QueueContext) -> IDDigest? {
@@ -45,7 +50,7 @@ struct RepeatFilter {
     /// in its remaining queues.
     static func apply(
         to publications: inout [Publication], _ context: QueueContext
-    ) -> (repeats: [QueueID], ids: [[NewID?]]) {
+    ) throws(QueueError) -> (repeats: [QueueID], ids: [[NewID?]]) {
         var (repeats, ids) = ([QueueID](), [[NewID?]](repeating: [], count: publications.count))
         guard context.broker.hasDedupWindows else { return (repeats, ids) }
         var filter = RepeatFilter()
@@ -55,6 +60,7 @@ struct RepeatFilter {
             for queue in publication.queues {
                 switch filter.check(publication.message.properties, in: queue, context) {
                 case .repeated: repeats.append(queue)
+                case .undecided: throw .broker(.originalInTransaction)
                 case .new(let id):
                     publications[number].queues.append(queue)
                     ids[number].append(id)

@@ -35,8 +35,8 @@ final class SubscriptionDeadLetters {
     private let agenda: SubscriptionAgenda
     private let ledger: AttemptLedger
     private let cache: BatchCache
-    /// Topics whose creation is in the log and not applied yet.
-    private var creating: Set<ByteString> = []
+    /// Topics whose creation or new source is in the log and not applied yet.
+    private var changing: Set<ByteString> = []
 
     init(
         _ context: QueueContext, _ log: QueueLog, _ writer: MessageWriter, _ agenda: SubscriptionAgenda,
@@ -84,25 +84,34 @@ final class SubscriptionDeadLetters {
         log.whenStored { [self, moved] _ in if context.isOpen { finish(moved, of: partition) } }
     }
 
-    /// Finds the dead-letter topic. If it is missing, begins to create it, and returns nil.
+    /// Finds the dead-letter topic. If it is missing or lacks the partition's topic as a source, begins to change that,
+    /// and returns nil.
     private func target(for partition: SubscribedPartition) -> PartitionKey? {
         let name = Subscription.deadLetterTopic(ofGroup: partition.owner.group)
         context.charge(Steps.request)
-        if let topic = context.broker.topicNumber(named: name) { return PartitionKey(topic: topic, partition: 0) }
+        let topic = context.broker.topicNumber(named: name)
+        let origin = context.broker.name(ofTopic: partition.key.topic)
+        let sources = topic.flatMap { topic in origin.map { context.broker.missingSources(of: topic, forCopyFrom: $0) }
+        }
+        if let topic, sources?.isEmpty != false { return PartitionKey(topic: topic, partition: 0) }
         agenda.wake(partition, at: context.now + .milliseconds(QueueContext.retryMilliseconds))
-        if creating.contains(name) { return nil }
-        let id = TopicID(high: context.environment.entropy.next() | 1, low: context.environment.entropy.next())
-        let command = Command.topics(.create(name: name, id: id, partitionCount: 1, configs: Self.topicConfigs))
+        if changing.contains(name) { return nil }
+        let command = Command.topics(topic.map { .addSources(topic: $0, names: sources ?? []) } ?? creation(of: name))
         if case .refused(let error) = context.broker.preview(command) {
             postpone(before: .max, in: partition, "\(error)")
             return nil
         }
-        creating.insert(name)
+        changing.insert(name)
         log.propose(command) { [self] result in
-            creating.remove(name)
+            changing.remove(name)
             if case .success = result { agenda.markDue(partition) }
         }
         return nil
+    }
+
+    private func creation(of name: ByteString) -> TopicCommand {
+        let id = TopicID(high: context.environment.entropy.next() | 1, low: context.environment.entropy.next())
+        return .create(name: name, id: id, partitionCount: 1, configs: Self.topicConfigs)
     }
 
     private func postpone(before offset: Int64, in partition: SubscribedPartition, _ problem: String) {

@@ -152,6 +152,7 @@ final class DelayedExchanges {
             // A dead letter is never a repeat.
             switch history.origin == nil ? filter.check(given.message.properties, in: queue.id, context) : .new(nil) {
             case .repeated: repeats.append(queue.id)
+            case .undecided: waiting.append(queue.id)
             case .new where !writer.hasCapacity(in: queue, for: given.message): waiting.append(queue.id)
             case .new(let id):
                 publication.queues.append(queue.id)

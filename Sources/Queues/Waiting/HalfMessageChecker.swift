@@ -14,7 +14,7 @@ final class HalfMessageChecker {
         var due: Int64
         let offset: Int64
         /// The message's producer group; nil until the message is read.
-        var group: ByteString?
+        var group: ProducerGroup?
         /// Node at which the search for a producer begins.
         var sender: UInt32 = 0
         var checks: UInt32 = 0
@@ -44,7 +44,7 @@ final class HalfMessageChecker {
     /// End of the queue one and two ticks ago. Newer messages get no timer yet, because most end at once.
     private var recentEnds: (last: Int64, earlier: Int64) = (0, 0)
     /// Names of producer groups, so that the timers share their memory.
-    private var groupNames: Set<ByteString> = []
+    private var groupNames: Set<ProducerGroup> = []
     private var unsentBytes = 0
     /// Whether the topic for parked messages is being created, and the time before which that is not tried again.
     private var creation: (isPending: Bool, retryAt: Instant) = (false, .zero)
@@ -154,7 +154,8 @@ final class HalfMessageChecker {
         let wait = origin.firstCheck ?? settings.firstCheck.wholeMilliseconds
         var timer = Timer(
             due: min(storedAt, time) + wait, offset: record.offset,
-            group: groupNames.insert(origin.producerGroup).memberAfterInsert, sender: origin.node,
+            group: groupNames.insert(ProducerGroup(origin.producerGroup, of: origin.owner)).memberAfterInsert,
+            sender: origin.node,
             parkAt: storedAt + settings.maximumAge.wholeMilliseconds)
         if let logged = context.broker.queue(ofTopic: queue.key.topic)?.attempts[record.offset] {
             timer.checks = logged.count
@@ -179,8 +180,8 @@ final class HalfMessageChecker {
         log.update(internal: queue.key) { $0.attempts.set(Attempt(offset..<offset + 1, count: timer.checks, due: due)) }
         let check = HalfMessageCheck(
             position: WaitingPosition(key: queue.key, offset: offset), target: message.envelope.target,
-            producerGroup: origin.producerGroup, transactionID: origin.transactionID, count: timer.checks,
-            record: message.record)
+            producerGroup: ProducerGroup(origin.producerGroup, of: origin.owner), transactionID: origin.transactionID,
+            count: timer.checks, record: message.record)
         let size = 256 + message.record.sizeInBatch
         unsentBytes += size
         context.charge(Steps.request + Steps.copying(size))

@@ -27,7 +27,7 @@ package final class HalfMessageStore {
     private var queues: [ByteString: InternalQueue] = [:]
     private var requests = Deque<Request>()
     /// Number of open messages by owner. The messages of earlier leaders count once the checker has read them.
-    private var usage = SharedUsage<ByteString>()
+    private var usage = SharedUsage<Principal>()
     /// Offsets of the messages that count in `usage`.
     private var counted = OffsetRanges()
     /// Whether a request may be able to go on.
@@ -83,10 +83,10 @@ package final class HalfMessageStore {
     // MARK: Shares
 
     /// Owners of the records in a node's batch for the partition `key`; empty unless they are half messages.
-    package func owners(in batch: ByteSlice, for key: PartitionKey) -> [ByteString] {
+    package func owners(in batch: ByteSlice, for key: PartitionKey) -> [Principal] {
         guard queue(named: InternalQueueName.open)?.key == key else { return [] }
         do {
-            return try RecordBatch.allRecords(of: batch).map { WaitingEnvelope.owner(in: $0.headers) ?? "" }
+            return try RecordBatch.allRecords(of: batch).map { WaitingEnvelope.owner(in: $0.headers) ?? .cluster }
         } catch {
             // The batch is malformed. `Leader.admit` refuses it and reports the error.
             return []
@@ -95,11 +95,11 @@ package final class HalfMessageStore {
 
     /// Finds the first owner whose share a batch would exceed. The rule is that of `SharedUsage`, so another owner
     /// always finds room.
-    package func firstWithoutRoom(of owners: [ByteString]) -> ByteString? {
+    package func firstWithoutRoom(of owners: [Principal]) -> Principal? {
         guard !owners.isEmpty, let open = queue(named: InternalQueueName.open) else { return nil }
         let proposed = (context.proposedEndOffset(of: open.key) ?? open.end) - open.end
         let room = context.environment.halfMessages.maximumOpen - Int(open.ready.count + proposed)
-        var added = SharedUsage<ByteString>()
+        var added = SharedUsage<Principal>()
         for owner in owners {
             if usage[owner] + added[owner] >= room - added.total { return owner }
             added.add(1, to: owner)
@@ -108,7 +108,7 @@ package final class HalfMessageStore {
     }
 
     /// Counts the messages of a batch that the leader has accepted at `offset`.
-    package func count(_ owners: [ByteString], from offset: Int64) {
+    package func count(_ owners: [Principal], from offset: Int64) {
         guard !owners.isEmpty else { return }
         counted.insert(offset..<offset + Int64(owners.count))
         for owner in owners { usage.add(1, to: owner) }
@@ -156,6 +156,7 @@ package final class HalfMessageStore {
         else { return .success((.mismatch, nil)) }
         if mover.dropIfOrphaned(end.offset, of: queue, target: target) { return .success((.targetDeleted, nil)) }
         if end.allowedTopics?.contains(target.topic) == false { return .success((.denied, target.topic)) }
+        if end.owner ?? origin.owner != origin.owner { return .success((.foreign, nil)) }
         switch end.decision {
         case .rollback:
             mover.settle(end.offset, of: queue)

@@ -34,11 +34,11 @@ package struct WaitingEnvelope: Equatable, Sendable {
         let node: UInt32
         /// Age at which the message is first checked, in milliseconds; nil for the default.
         let firstCheck: Int64?
-        /// Name of the share of `HalfMessageSettings.maximumOpen` in which the message counts.
-        let owner: ByteString
+        /// User who has sent the message.
+        let owner: Principal
 
         package init(
-            producerGroup: ByteString, transactionID: ByteString, node: UInt32, firstCheck: Int64?, owner: ByteString
+            producerGroup: ByteString, transactionID: ByteString, node: UInt32, firstCheck: Int64?, owner: Principal
         ) {
             (self.producerGroup, self.transactionID) = (producerGroup, transactionID)
             (self.node, self.firstCheck, self.owner) = (node, firstCheck, owner)
@@ -78,7 +78,7 @@ package struct WaitingEnvelope: Equatable, Sendable {
     }
 
     /// Finds the owner of a half message in its stored headers; nil for any other record.
-    package static func owner(in headers: [RecordHeader]) -> ByteString? {
+    package static func owner(in headers: [RecordHeader]) -> Principal? {
         guard headers.last?.name == headerName else { return nil }
         var last = Array(headers.suffix(1))
         guard case .end(let origin) = WaitingEnvelope(removingFrom: &last)?.event else { return nil }

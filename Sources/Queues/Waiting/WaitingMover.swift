@@ -86,7 +86,7 @@ final class WaitingMover {
         case .open: return .originalInTransaction
         // If the topic is deleted before this entry, the message ends with the topic's other messages.
         case nil:
-            move(record, id: id.flatMap { NewID($0, after: nil) }, of: queue, to: target, timestamp: plausibleTime)
+            move(record, id: id.map(NewID.init), of: queue, to: target, timestamp: plausibleTime)
         case .committed, .accepted:
             context.charge(Steps.queue + 2 * record.headers.count + Steps.copying(record.sizeInBatch))
             log.addRepeat(in: target.topic)

@@ -10,6 +10,22 @@ package struct WaitingPosition: Equatable, Sendable {
     package init(key: PartitionKey, offset: Int64) { (self.key, self.offset) = (key, offset) }
 }
 
+/// The producers of one user that have the same group name. Only they get the checks of that user's half messages.
+package struct ProducerGroup: Hashable, Comparable, Sendable, BinaryCodable {
+    package let owner: Principal
+    package let name: ByteString
+
+    package init(_ name: ByteString, of owner: Principal) { (self.owner, self.name) = (owner, name) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (owner, name) = (try reader.read(), try reader.read())
+    }
+
+    package func encode(into writer: inout ByteWriter) { writer.write(owner, name) }
+
+    package static func < (left: Self, right: Self) -> Bool { (left.owner, left.name) < (right.owner, right.name) }
+}
+
 /// Rules for half messages. All nodes should have the same.
 package struct HalfMessageSettings: Sendable {
     /// Age at which a message is first checked, unless it has its own.
@@ -44,6 +60,8 @@ package enum HalfMessageOutcome: UInt8, Sendable, BinaryCodable {
     case denied = 4
     /// The message was dropped, because its topic is deleted.
     case targetDeleted = 5
+    /// Another user has sent the message.
+    case foreign = 6
 }
 
 /// Request to commit or roll back one half message.
@@ -56,6 +74,8 @@ package struct HalfMessageEnd: Sendable {
     package var producerGroup: ByteString?
     /// Transaction id that the message must have; nil for any.
     package var transactionID: ByteString?
+    /// User who must have sent the message; nil for any.
+    package var owner: Principal?
     /// Numbers of the topics that the client is known to have the right for; nil for all topics.
     package var allowedTopics: [UInt32]?
 
@@ -66,7 +86,7 @@ package struct HalfMessageEnd: Sendable {
 package struct HalfMessageCheck: Sendable {
     package let position: WaitingPosition
     package let target: PartitionKey
-    package let producerGroup: ByteString
+    package let producerGroup: ProducerGroup
     package let transactionID: ByteString
     /// Number of checks of the message so far, including this one.
     package let count: UInt32
@@ -74,9 +94,8 @@ package struct HalfMessageCheck: Sendable {
     package let record: Record
 
     package init(
-        position: WaitingPosition, target: PartitionKey, producerGroup: ByteString, transactionID: ByteString,
-        count: UInt32,
-        record: Record
+        position: WaitingPosition, target: PartitionKey, producerGroup: ProducerGroup, transactionID: ByteString,
+        count: UInt32, record: Record
     ) {
         (self.position, self.target, self.count, self.record) = (position, target, count, record)
         (self.producerGroup, self.transactionID) = (producerGroup, transactionID)

@@ -104,7 +104,7 @@ final class ClientRegistry {
     /// Handles the request with which a client leaves a group (35).
     func unregister(_ request: Request) throws(RocketMQError) {
         let header = try UnregisterRequest(request.command.fields)
-        gateway.transactions.producers.remove(request.session.number, from: header.producerGroup)
+        gateway.transactions.producers.remove(request.session, from: header.producerGroup)
         if var heartbeat = request.session.registration?.heartbeat, heartbeat.clientID == header.clientID {
             heartbeat.producerGroups.removeAll { $0 == header.producerGroup }
             heartbeat.consumers.removeAll { $0.group == header.consumerGroup }

@@ -134,7 +134,12 @@ final class Redrives {
         hub.proxy.createTopic(topic.storedName, partitions: 1, configs: Topics.configs(of: topic), deadline: deadline) {
             [unowned self] error in
             guard let target = gateway.topics.find(topic)?.key(0) else { return onStored(error ?? .unknownTopic) }
-            hub.proxy.append(retries, to: target, deadline: deadline) { onStored($0.error) }
+            let origin = RocketMQTopic(deadLettersOf: group).storedName
+            let sources = hub.broker.missingSources(of: target.topic, forCopyFrom: origin)
+            hub.proxy.addSources(sources, to: target.topic, deadline: deadline) { [unowned self] error in
+                if let error { return onStored(error) }
+                hub.proxy.append(retries, to: target, deadline: deadline) { onStored($0.error) }
+            }
         }
     }
 

@@ -147,11 +147,22 @@ final class SendBacks {
             sendBack.mustDeadLetter || header.delayLevel < 0
             || retries >= Self.retries(header.maxReconsumeTimes)
         let target = isDead ? RocketMQTopic(deadLettersOf: header.group) : RocketMQTopic(retriesOf: header.group)
+        // A new source would lock out the group's consumers that may read only the earlier ones.
+        if sendBack.rights.mustRefuse(.read, .topic, target.storedName) {
+            return end(sendBack, RocketMQError(.noPermission, "the client may not read all sources of \(target.name)"))
+        }
         guard let key = gateway.topics.find(target)?.key(0) else {
             // The original is read again afterwards, so that waiting takes little memory.
             return gateway.topics.create(target, deadline: .distantFuture) { [unowned self] result in
                 guard case .failure(let error) = result else { return paused.append(sendBack) }
                 onRefused(sendBack, isDead: isDead, error)
+            }
+        }
+        let sources = hub.broker.missingSources(of: key.topic, forCopyFrom: topic.storedName)
+        guard sources.isEmpty else {
+            return hub.proxy.addSources(sources, to: key.topic, deadline: .distantFuture) { [unowned self] error in
+                guard let error, error != .refused(.unknownTopic) else { return paused.append(sendBack) }
+                onRefused(sendBack, isDead: isDead, RocketMQError(error))
             }
         }
         var copy = NewRecord(

@@ -58,7 +58,8 @@ final class GRPCConsumers {
             throw GRPCStatus(.tooManyRequests, "too many calls of this connection wait")
         }
         let time = renews ? gateway.settings.grpc.renewalTime : try message.duration(5)
-        let (token, mayRepeat) = (token(attempt, of: [clientID, group, topic.name]), !attempt.isEmpty)
+        let user = call.responder.rights.client.principal
+        let (token, mayRepeat) = (token(attempt, of: [user.text, clientID, group, topic.name]), !attempt.isEmpty)
         var take = TakeRequest(
             group: group, sources: [.init(topic: number)], token: token,
             invisibleTime: try Self.milliseconds(ofInvisibleTime: time, minimum: 10))

@@ -107,7 +107,7 @@ struct GRPCProducer {
 extension GRPCSession {
     /// Sends the check of a half message. Returns false if the client cannot get it, or could not end that message.
     func send(_ check: HalfMessageCheck, _ message: StoredMessage) -> Bool {
-        guard let telemetry, base.takesRequests, check.producerGroup == message.topic else { return false }
+        guard let telemetry, base.takesRequests, check.producerGroup.name == message.topic else { return false }
         write(to: telemetry.stream, .ok, end: nil) { command in
             command.message(5) {
                 $0.message(1) { message.encode(into: &$0, digest: Digest.sha1.hash(message.body), delivery: nil) }

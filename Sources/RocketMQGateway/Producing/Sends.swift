@@ -13,6 +13,8 @@ struct SendState {
     let bornAddress: UInt32
     /// The last lookup of a topic. Its result holds for a moment, so that the sends behind it do not each wait as long.
     fileprivate var lookup: (topic: RocketMQTopic, creates: Bool, error: RocketMQError?, end: Instant)?
+    /// Reason why the held send's topic could not get its sources.
+    fileprivate var sourceError: OperationError?
     /// Result from the worker thread, with the frame that it belongs to.
     fileprivate var decoded: (frame: ByteSlice, result: Result<DecodedSend, RocketMQError>)?
 
@@ -48,8 +50,11 @@ final class Sends {
 
     func send(_ request: Request, _ header: SendRequest) throws(RocketMQError) {
         let named = try RocketMQTopic(header.topic)
-        try request.require(.write, named)
+        if let error = request.session.sending.sourceError.take() { throw RocketMQError(error) }
         let topic = gateway.consumers.sendBacks.destination(of: header, to: named)
+        // A consumer writes its own copy of a failed message if its send-back has failed.
+        let isCopy = topic.group != nil
+        try request.require(isCopy ? .read : .write, topic)
         if topic == .template || topic == .parked {
             throw RocketMQError(.noPermission, "topic \(topic.name) takes no messages from clients")
         }
@@ -59,6 +64,7 @@ final class Sends {
         guard var send = try decode(request, header, topic, key) else { return }
         if named.holdsRetries, topic.holdsDeadLetters { send.delay = nil }
         try gateway.spool?.check(send, to: topic)
+        if isCopy, try holdForSources(of: send, in: key.topic, request) { return }
         let link = request.session.link
         if link.hasProduceQuota { _ = link.chargeProduce(send.bytes, hasResponse: !request.responder.isOneway) }
         try store(send, header, to: key, request.responder)
@@ -108,6 +114,32 @@ final class Sends {
         if partition >= 0 { return found.key(partition) }
         nextPartition &+= 1
         return found.key(Int32(nextPartition % UInt32(found.partitionCount)))
+    }
+
+    /// Checks that the client may read the topics from which its copies claim to be. Returns true if the send is held
+    /// until the group's topic has them as its sources.
+    private func holdForSources(of send: DecodedSend, in target: UInt32, _ request: Request) throws(RocketMQError)
+        -> Bool
+    {
+        var (claimed, missing) = (Set<ByteString>(), Set<ByteString>())
+        for header in send.records.lazy.flatMap(\.headers) where header.name == "RETRY_TOPIC" {
+            let name = ByteString(header.value ?? .empty)
+            guard claimed.insert(name).inserted else { continue }
+            guard claimed.count == 1 else { throw .illegal("the messages of a send must have the same RETRY_TOPIC") }
+            let origin = try RocketMQTopic(name)
+            try request.require(.read, origin)
+            guard gateway.topics.find(origin) != nil else { continue }
+            missing.formUnion(hub.broker.missingSources(of: target, forCopyFrom: origin.storedName))
+        }
+        if missing.isEmpty { return false }
+        let (session, responder) = (request.session, try request.responder.holding(request.frame.count))
+        session.link.hold(request.frame)
+        hub.proxy.addSources(missing.sorted(), to: target, deadline: hub.now + gateway.settings.sendTimeout) { error in
+            responder.finish()
+            session.sending.sourceError = error
+            session.link.release()
+        }
+        return true
     }
 
     /// Holds the send until the topic is created, or until this node knows what the leader knows. The client may have

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastQueues
 
 /// The connections of this node that can respond to checks, by producer group. A heartbeat or a half message makes a
 /// producer known, so the first check need not wait for a heartbeat.
@@ -17,23 +18,29 @@ final class ProducerRegistry {
     /// Time for which a silent producer stays known. Later checks would be used up by a dead connection.
     private let lifetime: Duration
     /// Sessions by group and by their number.
-    private var sessions: [ByteString: [UInt64: RocketMQSession]] = [:]
-    /// Time when each producer expires, by the number of its session and by group.
-    private var expiries: [UInt64: [ByteString: Instant]] = [:]
+    private var sessions: [ProducerGroup: [UInt64: RocketMQSession]] = [:]
+    /// Producers by the number of their session and by group. Each keeps the rights of its own signer, because a later
+    /// request on the connection may have another.
+    private var producers: [UInt64: [ProducerGroup: (expiry: Instant, rights: Rights)]] = [:]
     private var count = 0
     private var nextSweep = Instant.zero
 
     init(_ hub: GatewayHub, lifetime: Duration) { (self.hub, self.lifetime) = (hub, lifetime) }
 
     /// The producers of a group, oldest first.
-    func sessions(of group: ByteString) -> [RocketMQSession] {
+    func sessions(of group: ProducerGroup) -> [RocketMQSession] {
         sessions[group]?.values.sorted { $0.number < $1.number } ?? []
     }
 
+    func rights(of session: RocketMQSession, in group: ProducerGroup) -> Rights? {
+        producers[session.number]?[group]?.rights
+    }
+
     /// Adds or renews a producer. A client that may write nowhere is ignored, because it would use up checks.
-    func add(_ session: RocketMQSession, to group: ByteString) {
-        if expiries[session.number]?[group] == nil {
-            let known = expiries[session.number]?.count ?? 0
+    func add(_ session: RocketMQSession, to name: ByteString) {
+        let group = ProducerGroup(name, of: session.link.client.principal)
+        if producers[session.number]?[group] == nil {
+            let known = producers[session.number]?.count ?? 0
             guard known < (count < Self.maximumProducers ? Self.maximumGroupsPerSession : 1),
                 known < Self.guaranteedGroups || sessions.count < Self.crowdedGroups || sessions[group] != nil,
                 session.link.rights.allowWritingSomewhere, hub.halfMessages.addProducer(group: group)
@@ -41,17 +48,21 @@ final class ProducerRegistry {
             sessions[group, default: [:]][session.number] = session
             count += 1
         }
-        expiries[session.number, default: [:]][group] = hub.now + lifetime
+        producers[session.number, default: [:]][group] = (hub.now + lifetime, session.link.rights)
     }
 
     func renew(_ number: UInt64) {
         let expiry = hub.now + lifetime
-        expiries[number] = expiries[number]?.mapValues { _ in expiry }
+        producers[number] = producers[number]?.mapValues { (expiry, $0.rights) }
     }
 
-    func remove(_ number: UInt64, from group: ByteString) {
-        guard expiries[number]?.removeValue(forKey: group) != nil else { return }
-        if expiries[number]?.isEmpty == true { expiries[number] = nil }
+    func remove(_ session: RocketMQSession, from name: ByteString) {
+        remove(session.number, from: ProducerGroup(name, of: session.link.client.principal))
+    }
+
+    private func remove(_ number: UInt64, from group: ProducerGroup) {
+        guard producers[number]?.removeValue(forKey: group) != nil else { return }
+        if producers[number]?.isEmpty == true { producers[number] = nil }
         sessions[group]?[number] = nil
         if sessions[group]?.isEmpty == true { sessions[group] = nil }
         count -= 1
@@ -59,14 +70,14 @@ final class ProducerRegistry {
     }
 
     func onEnd(_ session: RocketMQSession) {
-        for group in expiries[session.number]?.keys.sorted() ?? [] { remove(session.number, from: group) }
+        for group in producers[session.number]?.keys.sorted() ?? [] { remove(session.number, from: group) }
     }
 
     func tick(now: Instant) {
         guard now >= nextSweep else { return }
         nextSweep = now + lifetime / 20
-        for (number, groups) in expiries {
-            for (group, expiry) in groups where expiry <= now { remove(number, from: group) }
+        for (number, groups) in producers {
+            for (group, producer) in groups where producer.expiry <= now { remove(number, from: group) }
         }
     }
 }

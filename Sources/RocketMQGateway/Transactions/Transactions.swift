@@ -46,7 +46,7 @@ final class Transactions {
         producers.add(session, to: group)
         hub.halfMessages.append(
             record, to: key, producerGroup: group, transactionID: id, firstCheckAfter: firstCheck,
-            client: session.link.client, deadline: deadline
+            owner: session.link.client.principal, deadline: deadline
         ) { completion($0, id) }
     }
 
@@ -85,13 +85,16 @@ final class Transactions {
             responder.fail(RocketMQError(.systemError, "the half message has another producer group or id"))
         case .success(.denied):
             responder.fail(RocketMQError(.noPermission, "the client may not write to the half message's topic"))
+        case .success(.foreign):
+            responder.rights.auditRefusal("write", "a half message of another user")
+            responder.fail(RocketMQError(.noPermission, "another user has sent the half message"))
         case .success(.targetDeleted): responder.fail(RocketMQError(.unknownTopic))
         case .failure(let error): responder.fail(RocketMQError(error))
         }
     }
 
-    /// Sends a check to one producer that may write to the message's topic. The sender gets the first check. Later
-    /// checks go round the group, because the sender may hang.
+    /// Sends a check to one producer of the sender's user that may write to the message's topic. The sender gets the
+    /// first check. Later checks go round the group, because the sender may hang.
     private func deliver(_ check: HalfMessageCheck) {
         guard let topic = hub.broker.name(ofTopic: check.target.topic).flatMap(RocketMQTopic.init(storedName:)) else {
             return
@@ -101,7 +104,8 @@ final class Transactions {
         let first = (sessions.firstIndex { $0.number == sender } ?? 0) + max(Int(check.count) - 1, 0)
         for step in sessions.indices {
             let session = sessions[(first + step) % sessions.count]
-            if session.link.rights.allow(.write, .topic, topic.storedName), send(check, of: topic, to: session) {
+            let rights = producers.rights(of: session, in: check.producerGroup)
+            if rights?.allow(.write, .topic, topic.storedName) == true, send(check, of: topic, to: session) {
                 return
             }
         }

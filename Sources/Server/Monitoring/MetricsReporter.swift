@@ -148,9 +148,6 @@ final class MetricsReporter: AdminHandler {
         page.counter("holdfast_indexes_written_total", "indexes of sealed segments written", counts.indexesWritten)
         page.counter("holdfast_index_lookups_total", "reads of an index file", counts.indexLookUps)
         page.counter("holdfast_snapshots_written_total", "state snapshots written", counts.snapshotsWritten)
-        page.counter(
-            "holdfast_dedup_aborted_transactions_total", "transactions aborted for an AMQP message with the same id",
-            counts.replacedTransactions)
         page.counter("holdfast_outcome_queries_total", "queries about a record's outcome", counts.outcomeQueries)
         page.counter("holdfast_role_changes_total", "changes of role or leader", counts.roleChanges)
         page.counter(

@@ -209,6 +209,52 @@ struct AccessTests {
         #expect(seen.groups.map(\.errorCode) == [.topicAuthorizationFailed])
     }
 
+    /// A cluster with the topic "t". The users "shop" and "eve" may write it, and use the transactional id "x".
+    private func clusterOfTwoWriters() throws -> TestCluster {
+        let cluster = try Self.cluster()
+        let root = try cluster.connect(user: "root")
+        try root.create("t")
+        for user in ["shop", "eve"] as [ByteString] {
+            try add(
+                Self.acl(user, .write, .topic, "t"), Self.acl(user, .write, .transactionalID, "x"),
+                Self.acl(user, .read, .group, "g"), by: root)
+        }
+        return cluster
+    }
+
+    @Test func onlyItsOwnerUsesAProducerID() throws {
+        let cluster = try clusterOfTwoWriters()
+        let (shop, eve) = (try cluster.connect(user: "shop"), try cluster.connect(user: "eve"))
+        var request = InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 1000)
+        let id = try shop.call(request, as: InitProducerIdResponse.self).producerId
+        (request.producerId, request.producerEpoch) = (id, 30_000)
+        #expect(try eve.call(request, version: 4, as: InitProducerIdResponse.self).producerId != id)
+        // The next ids of the user are not assigned yet.
+        for foreign in [id, id + 5] {
+            let batch = ByteSlice.batch(["a"], producer: foreign, epoch: 9, sequence: 0)
+            #expect(try eve.produce(batch, to: "t").errorCode == .clusterAuthorizationFailed)
+        }
+        #expect(try shop.produce(.batch(["a"], producer: id, epoch: 0, sequence: 0), to: "t").errorCode == .none)
+        let restored = try Broker(snapshot: .joined(cluster.gateways[0].hub.broker.encodeSnapshot()))
+        #expect(restored.owner(ofProducer: id) == .user("shop"))
+    }
+
+    @Test func aTransactionalIDPassesToAnotherUserOnlyBetweenTransactions() throws {
+        let cluster = try clusterOfTwoWriters()
+        let (shop, eve) = (try TransactionClient(cluster, user: "shop"), try TransactionClient(cluster, user: "eve"))
+        try shop.initialize()
+        #expect(try shop.add("t", [0]) == [.none] && shop.produce(["a"], to: "t") == .none)
+        #expect(try eve.initialize() == .concurrentTransactions)
+        (eve.producer, eve.epoch) = (shop.producer, shop.epoch)
+        let codes = try eve.add("t", [0]) + [eve.add(group: "g"), eve.commit("g", "t", 1), eve.end(commits: false)]
+        #expect(codes == Array(repeating: .invalidProducerIdMapping, count: 4))
+        #expect(try eve.produce(["b"], to: "t") == .clusterAuthorizationFailed)
+        #expect(try shop.end(commits: true) == .none && eve.initialize() == .none && eve.producer != shop.producer)
+        #expect(try shop.initialize(isSame: true, version: 4) == .producerFenced && eve.add("t", [0]) == [.none])
+        let root = try TransactionClient(cluster, user: "root")
+        #expect(try root.initialize() == .none && eve.end(commits: true) == .invalidProducerIdMapping)
+    }
+
     @Test func resourcesWithoutAclsCanBeOpenToEverybody() throws {
         let cluster = try Self.cluster(allowsWithoutACL: true)
         let root = try cluster.connect(user: "root")

@@ -14,10 +14,10 @@ final class TransactionClient {
     /// Whether the requests are those of transaction version 2 (KIP-890).
     var usesVersion2 = false
 
-    init(_ cluster: TestCluster, name: ByteString = "x") throws {
+    init(_ cluster: TestCluster, name: ByteString = "x", user: ByteString? = nil) throws {
         self.cluster = cluster
         self.name = name
-        client = try cluster.connect()
+        client = try cluster.connect(user: user)
     }
 
     @discardableResult func initialize(

@@ -133,12 +133,15 @@ final class QueueDedupTests: CommitWaiter {
         #expect(try rig.drain("q") == (commits ? ["a", "b", "c"] : ["c", "a"]))
     }
 
-    @Test func aPublishAbortsTheTransactionThatHasItsID() throws {
+    @Test(arguments: [true, false]) func aPublishLeavesTheTransactionWithItsIDAlone(commits: Bool) throws {
         try declare()
         let producer = try transactionalProducer()
         try produce("b", "a", in: producer)
-        #expect(try rig.manager.publish(try message("a")) && !end(producer, commits: true))
-        try produce("a", "b")
-        #expect(try rig.drain("q") == ["a", "b"])
+        let (manager, repeated) = (try rig.manager, try message("a"))
+        #expect(try manager.awaitsTransaction(repeated) && !manager.awaitsTransaction(try message("c")))
+        #expect(try publish("a") == [false])
+        #expect(throws: QueueError.broker(.originalInTransaction)) { try manager.commit([repeated], []) }
+        #expect(try end(producer, commits: commits) && publish("a") == [true])
+        #expect(try rig.drain("q") == (commits ? ["b", "a"] : ["a"]))
     }
 }

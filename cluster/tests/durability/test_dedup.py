@@ -5,6 +5,7 @@ import subprocess
 import sys
 
 import confluent_kafka
+import pika
 import pytest
 
 import remoting
@@ -123,6 +124,27 @@ def test_a_producer_retries_until_the_transaction_of_the_original_has_ended(clus
     first.abort_transaction(SECONDS)
     assert second.flush(SECONDS) == 0
     assert Confluent().read(cluster.bootstrap, name, 1, 1) == [(0, 2, b"a", b"stored")]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("commits", [True, False])
+def test_a_publish_waits_for_the_transaction_of_the_original(cluster, commits):
+    name = f"awaited-{commits}"
+    with Client(cluster.leader().amqp_port) as client, Client(cluster.leader().amqp_port) as other:
+        client.channel.queue_declare(name, durable=True, arguments={"x-dedup-window-ms": 600000})
+        producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name})
+        producer.init_transactions(SECONDS)
+        producer.begin_transaction()
+        producer.produce(name, "original", headers={"message-id": "a"})
+        assert producer.flush(SECONDS) == 0
+        unconfirmed = other.connection.channel()
+        for body, message_id in (("repeat", "a"), ("last", "b")):
+            unconfirmed.basic_publish("", name, body, pika.BasicProperties(message_id=message_id))
+        client.publish(name, "other", message_id="c")
+        (producer.commit_transaction if commits else producer.abort_transaction)(SECONDS)
+        client.wait_ready(name, 3)
+        found = bodies(client.drain(name))
+    assert found == ([b"original", b"other", b"last"] if commits else [b"other", b"repeat", b"last"])
 
 
 @pytest.mark.slow

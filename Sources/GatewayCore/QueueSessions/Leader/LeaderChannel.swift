@@ -32,6 +32,11 @@ final class LeaderChannel {
     init(id: UInt64, of session: LeaderSession) { (self.id, self.session, manager) = (id, session, session.manager) }
 
     var hasStagedMessages: Bool { !staged.isEmpty }
+
+    /// A staged message that must wait for the end of a Kafka transaction; nil if none must.
+    var undecidedMessage: Publication? {
+        manager.mayAwaitTransactions ? staged.first { manager.awaitsTransaction($0.publication) }?.publication : nil
+    }
     private var sortedConsumers: [LeaderConsumer] { consumers.sorted { $0.key < $1.key }.map(\.value) }
 
     /// Takes over the deliveries and consumers that the client's node reports.

@@ -10,7 +10,7 @@ final class LeaderSession {
         case idle
         /// The budget of this turn of the event loop is spent.
         case outOfBudget
-        /// The next publish waits for the log, for disk space or for a quota.
+        /// The next publish waits for the log, for disk space, for a quota, or for the end of a Kafka transaction.
         case stalled
     }
 
@@ -45,6 +45,8 @@ final class LeaderSession {
     var isListed = false
     /// Whether the next publish waits for disk space. Settlements pass it then, because they free space.
     private var isBlocked = false
+    /// Message of the next operation whose id was last seen in an open Kafka transaction.
+    private var undecided: Publication?
     /// Time at which the connection's end has arrived; nil while the connection is open.
     private(set) var closingSince: Instant?
     /// Last operation that is carried out, if no report covers it yet.
@@ -93,7 +95,7 @@ final class LeaderSession {
 
     /// Stops all work, because the channel to the node has ended. The node sends the waiting operations again.
     func detach() {
-        (isAttached, inbox, blockedConsumers) = (false, [], BlockedConsumers())
+        (isAttached, inbox, blockedConsumers, undecided) = (false, [], BlockedConsumers(), nil)
         for channel in channels.values { channel.rollBack() }
         cascade.dropWaiters()
     }
@@ -168,6 +170,8 @@ final class LeaderSession {
             do {
                 if !channel.hasFailed {
                     if channel.hasStagedMessages, try mustWait(toStore: channel.stagedBytes) { return .stalled }
+                    undecided = channel.undecidedMessage
+                    if undecided != nil { return .stalled }
                     record(entry.number, try channel.commit(settlements, isFromSpool: isFromSpool))
                 }
             } catch {
@@ -204,11 +208,17 @@ final class LeaderSession {
             do throws(QueueError) {
                 if try mustWait(toStore: isStaged ? nil : batch.firstSize) { return .stalled }
                 if isStaged { channel.stagedBytes += batch.firstSize }
+                let unread = !isStaged && manager.mayAwaitTransactions ? batch : nil
                 let next: (message: RoutableMessage, options: PublishOptions)
                 do { next = try batch.next() } catch { throw .broker(.unreadableRecords) }
+                let routed = Result { () throws(QueueError) in try publisher.route(next.message, next.options) }
+                if let unread, case .success(let publication) = routed, manager.awaitsTransaction(publication) {
+                    (batch, undecided) = (unread, publication)
+                    return .stalled
+                }
                 (unreported, isReportUrgent) = (number, true)
                 number += 1
-                take(next.message, next.options, number: number - 1, on: channel, isStaged: isStaged)
+                take(routed, next.options, number: number - 1, on: channel, isStaged: isStaged)
             } catch {
                 fail(channel, at: number, error)
             }
@@ -218,10 +228,11 @@ final class LeaderSession {
     }
 
     private func take(
-        _ message: RoutableMessage, _ options: PublishOptions, number: UInt64, on channel: LeaderChannel, isStaged: Bool
+        _ routed: Result<Publication, QueueError>, _ options: PublishOptions, number: UInt64, on channel: LeaderChannel,
+        isStaged: Bool
     ) {
         do {
-            let publication = try publisher.route(message, options)
+            let publication = try routed.get()
             if isStaged { return try channel.stage(publication, options) }
             if publication.isUnroutable {
                 countUnrouted(publication, options)
@@ -248,7 +259,8 @@ final class LeaderSession {
     private func mustWait(toStore bytes: Int?) throws(QueueError) -> Bool {
         let replica = publisher.replica
         if bytes != nil { setBlocked(replica.diskSpace.areWritesBlocked) }
-        guard bytes != nil && (isBlocked || replica.isCongested) || publisher.isThrottled else {
+        if let undecided, !manager.awaitsTransaction(undecided) { self.undecided = nil }
+        guard bytes != nil && (isBlocked || replica.isCongested) || publisher.isThrottled || undecided != nil else {
             return bytes.map { replica.leader?.mayWrite($0, flow) == false } ?? false
         }
         if let closingSince, isBlocked || server.hub.now - closingSince >= Self.lingerTime { throw .disconnected }
@@ -262,7 +274,7 @@ final class LeaderSession {
     }
 
     private func fail(_ channel: LeaderChannel, at number: UInt64, _ error: QueueError) {
-        channel.hasFailed = true
+        (channel.hasFailed, undecided) = (true, nil)
         record(number, .failed(manager.refusal(for: error)))
     }
 

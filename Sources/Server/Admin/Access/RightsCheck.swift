@@ -51,7 +51,10 @@ struct RightsCheck {
         // A search by id can leave out the topic, and then finds a message of any topic.
         case .readMessages: if !rights.areUnlimited { try require(.read, topic: try parameters.required("topic")) }
         case .outcome:
-            let operation: AclOperation = parameters.take("message-id") == nil ? .describe : .read
+            // A reader of the topic sees the records of all producers anyway.
+            let producer = parameters.take("producer-id")?.name.flatMap { Int64($0) }
+            let isOwn = producer.map { rights.allowActing(for: broker.owner(ofProducer: $0)) } ?? true
+            let operation: AclOperation = isOwn && parameters.take("message-id") == nil ? .describe : .read
             try require(operation, topic: try parameters.required("topic"))
         case .history:
             let isGroup = try parameters.choice("kind", "topic", "group") == "group"

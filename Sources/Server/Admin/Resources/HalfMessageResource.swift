@@ -64,7 +64,7 @@ final class HalfMessageResource: AdminHandler {
             case .success(.notFound):
                 let message = "no parked message has offset \(offset); it may have been ended already"
                 respond(AdminError(404, "not-found", message).response)
-            case .success(.mismatch), .success(.denied):
+            case .success(.mismatch), .success(.denied), .success(.foreign):
                 let message = "the parked message at offset \(offset) has another transaction id"
                 respond(AdminError(409, "conflict", message).response)
             case .failure(let error): respond(AdminError(error).response)
