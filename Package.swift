@@ -154,8 +154,9 @@ let package = Package(
         .testTarget(
             name: "RocketMQGatewayTests",
             dependencies: [
-                "RocketMQGateway", "RocketMQWire", "GatewayCore", "Node", "Simulator", "SimulatedIO", "Broker",
-                "Records", "Compression", "Digests", "Bytes", "TestSupport",
+                "RocketMQGateway", "RocketMQWire", "KafkaGateway", "KafkaWire", "AMQPGateway", "AMQPWire",
+                "GatewayCore", "Node", "Simulator", "SimulatedIO", "Broker", "Records", "Compression", "Digests",
+                "Bytes", "TestSupport",
             ]),
         .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "Bytes", "Ports", "TestSupport"]),
         .testTarget(

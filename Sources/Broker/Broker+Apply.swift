@@ -48,19 +48,19 @@ extension BrokerState {
         changes.parts.formUnion(command.changedParts)
         return switch command {
         case .records(let command): apply(command, &changes)
-        case .topics(let command): apply(command, &changes)
+        case .topics(let command): apply(command, by: author, &changes)
         case .producers(let command): apply(command, by: author)
         case .transactions(let command): apply(command, by: author, &changes)
-        case .offsets(let command): apply(command)
-        case .groups(let command): apply(command)
+        case .offsets(let command): apply(command, by: author)
+        case .groups(let command): apply(command, by: author)
         case .access(let command): access.apply(command, index: appliedIndex)
         case .accounts(let command): access.apply(command)
         case .imports(let command): apply(command)
         case .quotas(let command): quotas.apply(command, index: appliedIndex)
-        case .configuration(let command): apply(command)
+        case .configuration(let command): apply(command, by: author)
         case .clock(let command): apply(command)
         case .queues(let command): apply(command, &changes)
-        case .subscriptions(let command): apply(command)
+        case .subscriptions(let command): apply(command, by: author)
         case .virtualHosts(let command): apply(command)
         case .routing(.declare(let exchange)) where exchange.type == .delayed: declare(delayed: exchange)
         case .routing(let command): routing.apply(command, directory, index: appliedIndex)
@@ -74,12 +74,14 @@ extension BrokerState {
         return .done
     }
 
-    private mutating func apply(_ command: TopicCommand, _ changes: inout BrokerChanges) -> ApplyResult {
+    private mutating func apply(_ command: TopicCommand, by author: Principal, _ changes: inout BrokerChanges)
+        -> ApplyResult
+    {
         if case .delete(let topic) = command, let slot = directory.slot(topic), directory.topics[slot].queue != nil {
             routing.remove(queue: QueueID(topic), index: appliedIndex)
             changes.insert(PartitionKey(queue: topic))
         }
-        let result = directory.apply(command, index: appliedIndex, defaults: configs.topicDefaults)
+        let result = directory.apply(command, by: author, index: appliedIndex, defaults: configs.topicDefaults)
         if case .delete(let topic) = command, directory.slot(topic) == nil {
             forgetOffsets(ofTopic: topic)
             locks.remove(topic: topic)
@@ -93,8 +95,8 @@ extension BrokerState {
         return result
     }
 
-    private mutating func apply(_ command: ConfigCommand) -> ApplyResult {
-        let result = configs.apply(command)
+    private mutating func apply(_ command: ConfigCommand, by author: Principal) -> ApplyResult {
+        let result = configs.apply(command, by: author)
         if case .set(.brokers, _, _) = command { directory.resolveSettings(defaults: configs.topicDefaults) }
         return result
     }

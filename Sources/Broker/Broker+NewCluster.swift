@@ -15,6 +15,7 @@ extension Broker {
 
     /// Forgets the producers of a partition that has lost batches, so that their next batches may have any sequence.
     package mutating func forgetProducers(of key: PartitionKey) {
+        if let table = partition(key)?.producers { state.directory.count(table, sign: -1) }
         _ = state.directory.update(key) { $0.producers = ProducerTable() }
     }
 

@@ -14,8 +14,12 @@ extension BrokerError: CustomStringConvertible {
         case .invalidPartitionCount(let count, let limit): "\(count) partitions: a topic may have 1 to \(limit)"
         case .partitionCountNotLarger(let current, let requested):
             "the topic has \(current) partitions and cannot be changed to \(requested): partitions are only added"
-        case .tooManyTopics(let limit): "the cluster's limit of \(limit) topics is reached"
-        case .tooManyPartitions(let limit): "the cluster's limit of \(limit) partitions is reached"
+        case .exhausted(let resource, let limit, let isShare):
+            (isShare
+                ? "the user has used up its share of the limit"
+                : "the \(resource.definition.scope) has reached its limit")
+                + " of \(limit) \(resource.definition.unit == .bytes ? "bytes for " : "")"
+                + resource.definition.contents
         case .unknownConfig(let name): "unknown setting '\(name)'"
         case .invalidConfig(let name, let value, let expected): "\(name) cannot be '\(value)': expected \(expected)"
         case .duplicateConfig(let name): "setting '\(name)' is given twice"
@@ -36,7 +40,6 @@ extension BrokerError: CustomStringConvertible {
         case .producerFenced: "another producer has taken over this transactional id"
         case .concurrentTransactions: "the transaction before has not ended yet"
         case .transactionTooLarge: "too many partitions, groups or offsets in one transaction"
-        case .tooManyTransactions: "the limit of \(Transaction.Limits.transactions) transactional ids is reached"
         case .invalidProducerEpoch(let current): "a newer epoch of this producer exists: \(current)"
         case .outOfOrderSequence(let expected):
             expected.map { "records before these are missing: sequence \($0) is expected" }

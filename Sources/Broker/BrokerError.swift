@@ -12,8 +12,8 @@ package enum BrokerError: Error, Equatable, Sendable {
     case invalidTopicID
     case invalidPartitionCount(Int, limit: Int)
     case partitionCountNotLarger(current: Int, requested: Int)
-    case tooManyTopics(limit: Int)
-    case tooManyPartitions(limit: Int)
+    /// The limit of a resource is reached. With `isShare`, only the user's share of it is used up.
+    case exhausted(Resource, limit: Int, isShare: Bool)
     case unknownConfig(name: ByteString)
     case invalidConfig(name: ByteString, value: ByteString, expected: String)
     case duplicateConfig(name: ByteString)
@@ -43,7 +43,6 @@ package enum BrokerError: Error, Equatable, Sendable {
     /// The previous transaction of this transactional id is still open or about to end. The client should try again.
     case concurrentTransactions
     case transactionTooLarge
-    case tooManyTransactions
     /// The batch does not have the newest epoch of its producer, which is `current`.
     case invalidProducerEpoch(current: Int16)
     /// Earlier records are missing. `expected` is the next sequence; nil if the partition does not know the producer.

@@ -56,6 +56,7 @@ package final class GatewayHub {
         self.settings = settings
         node.relay = relay
         node.replica.queueEnvironment.policy = self
+        node.replica.ledger.limits.areRulesEnforced = settings.access.isEnforced
     }
 
     deinit { node.replica.queueEnvironment.policy = nil }

@@ -26,7 +26,7 @@ extension KafkaErrorCode {
         case .invalidTopicName, .topicNameCollision: self = .invalidTopicException
         case .invalidTopicID: self = .invalidRequest
         case .invalidPartitionCount, .partitionCountNotLarger: self = .invalidPartitions
-        case .tooManyTopics, .tooManyPartitions: self = .policyViolation
+        case .exhausted: self = .policyViolation
         case .unknownConfig, .invalidConfig, .duplicateConfig: self = .invalidConfig
         case .invalidBatch(let reason): self = KafkaErrorCode(reason)
         case .messageTooLarge, .headersTooLarge, .tooManyIDs: self = .messageTooLarge
@@ -37,7 +37,7 @@ extension KafkaErrorCode {
         case .unknownTransaction: self = .invalidProducerIdMapping
         case .producerFenced: self = .producerFenced
         case .concurrentTransactions: self = .concurrentTransactions
-        case .transactionTooLarge, .tooManyTransactions: self = .policyViolation
+        case .transactionTooLarge: self = .policyViolation
         case .invalidProducerEpoch: self = .invalidProducerEpoch
         // Clients never get this error: `SequenceGaps` replaces it with a retriable one or `outOfOrderSequenceNumber`.
         case .outOfOrderSequence(expected: nil): self = .unknownProducerId

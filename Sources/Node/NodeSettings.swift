@@ -90,15 +90,13 @@ package struct NodeSettings: Sendable {
     package var stepsPerTurn = 100_000
     /// Maximum cost of routing one message, in steps of about 0.1 microseconds.
     package var maximumRoutingSteps = 250_000
-    /// Memory for the declarations of all queues in the log. One user gets at most half of it (`SharedUsage`).
-    package var queueStateBytes = 512 << 20
-    /// Memory for all exchanges and bindings in the log. Bindings of exclusive queues have a separate limit of the same
-    /// size. One user gets at most half of each limit.
-    package var routingStateBytes = 256 << 20
-    /// Memory for consumer groups and their committed offsets (`Broker.memoryLimitError`).
-    package var groupStateBytes = 256 << 20
+    /// Limits of the tables that clients can fill. The node's `Ledger` begins with them.
+    package var limits = ResourceLimits()
     /// Memory for the deduplication windows of all topics and queues. The leader's value holds on all nodes.
-    package var dedupBytes = 256 << 20
+    package var dedupBytes: Int {
+        get { limits[.deduplication] }
+        set { limits[.deduplication] = newValue }
+    }
     /// Memory for messages that were read from the log for the consumers of all queues.
     package var queueReadAheadBytes = 256 << 20
     package var snapshotChunkBytes = 1 << 20

@@ -30,6 +30,7 @@ final class QueueContext {
     /// Local wall-clock time, in milliseconds since 1970. It is not the agreed time of `ClusterClock`.
     var wallMilliseconds: Int64 { clock.wallMilliseconds }
     var broker: Broker { replica.broker }
+    var ledger: Ledger { replica.ledger }
     /// Whether the leader refuses new messages because disks are low on space.
     var areWritesBlocked: Bool { replica.diskSpace.areWritesBlocked }
     var isBudgetSpent: Bool { budget.isSpent }

@@ -18,7 +18,7 @@ extension QueueManager {
             if let error = new.invalidArgument { throw .invalidArgument(.exchange(name), error) }
             guard let old = existing else {
                 if name.name.hasPrefix(ExchangeDeclaration.reservedPrefix) { throw .reservedName(name) }
-                try requireMemory(new.memoryBytes, in: context.broker.routing.usage, for: new.owner)
+                try requireMemory(new.memoryBytes, for: new.owner)
                 return log.propose(.routing(.declare(new)), changing: name, reply)
             }
             try Self.require(new, isEquivalentTo: old)
@@ -55,8 +55,11 @@ extension QueueManager {
         }
     }
 
-    func requireMemory(_ bytes: Int, in usage: SharedUsage<ByteString>, for user: ByteString) throws(QueueError) {
-        guard bytes > usage.availableBytes(for: user, limit: context.settings.routingStateBytes) else { return }
+    func requireMemory(_ bytes: Int, for user: ByteString, besides planned: Tally<Principal> = Tally())
+        throws(QueueError)
+    {
+        let owner = Principal(declaredBy: user)
+        guard context.ledger.refusal(bytes, of: .routing, for: owner, besides: planned) != nil else { return }
         throw .outOfMemory(.routing, user: user)
     }
 
@@ -71,7 +74,7 @@ extension QueueManager {
             if let error = exchange.invalidArgument(of: binding) { throw .invalidArgument(.exchange(source), error) }
             if context.broker.routing.bindings.contains(binding, from: source) { return reply(.success(())) }
             let payer = context.broker.payer(for: binding, from: source) ?? ""
-            try requireMemory(binding.memoryBytes, in: context.broker.routing.usage, for: payer)
+            try requireMemory(binding.memoryBytes, for: payer)
             log.propose(.routing(.bind(source: source, binding)), reply)
         }
     }

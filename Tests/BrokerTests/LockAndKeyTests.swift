@@ -45,20 +45,20 @@ struct LockAndKeyTests {
         try leader.run(.topics(.delete(0)))
         #expect(leader.holders("g") == ["10y"] && leader.broker.allLocks.count == 1)
         #expect(try leader.run(.groups(.delete("g"))) == .done)
-        #expect(leader.broker.lockCount == 0 && leader.broker.state.locks.groups.memoryBytes == 0)
+        #expect(leader.broker.lockCount == 0 && leader.broker.usage(of: .groups).total == 0)
     }
 
     @Test mutating func locksCountAgainstTheMemoryLimit() throws {
         try leader.lock("g", "x", [0])
-        let (broker, used) = (leader.broker, leader.broker.state.locks.groups.memoryBytes)
-        func isRefused(_ group: ByteString, _ client: ByteString, _ taken: [Int], limit: Int) -> Bool {
+        let (broker, used) = (leader.broker, leader.broker.usage(of: .groups).total)
+        func claims(_ group: ByteString, _ client: ByteString, _ taken: [Int], by user: Principal = .anonymous) -> [Int]
+        {
             let command = GroupCommand.lock(group: group, client: client, taken: taken.map(key), released: [key(0)])
-            return broker.memoryLimitError(for: .groups(command), limit: limit) != nil
+            return broker.claims(of: .groups(command), by: user).map(\.amount)
         }
-        #expect(isRefused("g", "x", [1], limit: used) && !isRefused("g", "x", [1], limit: used + 1))
-        #expect(isRefused("h", "x", [1], limit: 2 * used) && !isRefused("h", "x", [1], limit: 2 * used + 2))
-        #expect(!isRefused("g", "y", [0], limit: 1) && !isRefused("g", "x", [], limit: 1))
-        #expect(broker.memoryLimitError(for: .offsets(.commit(group: "h", offsets: [])), limit: 2 * used) != nil)
+        #expect(claims("g", "x", [1]) == [65] && claims("h", "x", [1]) == [used])
+        #expect(claims("g", "y", [0]).isEmpty && claims("g", "x", []).isEmpty)
+        #expect(claims("g", "x", [1], by: .user("other")) == [used + 65], "who adds to a group pays for all of it")
     }
 
     @Test mutating func anAccessKeyEndsWithItsUser() throws {

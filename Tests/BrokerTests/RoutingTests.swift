@@ -165,7 +165,7 @@ struct RoutingTests {
         #expect(try route("amq.topic", "a.b") == [QueueID(queue)])
         let restored = try Broker(snapshot: .joined(leader.broker.encodeSnapshot()))
         #expect(restored.digest() == leader.broker.digest() && restored.routing.bindings.count == 2)
-        #expect(restored.routing.usage.total == leader.broker.routing.usage.total)
+        #expect(restored.usage(of: .routing) == leader.broker.usage(of: .routing))
         try leader.run(.topics(.delete(queue)))
         #expect(try route("amq.topic", "a.b").isEmpty, "the remembered result is forgotten")
         try leader.run(.routing(.delete(Self.name("e"), ifUnused: false)))

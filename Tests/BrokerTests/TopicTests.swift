@@ -41,12 +41,11 @@ struct TopicTests {
 
     @Test func theTopicsOfGroupsHaveTheirOwnLimitAndNoCollisions() throws {
         var broker = Broker()
-        broker.state.directory.limits.groupTopics = 3
         #expect(try create(&broker, "_DLQ_a_b", id: 1) == .topicCreated(number: 0))
         for (number, name) in zip(1..., [".DLQ.a.b", ".DLQ.a_b", ".RETRY.z", "_RETRY_z"]) {
             #expect(try create(&broker, ByteString(name), id: number + 1) == .topicCreated(number: UInt32(number)))
         }
-        #expect(try create(&broker, ".RETRY.a", id: 9) == .refused(.tooManyTopics(limit: 3)))
+        #expect(broker.usage(of: .groupTopics).total == 3 && broker.usage(of: .topics).total == 5)
         var restored = TopicDirectory(numbersUsed: 5, deletedTopics: [])
         for topic in broker.topics {
             let isRestored = restored.restore(topic)
@@ -54,21 +53,19 @@ struct TopicTests {
         }
     }
 
-    @Test func limitsOfTopicsAndPartitionsHold() throws {
+    @Test func theLimitOfPartitionsInATopicHolds() throws {
         var broker = Broker()
-        broker.state.directory.limits = .init(topics: 2, partitionsPerTopic: 4, partitions: 6)
+        broker.state.directory.limits = .init(partitionsPerTopic: 4)
         #expect(try create(&broker, "a", id: 1, 0) == .refused(.invalidPartitionCount(0, limit: 4)))
         #expect(try create(&broker, "a", id: 1, 5) == .refused(.invalidPartitionCount(5, limit: 4)))
         #expect(try create(&broker, "a", id: 1, 4) == .topicCreated(number: 0))
-        #expect(try create(&broker, "b", id: 2, 3) == .refused(.tooManyPartitions(limit: 6)))
         #expect(try create(&broker, "b", id: 2, 1) == .topicCreated(number: 1))
-        #expect(try create(&broker, "c", id: 3, 1) == .refused(.tooManyTopics(limit: 2)))
         let grow = { (topic: UInt32, total: UInt32) in
             broker.preview(.topics(.addPartitions(topic: topic, total: total)))
         }
         #expect(grow(1, 1) == .refused(.partitionCountNotLarger(current: 1, requested: 1)))
         #expect(grow(1, 2) == .done)
-        #expect(grow(1, 3) == .refused(.tooManyPartitions(limit: 6)))
+        #expect(broker.claims(of: .topics(.addPartitions(topic: 1, total: 3)), by: .anonymous).map(\.amount) == [2])
         #expect(grow(1, .max) == .refused(.invalidPartitionCount(Int(UInt32.max), limit: 4)))
         #expect(grow(5, 2) == .refused(.unknownTopic))
         #expect(broker.partitionCount == 5)

@@ -22,7 +22,7 @@ extension FuzzTarget {
         run: { input in
             var choices = ByteReader(input)
             var broker = Broker()
-            broker.state.directory.limits = .init(partitionsPerTopic: 50, partitions: 500)
+            broker.state.directory.limits = .init(partitionsPerTopic: 50)
             while !choices.isAtEnd {
                 let timestamp = accepted { try choices.int64() } ?? 0
                 let payload = choices.counted()

@@ -217,9 +217,10 @@ struct ProxyTests {
 
     @Test func errorsReachTheCallingNode() throws {
         let refusals: [BrokerError] = [
-            .queueFull, .topicExists(name: "a"), .invalidTopicName("", .empty), .tooManyTopics(limit: 1),
+            .queueFull, .topicExists(name: "a"), .invalidTopicName("", .empty),
+            .exhausted(.topics, limit: 1, isShare: false), .exhausted(.sendBacks, limit: 3, isShare: true),
             .topicNameCollision(name: "a.", existing: "a_"), .invalidPartitionCount(0, limit: 9),
-            .partitionCountNotLarger(current: 2, requested: 1), .tooManyPartitions(limit: 3), .unknownConfig(name: "a"),
+            .partitionCountNotLarger(current: 2, requested: 1), .unknownConfig(name: "a"),
             .invalidConfig(name: "a", value: "b", expected: "c"), .duplicateConfig(name: "a"), .keyMissing(at: [1, 2]),
             .headersTooLarge(size: 2, limit: 1), .timestampOutOfRange(timestamp: 1, now: 2, at: [3]),
             .invalidProducerEpoch(current: 4), .outOfOrderSequence(expected: nil), .tooMany("locks", limit: 5),

@@ -55,13 +55,14 @@ struct SubscriptionTests {
     }
 
     private func settle(
-        _ offset: Int64, _ token: UInt64, _ type: AckType = .accept, time: Int64 = 0, id: UInt64? = nil
+        _ offset: Int64, _ token: UInt64, _ type: AckType = .accept, time: Int64 = 0, id: UInt64? = nil,
+        by user: Principal = .anonymous
     ) throws -> Bool {
         let receipt = TakeReceipt(subscription: try id ?? stored.id, partition: 0, offset: offset, token: token)
         return try result {
             nodes.hub(try nodes.follower()).subscriptions.settle(
-                [receipt], group: "g", topic: nodes.key.topic, type, milliseconds: time, deadline: .distantFuture,
-                completion: $0)
+                [receipt], group: "g", topic: nodes.key.topic, type, milliseconds: time, by: user,
+                deadline: .distantFuture, completion: $0)
         }.get() == [true]
     }
 
@@ -105,6 +106,20 @@ struct SubscriptionTests {
         try run(.topics(.delete(deadLetterTopic)))
         nodes.cluster.run(milliseconds: 1_500)
         #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 1 && stored[0].attempts[1] == nil)
+    }
+
+    @Test func aDeadLetterWaitsForTheQuotaOfTheUserWhoRejects() throws {
+        let rate = QuotaChange(kind: .producerByteRate, bits: 100.0.bitPattern)
+        try run(.quotas(.set(QuotaEntity(user: .named("eve"), client: nil), changes: [rate])))
+        #expect(try take(1) == "a1 b1 c1")
+        let wait = try hub.chargeProduce(1_500, to: "eve")
+        #expect(try settle(0, 1, .reject, by: .user("eve")) && settle(2, 1, .reject, by: .user("eve")))
+        #expect(try settle(1, 1, .reject, by: .user("bob")))
+        nodes.cluster.run(milliseconds: 2_500)
+        #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 1)
+        // The first dead letter uses the quota up again.
+        nodes.cluster.run(milliseconds: wait + 10_000)
+        #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 3)
     }
 
     @Test func retentionWaitsUntilARedrivenMessageIsADeadLetterAgain() throws {

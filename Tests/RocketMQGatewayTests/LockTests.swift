@@ -80,10 +80,8 @@ struct LockTests {
     }
 
     @Test func oneUserCannotTakeAllLocks() throws {
-        let cluster = try RocketMQCluster(count: 1) { _ in
-        } rocketMQ: {
-            ($0.consumers.maximumLocks, $0.consumers.lockLifetime) = (4, .seconds(1))
-        }
+        let cluster = try RocketMQCluster(
+            count: 1, node: { $0.limits[.locks] = 4 }, rocketMQ: { $0.consumers.lockLifetime = .seconds(1) })
         try cluster.apply(try cluster.hub.topics.planPartitions(of: "t", total: 4))
         let (greedy, other) = (try cluster.connect(user: "greedy"), try cluster.connect(user: "other"))
         #expect(try greedy.lock("a", [0, 1, 2, 3]) == [0, 1])
@@ -94,7 +92,7 @@ struct LockTests {
     }
 
     @Test func locksAreBoundedAndARefusalOfCPlusPlusIsHeld() throws {
-        let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.maximumLocks = 1 })
+        let cluster = try RocketMQCluster(node: { $0.limits[.locks] = 1 })
         let client = try cluster.connect()
         #expect(try client.lock("a", [0, 1]) == [0])
         let start = client.gateway.hub.now

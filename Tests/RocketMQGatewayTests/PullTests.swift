@@ -116,7 +116,7 @@ struct PullTests {
     }
 
     @Test func pullsAreBoundedAndEndWithTheirConnectionOrTopic() throws {
-        let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.maximumPulls = 20 })
+        let cluster = try RocketMQCluster(node: { $0.limits[.pulls] = 20 })
         let (client, other) = (try cluster.connect(), try cluster.connect())
         for _ in 0..<2 { client.post(.pull(from: 0, waits: true)) }
         #expect(try client.code(.pull(from: 0, waits: true)) == .serviceNotAvailable)

@@ -23,7 +23,7 @@ struct RewindTests {
 
     init() throws {
         cluster = try RocketMQCluster(
-            rocketMQ: { ($0.consumers.rewindPause, $0.consumers.maximumPulls) = (.milliseconds(500), 30) },
+            node: { $0.limits[.pulls] = 30 }, rocketMQ: { $0.consumers.rewindPause = .milliseconds(500) },
             clients: { $0.access.isEnforced = true })
         try cluster.append(kafka: .batch(["a", "b", "c"]))
         try cluster.allow("ann", .read, .topic, "t")

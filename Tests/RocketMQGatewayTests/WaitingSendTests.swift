@@ -256,15 +256,15 @@ struct WaitingSendTests {
     }
 
     /// The greedy client has more sends on their way than there is room for, and they share batches with the others.
-    @Test(arguments: [true, false]) func noUserOrTopicTakesAllPlacesForHalfMessages(hasLogins: Bool) throws {
-        let cluster = try RocketMQCluster(rocketMQ: { $0.halfMessages.maximumOpen = 16 })
+    @Test func noUserTakesAllPlacesForHalfMessages() throws {
+        let cluster = try RocketMQCluster(node: { $0.limits[.halfMessages] = 16 })
         try cluster.createTopic("u")
-        let greedy = try cluster.connect(user: hasLogins ? "greedy" : nil)
-        let modest = try cluster.connect(user: hasLogins ? "modest" : nil)
+        let greedy = try cluster.connect(user: "greedy")
+        let modest = try cluster.connect(user: "modest")
         let half = { RemotingCommand.send("m", to: $0, ["TRAN_MSG": "true", "UNIQ_KEY": "m"]) }
-        let (own, shared) = (half("t"), half(hasLogins ? "t" : "u"))
+        let (own, shared) = (half("t"), half("t"))
         let offsets = try (0..<8).map { _ in try prepare("m", greedy) }
-        let flood = (0..<20).map { _ in greedy.post(hasLogins ? half("u") : own) }
+        let flood = (0..<20).map { _ in greedy.post(half("u")) }
         #expect(try modest.code(shared) == .success)
         #expect(try flood.allSatisfy { try greedy.response(to: $0).responseCode == .serviceNotAvailable })
         // The next leader counts again, and an end makes room.

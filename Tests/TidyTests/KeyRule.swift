@@ -16,7 +16,7 @@ enum KeyRule {
     ]
     private static let textTypes: Set<String> = ["String", "Substring"]
     /// Generic types whose first argument is hashed.
-    private static let tables: Set<String> = ["Set", "Dictionary", "SharedUsage"]
+    private static let tables: Set<String> = ["Set", "Dictionary", "Tally"]
     /// Members that turn bytes into a `String`.
     private static let conversions: Set<String> = ["description", "escaped", "validText", "printable", "text"]
 

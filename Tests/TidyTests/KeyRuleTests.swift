@@ -8,7 +8,7 @@ import Testing
     @Test(arguments: [
         "var a: [String: Int] = [:]", "var a: [Substring: Int]", "var a: [[String]: Int]", "var a: [String?: Int]",
         "var a: [Int: [String: Int]]", "var a: Set<String>", "var a: Set<[String]>", "Dictionary<String, Int>()",
-        "SharedUsage<String>()", "let a = [\"b\": 1]", "let a = [\n    \"b\": 1\n]", "let a: Set = [\"b\"]",
+        "Tally<String>()", "let a = [\"b\": 1]", "let a = [\n    \"b\": 1\n]", "let a: Set = [\"b\"]",
         "Dictionary(grouping: a, by: \\.name.description)", "Dictionary(grouping: a) { $0.escaped }",
         "Set(a.map(String.init))",
     ])

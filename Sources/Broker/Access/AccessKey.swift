@@ -6,6 +6,7 @@ struct AccessKey: Sendable, Named {
     let name: ByteString
     let secret: ByteSlice
 
+    var payer: Principal { .cluster }
     var memoryBytes: Int { name.count + secret.count }
 }
 

@@ -5,8 +5,6 @@ package struct Principal: Hashable, Comparable, Sendable {
     /// The log stores the raw values: never change them.
     package enum Kind: UInt8, Sendable {
         case user
-        /// A consumer or producer group. It owns what its clients make without a login. No access rule names it.
-        case group
         /// The cluster itself, and its operator. No access rule names it.
         case cluster
     }
@@ -27,6 +25,9 @@ package struct Principal: Hashable, Comparable, Sendable {
 
     package static func user(_ name: ByteString) -> Principal { Principal(.user, name) }
 
+    /// Owner of a queue, an exchange or a binding. Declarations name the operator by an empty name.
+    package init(declaredBy name: ByteString) { self = name.isEmpty ? .cluster : .user(name) }
+
     /// Parses "User:NAME"; nil for any other text.
     package init?(parsing text: ByteString) {
         guard text.hasPrefix(Self.userPrefix) else { return nil }
@@ -34,13 +35,7 @@ package struct Principal: Hashable, Comparable, Sendable {
     }
 
     /// The principal in Kafka's form, such as "User:NAME".
-    package var text: ByteString {
-        switch kind {
-        case .user: "\(Self.userPrefix)\(name)"
-        case .group: "Group:\(name)"
-        case .cluster: "the operator"
-        }
-    }
+    package var text: ByteString { kind == .user ? "\(Self.userPrefix)\(name)" : "the operator" }
 
     package static func < (left: Self, right: Self) -> Bool {
         left.kind == right.kind ? left.name < right.name : left.kind.rawValue < right.kind.rawValue

@@ -100,6 +100,24 @@ extension Admission {
     }
 }
 
+extension ResourceLimits {
+    /// Error if a producer's owner has no room for a batch that is the producer's first in its partition (`isNew`), or
+    /// that adds the partition to a transaction. The window of uncommitted bytes bounds what is not applied yet.
+    func refusal(of producer: Int64, isNew: Bool, _ broker: Broker) -> BrokerError? {
+        let owner = broker.owner(ofProducer: producer) ?? .anonymous
+        // RocketMQ sends of all users need the producers of the nodes.
+        if owner == .cluster { return nil }
+        if isNew, let error = refusal(1, of: .producerStates, for: owner, broker.use(of: .producerStates, by: owner)) {
+            return error
+        }
+        guard let open = broker.transaction(ofProducer: producer),
+            open.memoryBytes > Transaction.baseBytes + open.name.count
+        else { return nil }
+        return refusal(
+            MemoryLayout<PartitionKey>.stride, of: .transactions, for: owner, broker.use(of: .transactions, by: owner))
+    }
+}
+
 extension ProducerState {
     func checkSequence(of header: RecordBatchHeader) -> SequenceCheckResult {
         checkSequence(epoch: header.producerEpoch, firstSequence: header.baseSequence, recordCount: header.recordCount)

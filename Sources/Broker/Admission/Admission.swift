@@ -56,9 +56,11 @@ package struct Admission: Sendable {
     /// - `time`: range that certainly contains the current time, for checks of timestamps. If nil, `now` is used.
     /// - `mayJoin`: whether a transactional batch adds its partition to the transaction (KIP-890).
     /// - `produced`: the message ids in `batches`. If nil, no record counts as a repeat or as an original.
+    /// - `limits`: the limits for new producers and for transactions that grow. If nil, there are none.
     package mutating func admit(
         _ batches: ByteSlice, to key: PartitionKey, broker: Broker, now: Int64, time: ClosedRange<Int64>? = nil,
-        earlier: EarlierBatches = .unknown, mayJoin: Bool = false, ids produced: ProducedIDs? = nil
+        earlier: EarlierBatches = .unknown, mayJoin: Bool = false, ids produced: ProducedIDs? = nil,
+        limits: ResourceLimits? = nil
     ) -> AdmissionOutcome {
         advanceClock(now, broker)
         guard let slot = broker.directory.slot(key.topic) else { return .rejected(.unknownPartition) }
@@ -85,6 +87,11 @@ package struct Admission: Sendable {
             switch checkSequence(first, key, pendingIndex: pendingIndex, broker: broker, slot: slot, earlier) {
             case .next(let state): producer = state
             case .decided(let outcome): return outcome
+            }
+            if producer == nil || joins,
+                let error = limits?.refusal(of: first.producerId, isNew: producer == nil, broker)
+            {
+                return .rejected(error)
             }
         }
         var filtered: ProducedIDs?

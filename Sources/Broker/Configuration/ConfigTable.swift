@@ -14,13 +14,14 @@ package struct ConfigTable: Sendable {
         package let name: ByteString
         /// Settings of the group; never empty, because a group without settings is not in the table.
         fileprivate(set) var entries: [ConfigEntry]
+        /// Principal who has given the group its first setting.
+        fileprivate let payer: Principal
     }
-
-    /// Number of groups with settings from which the leader refuses another one.
-    package static let maximumGroups = 10_000
 
     package private(set) var brokers: [ConfigEntry] = []
     package private(set) var groups: [Group] = []
+    /// Number of groups with settings.
+    private(set) var usage = Tally<Principal>()
     /// The brokers' `min.insync.replicas`. Each confirmed publish needs it, so it is parsed only when it changes.
     package private(set) var minimumInsyncReplicas = 1
 
@@ -35,34 +36,37 @@ package struct ConfigTable: Sendable {
 
     package var topicDefaults: [ConfigEntry] { ConfigCatalog.topicDefaults(brokers) }
 
-    mutating func apply(_ command: ConfigCommand) -> ApplyResult {
+    mutating func apply(_ command: ConfigCommand, by author: Principal) -> ApplyResult {
         switch command {
         case .set(let owner, let changes, let replacesAll):
             if let refusal = changes.map(\.name).duplicateNameError { return .refused(refusal) }
-            set(self[owner].applying(changes, replacesAll: replacesAll), of: owner)
+            set(self[owner].applying(changes, replacesAll: replacesAll), of: owner, by: author)
             return .done
         }
     }
 
-    private mutating func set(_ entries: [ConfigEntry], of owner: ConfigOwner) {
+    private mutating func set(_ entries: [ConfigEntry], of owner: ConfigOwner, by author: Principal) {
         switch owner {
         case .brokers:
             brokers = entries
             minimumInsyncReplicas = TopicSettings([], defaults: topicDefaults).minimumInsyncReplicas
         case .group(let name):
             let position = groups.lowerBound { $0.name < name }
-            if position < groups.count, groups[position].name == name { groups.remove(at: position) }
-            if !entries.isEmpty { groups.insert(Group(name: name, entries: entries), at: position) }
+            let old = position < groups.count && groups[position].name == name ? groups.remove(at: position) : nil
+            let payer = old?.payer ?? author
+            if !entries.isEmpty { groups.insert(Group(name: name, entries: entries, payer: payer), at: position) }
+            usage.add((entries.isEmpty ? 0 : 1) - (old == nil ? 0 : 1), to: payer)
         }
     }
 }
 
 extension ConfigTable.Group: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(name, entries) }
+    package func encode(into writer: inout ByteWriter) { writer.write(name, entries, payer) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         entries = try reader.read()
+        payer = try reader.read()
         if entries.isEmpty { throw .badValue("settings of a group", 0) }
     }
 }
@@ -74,8 +78,9 @@ extension ConfigTable {
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        set(try reader.read(), of: .brokers)
+        set(try reader.read(), of: .brokers, by: .cluster)
         groups = try reader.read()
+        for group in groups { usage.add(1, to: group.payer) }
         if !groups.isAscending({ $0.name < $1.name }) { throw .badValue("order of groups", 0) }
     }
 }

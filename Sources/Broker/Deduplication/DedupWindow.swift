@@ -41,8 +41,8 @@ package struct DedupWindow: Sendable {
     package static let bytesPerID = 48
 
     package internal(set) var settings: DedupSettings
-    /// User who has declared the queue; empty for the operator, and for a topic.
-    let owner: ByteString
+    /// Owner of the topic or queue.
+    let owner: Principal
     private var list = IDList()
     private(set) var index = IDIndex()
     private var periods = Deque<Period>()
@@ -55,7 +55,7 @@ package struct DedupWindow: Sendable {
     /// Number of repeats since deduplication was turned on.
     package private(set) var repeatCount: UInt64 = 0
 
-    init(_ settings: DedupSettings, owner: ByteString) { (self.settings, self.owner) = (settings, owner) }
+    init(_ settings: DedupSettings, owner: Principal) { (self.settings, self.owner) = (settings, owner) }
 
     package var count: Int { list.count }
     /// Memory charged for the window, in bytes.

@@ -37,12 +37,15 @@ package struct DedupWindows: Sendable {
     /// Memory charged for all windows, in bytes.
     package private(set) var bytes = 0
     private var windowOfTopic: [UInt32: CopyOnWrite<DedupWindow>] = [:]
-    private var shareOfOwner: [ByteString: Share] = [:]
-    private var ownersBySize = Ranking<ByteString>()
+    private var shareOfOwner: [Principal: Share] = [:]
+    private var ownersBySize = Ranking<Principal>()
     private var topicsByDueTime = Ranking<UInt32>()
     private var shortened = Ranking<UInt32>()
 
     var isEmpty: Bool { windowOfTopic.isEmpty }
+
+    /// Memory of the windows, in bytes. The limit refuses no id: `evict` takes ids from the largest owner instead.
+    var usage: Tally<Principal> { ownersBySize.ranks.reduce(into: Tally()) { $0.add(Int($1.value), to: $1.key) } }
     /// Time for which leaders have run, in milliseconds, as far as the log says. It is no time of day.
     package var clock: Int64 { stamp?.clock ?? 0 }
     /// Value of `clock` from which `RecordCommand.expireIDs` has work; nil if there are no ids.
@@ -68,7 +71,7 @@ package struct DedupWindows: Sendable {
             return
         }
         if windowOfTopic[number] != nil { return update(number) { $0.settings = settings } }
-        windowOfTopic[number] = CopyOnWrite(DedupWindow(settings, owner: topic.queue?.declaration.owner ?? ""))
+        windowOfTopic[number] = CopyOnWrite(DedupWindow(settings, owner: topic.owner))
     }
 
     mutating func add(_ groups: [LoggedIDs.Group], _ stamp: DedupStamp) {

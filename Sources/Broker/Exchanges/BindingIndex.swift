@@ -50,8 +50,8 @@ package struct BindingIndex: Sendable {
     private var removedEndpoints: Set<Endpoint> = []
     /// The elements of `removedEndpoints`, in the order of their removal.
     private var unswept = Deque<Endpoint>()
-    /// Memory of the bindings, by the user to whom it is charged.
-    package internal(set) var usage = SharedUsage<ByteString>()
+    /// Memory of the bindings and exchanges, in bytes.
+    var usage = Tally<Principal>()
 
     /// Number of bindings, including removed ones that `sweep` has not freed yet.
     package var count: Int { bySource.count }
@@ -180,7 +180,7 @@ package struct BindingIndex: Sendable {
         for hash in anchors {
             byHeader.insert((hash, entry), at: position(ofHash: hash, from: source, number: lastNumber))
         }
-        usage.add(binding.memoryBytes, to: payer)
+        usage.add(binding.memoryBytes, to: Principal(declaredBy: payer))
     }
 
     private mutating func register(_ exchange: QueueName) -> Endpoint {
@@ -216,7 +216,7 @@ package struct BindingIndex: Sendable {
         for hash in entry.anchors {
             byHeader.remove(at: position(ofHash: hash, from: entry.source, number: entry.number))
         }
-        usage.add(-entry.binding.memoryBytes, to: entry.payer)
+        usage.add(-entry.binding.memoryBytes, to: Principal(declaredBy: entry.payer))
     }
 
     /// Removes all bindings from and to an exchange.

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Exchanges and their bindings. A standard exchange, such as `amq.topic`, is not stored until it gets a binding.
 package struct RoutingTable: Sendable {
-    /// Limits for the whole cluster. Normally a user reaches the memory limit first, which the leader checks (`usage`).
+    /// Limits for the whole cluster. Normally a user reaches the memory limit first, which the leader checks.
     static let maximumExchanges = 100_000
     static let maximumBindings = 500_000
     /// Number of removed bindings that each deletion frees at once. `Broker.sweepBindings` frees the rest later.
@@ -13,9 +13,6 @@ package struct RoutingTable: Sendable {
     package private(set) var bindings = BindingIndex()
     /// Log index of the last change.
     package private(set) var changedAt: UInt64 = 0
-
-    /// Memory of exchanges and bindings, by the user to whom it is charged.
-    package var usage: SharedUsage<ByteString> { bindings.usage }
 
     /// The exchange with this name; nil if there is none.
     package subscript(name: QueueName) -> ExchangeDeclaration? { stored(name) ?? ExchangeDeclaration(standard: name) }
@@ -62,7 +59,7 @@ package struct RoutingTable: Sendable {
             guard let exchange = stored(name) else { return .done }
             if ifUnused, bindings.hasBindings(from: name) { return .refused(.exchangeInUse) }
             exchanges.remove(at: position(of: name))
-            bindings.usage.add(-exchange.memoryBytes, to: exchange.owner)
+            bindings.usage.add(-exchange.memoryBytes, to: Principal(declaredBy: exchange.owner))
             bindings.remove(exchange: name)
             sweep(limit: Self.sweptAtOnce)
         }
@@ -82,7 +79,7 @@ package struct RoutingTable: Sendable {
             return .refused(.tooMany("exchanges", limit: Self.maximumExchanges))
         }
         exchanges.insert(declaration, at: position(of: declaration.name))
-        bindings.usage.add(declaration.memoryBytes, to: declaration.owner)
+        bindings.usage.add(declaration.memoryBytes, to: Principal(declaredBy: declaration.owner))
         return .done
     }
 

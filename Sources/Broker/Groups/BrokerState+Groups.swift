@@ -1,20 +1,26 @@
 import HoldfastBytes
 
 extension BrokerState {
-    mutating func apply(_ command: GroupCommand) -> ApplyResult {
+    mutating func apply(_ command: GroupCommand, by author: Principal) -> ApplyResult {
         switch command {
-        case .store(let generation): groups[slot(ofGroup: generation.group)].store(generation, now: clock)
-        case .change(let change): groups[slot(ofGroup: change.group)].apply(change, now: clock)
+        case .store(let generation):
+            update(generation.group, by: author) { [clock] in $0.store(generation, now: clock) }
+        case .change(let change): update(change.group, by: author) { [clock] in $0.apply(change, now: clock) }
         case .delete(let name): return deleteGroup(name)
         case .lock(let group, let client, let taken, let released):
-            locks.lock(group: group, client: client, taken: taken.filter(directory.hasPartition), released: released)
+            let known = taken.filter(directory.hasPartition)
+            locks.lock(group: group, client: client, taken: known, released: released, by: author)
         }
         return .done
     }
 
-    /// Position of the group in `groups`. The group is created if it does not exist.
-    private mutating func slot(ofGroup name: ByteString) -> Int {
-        groups.slot(name) ?? groups.insert(ConsumerGroup(name: name, emptySince: clock))
+    /// Changes a group. The group is created if it does not exist.
+    private mutating func update(_ name: ByteString, by author: Principal, _ change: (inout ConsumerGroup) -> Void) {
+        if let slot = groups.slot(name) { return groups.update(slot, by: author, change) }
+        var new = ConsumerGroup(name: name, emptySince: clock)
+        new.payer = author
+        change(&new)
+        groups.insert(new)
     }
 
     private mutating func deleteGroup(_ name: ByteString) -> ApplyResult {

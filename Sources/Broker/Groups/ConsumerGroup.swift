@@ -1,18 +1,23 @@
 import HoldfastBytes
 
 /// The members of a consumer group. In the classic protocol, they are stored after each complete rebalance.
-package struct ConsumerGroup: Equatable, Sendable, Named {
+package struct ConsumerGroup: Equatable, Sendable, Charged {
     /// Members that use the classic protocol. The generation has no members if the group uses the consumer protocol.
     package internal(set) var generation: GroupGeneration
     /// Members of a group that uses the consumer protocol (KIP-848). Nil if the group uses the classic protocol.
     package internal(set) var membership: ConsumerMembership?
     /// Time when the last member left or the group was created (milliseconds since 1970). Only used for empty groups.
     package internal(set) var emptySince: Int64
+    package internal(set) var payer = Principal.anonymous
 
     package var name: ByteString { generation.group }
     package var memberCount: Int { membership?.members.count ?? generation.members.count }
-    /// Approximate size in memory, in bytes. Members are not counted, because they are removed when their sessions end.
-    var memoryBytes: Int { name.count + 512 }
+    /// Approximate size in memory, in bytes.
+    var memoryBytes: Int {
+        let own = 512 + name.count + generation.protocolType.count + (generation.protocolName?.count ?? 0)
+        let classic = generation.members.reduce(own) { $0 + $1.memoryBytes }
+        return membership?.members.reduce(classic) { $0 + $1.memoryBytes } ?? classic
+    }
 
     init(name: ByteString, emptySince: Int64) {
         generation = GroupGeneration(group: name)
@@ -74,6 +79,10 @@ package struct GroupMember: Equatable, Sendable {
     package var subscription: ByteSlice
     /// The partitions of this member, encoded by the member that assigned them.
     package var assignment: ByteSlice
+
+    fileprivate var memoryBytes: Int {
+        256 + id.count + (instance?.count ?? 0) + clientID.count + subscription.count + assignment.count
+    }
 
     package init(
         id: ByteString, instance: ByteString?, clientID: ByteString, clientHost: ByteString,

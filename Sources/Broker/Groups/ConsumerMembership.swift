@@ -112,6 +112,16 @@ package struct ConsumerMember: Equatable, Sendable {
         self.previousEpoch = previousEpoch
     }
 
+    /// Approximate size in memory, in bytes. Each partition counts as held already, so that a member's steps towards
+    /// its target need no further room.
+    var memoryBytes: Int {
+        var bytes = 512 + id.count + clientID.count + 32 * max(target.count, held.count + revoking.count)
+        bytes += (instance?.count ?? 0) + (rack?.count ?? 0) + (pattern?.count ?? 0)
+        for topic in topics { bytes += 48 + topic.count }
+        for offered in classic?.protocols ?? [] { bytes += 64 + offered.name.count + offered.subscription.count }
+        return bytes
+    }
+
     /// Epoch since which the member has had the partition without a break; nil if it does not have the partition.
     package func assignmentEpoch(of key: PartitionKey) -> Int32? {
         let has = { (keys: [PartitionKey]) in keys.dropFirst(keys.lowerBound { $0 < key }).first == key }

@@ -1,12 +1,13 @@
 import HoldfastBytes
 
 extension ConsumerGroup: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(generation, membership, emptySince) }
+    package func encode(into writer: inout ByteWriter) { writer.write(generation, membership, emptySince, payer) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         generation = try reader.read()
         membership = try reader.read()
         emptySince = try reader.read()
+        payer = try reader.read()
     }
 }
 

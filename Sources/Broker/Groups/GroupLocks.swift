@@ -10,20 +10,30 @@ package struct PartitionLock: Equatable, Sendable {
 }
 
 /// The locks of one consumer group.
-package struct GroupLocks: Equatable, Sendable, Named {
+package struct GroupLocks: Equatable, Sendable, Charged {
     package let name: ByteString
     /// Locks, sorted by partition.
     package private(set) var locks = ChunkedArray<PartitionLock>()
     /// Approximate memory of `locks`, in bytes.
     private var lockBytes = 0
 
-    fileprivate init(name: ByteString) { self.name = name }
+    var payer = Principal.anonymous
+
+    init(name: ByteString) { self.name = name }
 
     var memoryBytes: Int { name.count + 256 + lockBytes }
 
     /// Id of the client that holds the partition; nil if it is free.
     package func holder(of key: PartitionKey) -> ByteString? {
         locks.element(at: locks.lowerBound { $0.key < key }).flatMap { $0.key == key ? $0.client : nil }
+    }
+
+    /// Upper bound of the memory that these locks add, in bytes.
+    func growth(taking keys: [PartitionKey], for client: ByteString) -> Int {
+        keys.reduce(0) { sum, key in
+            let old = holder(of: key).map { PartitionLock(key: key, client: $0).memoryBytes }
+            return sum + max(PartitionLock(key: key, client: client).memoryBytes - (old ?? 0), 0)
+        }
     }
 
     fileprivate mutating func put(_ lock: PartitionLock) {
@@ -44,12 +54,13 @@ package struct GroupLocks: Equatable, Sendable, Named {
 
 extension GroupLocks: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(name, UInt32(locks.count))
+        writer.write(name, payer, UInt32(locks.count))
         for lock in locks { writer.write(lock.key, lock.client) }
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
+        payer = try reader.read()
         for _ in 0..<(try reader.uint32()) {
             let lock = PartitionLock(key: try reader.read(), client: try reader.read())
             if let last = locks.last, last.key >= lock.key { throw .badValue("order of locks", 0) }
@@ -76,16 +87,20 @@ struct LockTable: Sendable {
     }
 
     /// Applies `GroupCommand.lock`.
-    mutating func lock(group: ByteString, client: ByteString, taken: [PartitionKey], released: [PartitionKey]) {
+    mutating func lock(
+        group: ByteString, client: ByteString, taken: [PartitionKey], released: [PartitionKey], by author: Principal
+    ) {
         for key in taken { topics.insert(key.topic) }
-        update(groups.slot(group) ?? groups.insert(GroupLocks(name: group))) { locks in
+        update(groups.slot(group) ?? groups.insert(GroupLocks(name: group)), by: author) { locks in
             for key in released { locks.remove(from: key) { $0.key == key && $0.client == client } }
             for key in taken { locks.put(PartitionLock(key: key, client: client)) }
         }
     }
 
     mutating func remove(group: ByteString) {
-        if let slot = groups.slot(group) { update(slot) { $0 = GroupLocks(name: group) } }
+        if let slot = groups.slot(group) {
+            update(slot) { $0.remove(from: PartitionKey(topic: 0, partition: 0)) { _ in true } }
+        }
     }
 
     mutating func remove(topic: UInt32) {
@@ -95,9 +110,10 @@ struct LockTable: Sendable {
         }
     }
 
-    private mutating func update(_ slot: Int, _ change: (inout GroupLocks) -> Void) {
+    /// `author` matters only if the locks take more memory afterwards.
+    private mutating func update(_ slot: Int, by author: Principal = .cluster, _ change: (inout GroupLocks) -> Void) {
         count -= groups.elements[slot].locks.count
-        change(&groups[slot])
+        groups.update(slot, by: author, change)
         count += groups.elements[slot].locks.count
         if groups.elements[slot].locks.isEmpty { groups.remove(slot) }
     }

@@ -1,9 +1,9 @@
 import HoldfastBytes
 
 extension BrokerState {
-    mutating func apply(_ command: OffsetCommand) -> ApplyResult {
+    mutating func apply(_ command: OffsetCommand, by author: Principal) -> ApplyResult {
         switch command {
-        case .commit(let group, let offsets): return .offsetsCommitted(unknown: commit(offsets, of: group))
+        case .commit(let group, let offsets): return .offsetsCommitted(unknown: commit(offsets, of: group, by: author))
         case .delete(let name, let keys):
             guard hasGroup(name) else { return .refused(.unknownGroup) }
             guard let slot = offsets.slot(name) else { break }
@@ -14,11 +14,11 @@ extension BrokerState {
     }
 
     /// Commits offsets of a group. Returns the partitions that do not exist; their offsets are ignored.
-    mutating func commit(_ committed: [CommittedOffset], of group: ByteString) -> [PartitionKey] {
+    mutating func commit(_ committed: [CommittedOffset], of group: ByteString, by author: Principal) -> [PartitionKey] {
         let known = committed.filter { directory.hasPartition($0.key) }
         if !known.isEmpty {
             let slot = offsets.slot(group) ?? offsets.insert(GroupOffsets(name: group, createdAt: clock))
-            offsets[slot].put(known, at: clock)
+            offsets.update(slot, by: author) { [clock] in $0.put(known, at: clock) }
             for offset in known { topicsWithOffsets.insert(offset.key.topic) }
         }
         return known.count == committed.count ? [] : committed.map(\.key).filter { !directory.hasPartition($0) }

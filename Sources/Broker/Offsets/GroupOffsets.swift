@@ -1,13 +1,18 @@
 import HoldfastBytes
 
 /// Offsets that a consumer group has committed. Clients can commit offsets for a group without being members.
-package struct GroupOffsets: Equatable, Sendable, Named {
+package struct GroupOffsets: Equatable, Sendable, Charged {
+    static let baseBytes = 512
+    private static let offsetBytes = 64
+
     package let name: ByteString
     /// Time of the first commit, by the log's clock, in milliseconds since 1970.
     var createdAt: Int64
     package internal(set) var offsets: [CommittedOffset] = []
 
-    var memoryBytes: Int { offsets.reduce(name.count + 512) { $0 + 64 + $1.metadata.count } }
+    var payer = Principal.anonymous
+
+    var memoryBytes: Int { offsets.reduce(name.count + Self.baseBytes) { $0 + Self.offsetBytes + $1.metadata.count } }
 
     /// Commits offsets at `time`, in milliseconds since 1970.
     mutating func put(_ committed: [CommittedOffset], at time: Int64) {
@@ -17,9 +22,11 @@ package struct GroupOffsets: Equatable, Sendable, Named {
         }
     }
 
-    /// Whether the offsets would take more memory after this commit.
-    func wouldGrow(by committed: [CommittedOffset]) -> Bool {
-        committed.contains { $0.metadata.count > offsets.offset(of: $0.key)?.metadata.count ?? -1 }
+    /// Upper bound of the memory that this commit adds, in bytes.
+    func growth(by committed: [CommittedOffset]) -> Int {
+        committed.reduce(0) {
+            $0 + max($1.metadata.count - (offsets.offset(of: $1.key)?.metadata.count ?? -Self.offsetBytes), 0)
+        }
     }
 
     /// Corrects times that a slow clock has set (`ClockCommand`): all times between `start` and `time` become `time`.
@@ -32,10 +39,11 @@ package struct GroupOffsets: Equatable, Sendable, Named {
 }
 
 extension GroupOffsets: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(name, createdAt, offsets) }
+    package func encode(into writer: inout ByteWriter) { writer.write(name, payer, createdAt, offsets) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
+        payer = try reader.read()
         createdAt = try reader.read()
         offsets = try reader.read()
         if !offsets.isSorted { throw .badValue("order of offsets", 0) }

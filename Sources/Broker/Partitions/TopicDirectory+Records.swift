@@ -13,12 +13,26 @@ extension TopicDirectory {
     }
 
     mutating func append(_ item: ProduceItem, index: UInt64, epoch: Int32, now: Int64) -> BrokerError? {
-        update(item.key) { $0.append(item, index: index, epoch: epoch, now: now) } ?? .unknownPartition
+        updateProducer(of: item) { $0.append(item, index: index, epoch: epoch, now: now) } ?? .unknownPartition
+    }
+
+    /// Like `update`, for a change that may give the item's producer a state in the partition.
+    private mutating func updateProducer<Result>(of item: ProduceItem, _ change: (inout PartitionState) -> Result)
+        -> Result?
+    {
+        var added = 0
+        let result = update(item.key) { partition in
+            let before = partition.producers.states.count
+            defer { added = partition.producers.states.count - before }
+            return change(&partition)
+        }
+        producerStates.add(added, to: ProducerRegistry.ownerNumber(of: item.producerId))
+        return result
     }
 
     /// Appends the marker that ends a transaction. Does nothing if the partition was deleted during the transaction.
     mutating func appendMarker(_ item: ProduceItem, index: UInt64, epoch: Int32, commits: Bool) {
-        _ = update(item.key) { $0.appendMarker(item, index: index, epoch: epoch, commits: commits) }
+        _ = updateProducer(of: item) { $0.appendMarker(item, index: index, epoch: epoch, commits: commits) }
     }
 
     mutating func deleteRecords(_ key: PartitionKey, before offset: Int64) -> ApplyResult {

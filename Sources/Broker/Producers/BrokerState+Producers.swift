@@ -27,7 +27,9 @@ extension TopicDirectory {
                 guard topics[slot].partitions[partition].producers.hasExpired(through: index, keeping: open) else {
                     continue
                 }
+                count(topics[slot].partitions[partition].producers, sign: -1)
                 topics[slot].partitions[partition].producers.expire(through: index, keeping: open)
+                count(topics[slot].partitions[partition].producers, sign: 1)
             }
         }
     }

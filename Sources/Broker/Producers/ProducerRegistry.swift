@@ -21,8 +21,17 @@ struct ProducerRegistry: Sendable {
     /// One entry for each unexpired id, in order. The last entry is for the serial number `nextId - 1`.
     private(set) var entries: [Entry] = []
     /// All principals that have ever had an id, by their numbers.
-    private var owners = [Principal.anonymous]
+    private(set) var owners = [Principal.anonymous]
+    /// Number of `entries` of each of `owners`.
+    private var entryCounts = [0]
     private var numberOfOwner: [Principal: UInt32] = [.anonymous: 0]
+
+    static func ownerNumber(of id: Int64) -> UInt32 { UInt32(clamping: id >> serialBits) }
+
+    func number(of owner: Principal) -> UInt32? { numberOfOwner[owner] }
+
+    /// Number of the owner's unexpired ids.
+    func count(of owner: Principal) -> Int { number(of: owner).map { entryCounts[Int($0)] } ?? 0 }
 
     private func position(of id: Int64) -> Int? {
         let position = Int(id & (1 << Self.serialBits - 1)) - (Int(nextId) - entries.count)
@@ -54,12 +63,14 @@ struct ProducerRegistry: Sendable {
         let number = numberOfOwner[owner] ?? register(owner)
         entries.append(Entry(epoch: 0, allocatedAt: index, owner: number))
         nextId += 1
+        entryCounts[Int(number)] += 1
         return ProducerIdentity(id: Int64(number) << Self.serialBits | (nextId - 1), epoch: 0)
     }
 
     private mutating func register(_ owner: Principal) -> UInt32 {
         let number = UInt32(owners.count)
         owners.append(owner)
+        entryCounts.append(0)
         numberOfOwner[owner] = number
         return number
     }
@@ -71,13 +82,18 @@ struct ProducerRegistry: Sendable {
 
     /// Forgets ids that were assigned by entries up to `index`.
     mutating func expire(through index: UInt64) {
-        entries.removeFirst(entries.lowerBound { $0.allocatedAt <= index })
+        removeFirst(entries.lowerBound { $0.allocatedAt <= index })
+    }
+
+    private mutating func removeFirst(_ count: Int) {
+        for position in 0..<count { entryCounts[Int(entries[position].owner)] -= 1 }
+        entries.removeFirst(count)
     }
 
     /// Skips the next `count` ids. All earlier ids then count as expired, but partitions keep their producer states.
     mutating func skip(_ count: Int64) {
         nextId = nextId.saturatingAdding(count)
-        entries = []
+        removeFirst(entries.count)
     }
 
     func hasExpired(through index: UInt64) -> Bool { entries.first.map { $0.allocatedAt <= index } ?? false }
@@ -112,8 +128,9 @@ extension ProducerRegistry {
             }
             _ = register(owner)
         }
-        for entry in entries where entry.owner >= owners.count {
-            throw .badValue("owner of a producer", Int64(entry.owner))
+        for entry in entries {
+            guard entry.owner < owners.count else { throw .badValue("owner of a producer", Int64(entry.owner)) }
+            entryCounts[Int(entry.owner)] += 1
         }
     }
 }

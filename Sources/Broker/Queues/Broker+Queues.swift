@@ -15,8 +15,6 @@ extension Broker {
     package var exclusiveQueues: ExclusiveQueues { _read { yield directory.exclusiveQueues } }
     /// Numbers of all topics that may be queues of clients. The exclusive queues come last.
     package var queueCandidates: [UInt32] { (queueCount > 0 ? topicNumbers : []) + exclusiveQueues.numbers }
-    /// Memory of the queues, by the user who has declared them.
-    package var queueUsage: SharedUsage<ByteString> { directory.queueUsage }
     package var routing: RoutingTable { _read { yield state.routing } }
 
     /// Topic number of a client's queue, which may be exclusive; nil if there is no such queue.

@@ -21,8 +21,9 @@ extension Topic {
         _ queue: QueueState, number: UInt32, id: TopicID, recreatedAt: UInt64, _ partition: PartitionState
     ) {
         self.init(
-            number: number, id: id, name: queue.declaration.name.topicName, recreatedAt: recreatedAt,
-            isAutomatic: false, overrides: Self.queueOverrides, settings: Self.queueSettings, partitions: [partition],
+            number: number, id: id, name: queue.declaration.name.topicName,
+            owner: Principal(declaredBy: queue.declaration.owner), recreatedAt: recreatedAt, isAutomatic: false,
+            overrides: Self.queueOverrides, settings: Self.queueSettings, partitions: [partition],
             queue: queue)
         settings.isHidden = queue.marks.contains(.isInternal) || queue.session != nil
     }

@@ -29,6 +29,8 @@ package struct Subscription: Equatable, Sendable {
     package let group: ByteString
     package let topic: UInt32
     package let kind: Kind
+    /// Principal whose consumer or request has made the subscription.
+    package let owner: Principal
     /// Positions, sorted by partition. A partition that was added later has none before its first delivery.
     package internal(set) var positions: [Position]
 
@@ -86,11 +88,11 @@ extension Subscription.Position: BinaryCodable {
 }
 
 extension Subscription: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(id, group, topic, kind, positions) }
+    package func encode(into writer: inout ByteWriter) { writer.write(id, group, topic, kind, owner, positions) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         (id, group, topic) = (try reader.read(), try reader.read(), try reader.read())
-        (kind, positions) = (try reader.read(), try reader.read())
+        (kind, owner, positions) = (try reader.read(), try reader.read(), try reader.read())
         if !positions.isAscending({ $0.partition < $1.partition }) { throw .badValue("order of partitions", 0) }
     }
 }

@@ -67,7 +67,7 @@ extension SubscriptionStep: BinaryCodable {
 }
 
 extension BrokerState {
-    mutating func apply(_ command: SubscriptionCommand) -> ApplyResult {
+    mutating func apply(_ command: SubscriptionCommand, by author: Principal) -> ApplyResult {
         switch command {
         case .start(let group, let topic, let kind, let offsets, let resets):
             guard let slot = directory.visibleSlot(topic) else { return .refused(.unknownTopic) }
@@ -83,7 +83,9 @@ extension BrokerState {
             }
             if let old { subscriptions.remove(old.id) }
             subscriptions.append(
-                Subscription(id: appliedIndex, group: group, topic: topic, kind: kind, positions: positions))
+                Subscription(
+                    id: appliedIndex, group: group, topic: topic, kind: kind, owner: old?.owner ?? author,
+                    positions: positions))
         case .delete(let group, let topics):
             for topic in topics {
                 if let id = subscriptions.id(group: group, topic: topic) { subscriptions.remove(id) }

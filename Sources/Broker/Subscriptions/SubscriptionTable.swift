@@ -6,7 +6,10 @@ package struct SubscriptionTable: Sendable {
     package private(set) var all = ChunkedArray<Subscription>()
     /// Number of messages that were delivered and are not settled.
     package private(set) var unsettledCount = 0
-    package private(set) var positionCount = 0
+    /// Number of subscriptions.
+    private(set) var usage = Tally<Principal>()
+    /// Number of their positions.
+    private(set) var positionUsage = Tally<Principal>()
     /// Ids by group and topic.
     private var idsOfGroup: [ByteString: [UInt32: UInt64]] = [:]
     private var idsOfTopic: [UInt32: Set<UInt64>] = [:]
@@ -44,7 +47,8 @@ package struct SubscriptionTable: Sendable {
         idsOfGroup[new.group, default: [:]][new.topic] = new.id
         idsOfTopic[new.topic, default: []].insert(new.id)
         if new.positions.contains(where: { $0.redrivenEnd > 0 }) { redrivenIDs[new.topic, default: []].insert(new.id) }
-        positionCount += new.positions.count
+        usage.add(1, to: new.owner)
+        positionUsage.add(new.positions.count, to: new.owner)
         for position in new.positions { unsettledCount &+= position.attempts.messageCount }
     }
 
@@ -56,7 +60,8 @@ package struct SubscriptionTable: Sendable {
         if idsOfGroup[old.group]?.isEmpty == true { idsOfGroup[old.group] = nil }
         idsOfTopic[old.topic]?.remove(id)
         redrivenIDs[old.topic]?.remove(id)
-        positionCount -= old.positions.count
+        usage.add(-1, to: old.owner)
+        positionUsage.add(-old.positions.count, to: old.owner)
         for position in old.positions { unsettledCount &-= position.attempts.messageCount }
     }
 
@@ -69,9 +74,9 @@ package struct SubscriptionTable: Sendable {
     /// Applies a step, unless its subscription was deleted or reset. `moved` has the offsets of stored dead letters.
     mutating func apply(_ step: SubscriptionStep, moved: [OffsetRanges]) {
         guard let slot = slot(of: step.subscription) else { return }
-        positionCount -= all[slot].positions.count
+        let before = all[slot].positions.count
         let index = all[slot].slot(of: step.partition)
-        positionCount += all[slot].positions.count
+        if all[slot].positions.count > before { positionUsage.add(1, to: all[slot].owner) }
         unsettledCount &+= all[slot].positions[index].apply(step, moved: moved)
         if all[slot].positions[index].redrivenEnd > 0 { redrivenIDs[all[slot].topic, default: []].insert(all[slot].id) }
     }

@@ -4,6 +4,8 @@ package struct Topic: Sendable {
     package let number: UInt32
     package let id: TopicID
     package let name: ByteString
+    /// Principal who has created the topic, and is charged for it and for all its partitions.
+    package let owner: Principal
     /// Log index of the entry that created the topic, if a topic with the same name was deleted shortly before;
     /// otherwise 0. Producers that got their ids before this entry may continue their sequences in the new topic.
     let recreatedAt: UInt64
@@ -21,8 +23,11 @@ package struct Topic: Sendable {
 }
 
 extension Topic {
+    static func memoryBytes(ofSources names: [ByteString]) -> Int { names.reduce(0) { $0 + 64 + $1.count } }
+
     func encode(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(number, id, name, recreatedAt, isAutomatic, overrides, sources, UInt32(partitions.count))
+        snapshot.writer.write(number, id, name, owner, recreatedAt, isAutomatic, overrides, sources)
+        snapshot.writer.write(UInt32(partitions.count))
         for partition in partitions { partition.encode(into: &snapshot) }
     }
 
@@ -30,6 +35,7 @@ extension Topic {
         number = try reader.read()
         id = try reader.read()
         name = try reader.read()
+        owner = try reader.read()
         recreatedAt = try reader.read()
         isAutomatic = try reader.read()
         overrides = try reader.read()

@@ -2,11 +2,16 @@ import HoldfastBytes
 
 extension TopicDirectory {
     /// Applies a command. `defaults` has values for the settings that a topic does not set itself.
-    mutating func apply(_ command: TopicCommand, index: UInt64, defaults: [ConfigEntry]) -> ApplyResult {
+    /// `author` owns a new topic.
+    mutating func apply(
+        _ command: TopicCommand, by author: Principal = .cluster, index: UInt64, defaults: [ConfigEntry]
+    ) -> ApplyResult {
         switch command {
         case .create(let name, let id, let partitionCount, let configs, let isAutomatic):
             validateCreate(name, id, partitionCount, configs).map { .refused($0) }
-                ?? create(name, id, partitionCount, configs, isAutomatic: isAutomatic, index: index, defaults: defaults)
+                ?? create(
+                    name, id, partitionCount, configs, for: author, isAutomatic: isAutomatic, index: index,
+                    defaults: defaults)
         case .delete(let topic): delete(topic, index: index)
         case .addPartitions(let topic, let total): addPartitions(topic, total: total)
         case .configure(let topic, let changes, let replacesAll):
@@ -37,12 +42,12 @@ extension TopicDirectory {
     }
 
     private mutating func create(
-        _ name: ByteString, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], isAutomatic: Bool,
-        index: UInt64, defaults: [ConfigEntry]
+        _ name: ByteString, _ id: TopicID, _ partitionCount: UInt32, _ configs: [ConfigEntry], for owner: Principal,
+        isAutomatic: Bool, index: UInt64, defaults: [ConfigEntry]
     ) -> ApplyResult {
         let overrides = configs.sorted { $0.name < $1.name }
         let topic = Topic(
-            number: nextNumber, id: id, name: name, recreatedAt: hasDeletedTopic(name) ? index : 0,
+            number: nextNumber, id: id, name: name, owner: owner, recreatedAt: hasDeletedTopic(name) ? index : 0,
             isAutomatic: isAutomatic, overrides: overrides, settings: TopicSettings(overrides, defaults: defaults),
             partitions: Array(repeating: PartitionState(), count: Int(partitionCount)))
         insert(topic)
@@ -58,22 +63,13 @@ extension TopicDirectory {
             return .topicNameCollision(name: name, existing: topics[slot].name)
         }
         if id == .zero || id == .metadata || number(id: id) != nil { return .invalidTopicID }
-        if topics.count - queueCount >= limits.topics || nextNumber >= Self.maximumNumbers {
-            return .tooManyTopics(limit: limits.topics)
-        }
-        if TopicName.groupPrefixes.contains(where: name.hasPrefix), groupTopicCount >= limits.groupTopics {
-            return .tooManyTopics(limit: limits.groupTopics)
-        }
-        return validatePartitionCount(total: partitionCount, added: partitionCount)
-            ?? configs.map(\.name).duplicateNameError
+        if nextNumber >= Self.maximumNumbers { return .tooMany("topics ever created", limit: Int(Self.maximumNumbers)) }
+        return validatePartitionCount(total: partitionCount) ?? configs.map(\.name).duplicateNameError
     }
 
-    private func validatePartitionCount(total: UInt32, added: UInt32) -> BrokerError? {
+    private func validatePartitionCount(total: UInt32) -> BrokerError? {
         if total < 1 || Int(total) > limits.partitionsPerTopic {
             return .invalidPartitionCount(Int(total), limit: limits.partitionsPerTopic)
-        }
-        if partitionTotal - queueCount + Int(added) > limits.partitions {
-            return .tooManyPartitions(limit: limits.partitions)
         }
         return nil
     }
@@ -95,11 +91,14 @@ extension TopicDirectory {
         if topics[slot].queue != nil { return .topicIsQueue }
         let current = topics[slot].partitions.count
         if Int(total) <= current { return .partitionCountNotLarger(current: current, requested: Int(total)) }
-        return validatePartitionCount(total: total, added: total - UInt32(current))
+        return validatePartitionCount(total: total)
     }
 
     private mutating func addSources(_ topic: UInt32, _ names: [ByteString]) -> ApplyResult {
-        if let slot = slot(topic) { topics[slot].sources = Set(topics[slot].sources + names).sorted() }
+        guard let slot = slot(topic) else { return .refused(.unknownTopic) }
+        let before = Topic.memoryBytes(ofSources: topics[slot].sources)
+        topics[slot].sources = Set(topics[slot].sources + names).sorted()
+        sourceUsage.add(Topic.memoryBytes(ofSources: topics[slot].sources) - before, to: topics[slot].owner)
         return .done
     }
 

@@ -16,12 +16,8 @@ struct TopicDirectory: Sendable {
     /// Limits for the whole cluster. They must be equal on all nodes, or replicas would diverge. Only tests change
     /// them.
     struct Limits: Sendable {
-        var topics = 100_000
-        /// Maximum number of topics of RocketMQ groups. They count in `topics`, too.
-        var groupTopics = 50_000
         var partitionsPerTopic = 10_000
         var sourcesPerTopic = 1_000
-        var partitions = 200_000
         /// Maximum number of queues. Queues count neither as topics nor as partitions.
         var queues = 250_000
         var internalQueues = 1_000
@@ -43,10 +39,19 @@ struct TopicDirectory: Sendable {
     var exclusiveQueues = ExclusiveQueues()
     /// Number of ranges in the attempt tables of all queues.
     var attemptTotal = 0
-    /// Memory of the queues, by the user who has declared them.
-    private(set) var queueUsage = SharedUsage<ByteString>()
+    /// Number of topics, without the queues.
+    private(set) var topicUsage = Tally<Principal>()
+    /// Number of the topics of groups. They count in `topicUsage`, too.
+    private(set) var groupTopicUsage = Tally<Principal>()
+    private(set) var partitionUsage = Tally<Principal>()
+    /// Memory of all `Topic.sources`, in bytes.
+    var sourceUsage = Tally<Principal>()
+    /// Memory of the queues, in bytes.
+    private(set) var queueUsage = Tally<Principal>()
+    /// Number of the producers' states in all partitions, by `ProducerRegistry.ownerNumber`.
+    var producerStates = Tally<UInt32>()
     /// Number of queues in each virtual host.
-    private(set) var queuesOfHost = SharedUsage<ByteString>()
+    private(set) var queuesOfHost = Tally<ByteString>()
     /// Deleted topics, in the order of their deletion.
     private(set) var deletedTopics: [DeletedTopic] = []
     /// For each name of a deleted topic, the log index of its last deletion.
@@ -100,17 +105,37 @@ struct TopicDirectory: Sendable {
             numberOfID[topic.id] = topic.number
         }
         slots[topic.number] = topics.count
-        if let queue = topic.queue { count(queue, sign: 1) }
+        count(topic, sign: 1)
         if topic.queue == nil { numberOfMetricName[TopicName.metricName(of: topic.name)] = topic.number }
         partitionTotal += topic.partitions.count
         topics.append(topic)
+    }
+
+    private mutating func count(_ topic: Topic, sign: Int) {
+        for partition in topic.partitions { count(partition.producers, sign: sign) }
+        if let queue = topic.queue { return count(queue, sign: sign) }
+        topicUsage.add(sign, to: topic.owner)
+        if TopicName.isOfGroup(topic.name) { groupTopicUsage.add(sign, to: topic.owner) }
+        partitionUsage.add(sign * topic.partitions.count, to: topic.owner)
+        sourceUsage.add(sign * Topic.memoryBytes(ofSources: topic.sources), to: topic.owner)
+    }
+
+    /// Adds a partition's producers to `producerStates`, or removes them. Those of one owner are neighbours.
+    mutating func count(_ table: ProducerTable, sign: Int) {
+        var start = 0
+        while start < table.states.count {
+            let number = ProducerRegistry.ownerNumber(of: table.states[start].id)
+            let end = max(table.states.lowerBound { ProducerRegistry.ownerNumber(of: $0.id) <= number }, start + 1)
+            producerStates.add(sign * (end - start), to: number)
+            start = end
+        }
     }
 
     private mutating func count(_ queue: QueueState, sign: Int) {
         queueCount += sign
         attemptTotal += sign * queue.attempts.ranges.count
         if queue.marks.contains(.isInternal) { return }
-        queueUsage.add(sign * queue.declaration.memoryBytes, to: queue.declaration.owner)
+        queueUsage.add(sign * queue.declaration.memoryBytes, to: Principal(declaredBy: queue.declaration.owner))
         queuesOfHost.add(sign, to: queue.declaration.name.host)
     }
 
@@ -122,7 +147,7 @@ struct TopicDirectory: Sendable {
             numbersByName.remove(at: namePosition(of: topic.name))
             numberOfName[topic.name] = nil
         }
-        if let queue = topic.queue { count(queue, sign: -1) }
+        count(topic, sign: -1)
         if topic.queue == nil { numberOfMetricName[TopicName.metricName(of: topic.name)] = nil }
         numberOfID[topic.id] = nil
         partitionTotal -= topic.partitions.count
@@ -141,6 +166,7 @@ struct TopicDirectory: Sendable {
     mutating func addPartitions(_ count: Int, slot: Int) {
         topics[slot].partitions.append(contentsOf: repeatElement(PartitionState(), count: count))
         partitionTotal += count
+        partitionUsage.add(count, to: topics[slot].owner)
     }
 
     /// True if a topic with this name was deleted, and producers that wrote to it may still be remembered.
@@ -159,11 +185,6 @@ struct TopicDirectory: Sendable {
 
     func names(from name: ByteString, limit: Int) -> [ByteString] {
         numbersByName[namePosition(of: name)...].prefix(limit).compactMap { slots[$0].map { topics[$0].name } }
-    }
-
-    /// Number of names that begin with one of `TopicName.groupPrefixes`. '~' sorts after all legal characters.
-    var groupTopicCount: Int {
-        TopicName.groupPrefixes.reduce(0) { $0 + namePosition(of: "\($1)~") - namePosition(of: $1) }
     }
 
     func namePosition(of name: ByteString) -> Int {

@@ -28,9 +28,6 @@ extension BrokerState {
     ) -> ApplyResult {
         if let refusal = producers.refusal(of: owner) { return .refused(refusal) }
         guard let slot = transactions.slot(named: name) else {
-            if transactions.transactions.count >= Transaction.Limits.transactions {
-                return .refused(.tooManyTransactions)
-            }
             let producer = producers.allocate(bumping: nil, for: owner, index: appliedIndex)
             transactions.insert(
                 Transaction(
@@ -91,7 +88,8 @@ extension BrokerState {
         }
         dedup.apply(end)
         if end.commits {
-            for group in transactions[slot].groups { _ = commit(group.offsets, of: group.group) }
+            let owner = transactions[slot].owner
+            for group in transactions[slot].groups { _ = commit(group.offsets, of: group.group, by: owner) }
         }
         transactions.update(slot) { [clock] in $0.clear(end.commits ? .committed : .aborted, at: clock) }
         switch end.next {

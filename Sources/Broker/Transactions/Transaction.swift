@@ -10,13 +10,17 @@ package struct Transaction: Equatable, Sendable {
         case aborted = 3
     }
 
-    /// Maximum numbers of partitions, groups and offsets in one transaction, and of transactional ids in the cluster.
+    /// Maximum numbers of partitions, groups and offsets in one transaction.
     package enum Limits {
         package static let partitions = 10_000
         package static let groups = 1_000
         package static let offsets = 10_000
-        package static let transactions = 100_000
     }
+
+    /// Memory charged for a transactional id, in bytes, without its name.
+    static let baseBytes = 1_280
+    /// Size of the partitions and offsets that `baseBytes` covers. So small transactions need no further room.
+    private static let includedBytes = 1_024
 
     /// Offsets of a consumer group that will be committed together with the transaction.
     package struct GroupOffsets: Equatable, Sendable {
@@ -47,6 +51,14 @@ package struct Transaction: Equatable, Sendable {
     package internal(set) var updatedAt: Int64
 
     package var isOngoing: Bool { phase == .ongoing }
+
+    /// Memory charged for the transactional id and its transaction, in bytes.
+    var memoryBytes: Int {
+        let contents = groups.reduce(MemoryLayout<PartitionKey>.stride * partitions.count) { sum, part in
+            part.offsets.reduce(sum + 64 + part.group.count) { $0 + 64 + $1.metadata.count }
+        }
+        return Self.baseBytes + name.count + max(contents - Self.includedBytes, 0)
+    }
 
     package func contains(_ key: PartitionKey) -> Bool {
         let position = partitions.lowerBound { $0 < key }

@@ -8,8 +8,8 @@ struct TransactionDirectory: Sendable {
     private(set) var ongoing: [ByteString] = []
     private var slotOfName: [ByteString: Int] = [:]
     private var slotOfProducer: [Int64: Int] = [:]
-    /// Total size of the transactional ids, in bytes.
-    private(set) var nameBytes = 0
+    /// Memory of the transactions, in bytes.
+    private(set) var usage = Tally<Principal>()
 
     func slot(named name: ByteString) -> Int? { slotOfName[name] }
     func slot(producer id: Int64) -> Int? { slotOfProducer[id] }
@@ -19,7 +19,9 @@ struct TransactionDirectory: Sendable {
     /// Changes a transaction and updates the lookup tables.
     mutating func update<Result>(_ slot: Int, _ change: (inout Transaction) -> Result) -> Result {
         let before = (producer: transactions[slot].producer.id, isOngoing: transactions[slot].isOngoing)
+        let charge = (transactions[slot].owner, transactions[slot].memoryBytes)
         let result = change(&transactions[slot])
+        usage.replace(charge, by: (transactions[slot].owner, transactions[slot].memoryBytes))
         let producer = transactions[slot].producer.id
         if producer != before.producer {
             slotOfProducer[before.producer] = nil
@@ -66,7 +68,7 @@ struct TransactionDirectory: Sendable {
         slotOfName[transaction.name] = transactions.count
         slotOfProducer[transaction.producer.id] = transactions.count
         transactions.append(transaction)
-        nameBytes += transaction.name.count
+        usage.add(transaction.memoryBytes, to: transaction.owner)
         if transaction.isOngoing { list(transaction) }
     }
 
@@ -87,7 +89,7 @@ struct TransactionDirectory: Sendable {
     private mutating func remove(_ slot: Int) {
         slotOfName[transactions[slot].name] = nil
         slotOfProducer[transactions[slot].producer.id] = nil
-        nameBytes -= transactions[slot].name.count
+        usage.add(-transactions[slot].memoryBytes, to: transactions[slot].owner)
         let last = transactions.removeLast()
         guard slot < transactions.count else { return }
         transactions[slot] = last

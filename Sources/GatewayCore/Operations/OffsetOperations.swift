@@ -10,7 +10,7 @@ package struct OffsetOperations {
     /// `completion` gets the partitions that do not exist; the offsets of all others are committed. An offset that
     /// never expires stays so, unless the new one has metadata of its own.
     package func commit(
-        _ offsets: [CommittedOffset], group: ByteString,
+        _ offsets: [CommittedOffset], group: ByteString, by user: Principal = .anonymous,
         completion: @escaping (Result<[PartitionKey], OperationError>) -> Void
     ) {
         if group.isEmpty { return completion(.failure(.emptyGroupName)) }
@@ -20,17 +20,19 @@ package struct OffsetOperations {
             guard new.metadata.isEmpty, stored.offset(of: new.key)?.metadata == permanent else { return new }
             return CommittedOffset(key: new.key, offset: new.offset, leaderEpoch: new.leaderEpoch, metadata: permanent)
         }
-        hub.propose([.offsets(.commit(group: group, offsets: offsets))]) { outcomes in
+        hub.propose([.offsets(.commit(group: group, offsets: offsets))], by: user) { outcomes in
             if case .applied(.offsetsCommitted(let unknown)) = outcomes[0] { return completion(.success(unknown)) }
             completion(OperationError(outcomes[0]).map { .failure($0) } ?? .success([]))
         }
     }
 
     /// Commits offsets for an operator. The group must have no members, because they would overwrite the offsets.
-    package func reset(_ offsets: [CommittedOffset], group: ByteString, completion: @escaping (OperationError?) -> Void)
-    {
+    package func reset(
+        _ offsets: [CommittedOffset], group: ByteString, by user: Principal = .anonymous,
+        completion: @escaping (OperationError?) -> Void
+    ) {
         if hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
-        commit(offsets, group: group) { result in
+        commit(offsets, group: group, by: user) { result in
             switch result {
             case .success(let unknown): completion(unknown.isEmpty ? nil : .refused(.unknownPartition))
             case .failure(let error): completion(error)

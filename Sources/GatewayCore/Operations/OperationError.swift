@@ -40,12 +40,13 @@ extension GatewayHub {
     /// Confirms leadership, then makes a command and proposes it. The order matters: a deposed leader could refuse a
     /// valid request because its state is stale. `completion` gets nil if the command was applied.
     func execute(
-        _ makeCommand: @escaping () throws(OperationError) -> Command, completion: @escaping (OperationError?) -> Void
+        _ makeCommand: @escaping () throws(OperationError) -> Command, by author: Principal = .anonymous,
+        completion: @escaping (OperationError?) -> Void
     ) {
         replica.readBarrier { [unowned self] isCurrent in
             guard isCurrent else { return completion(.notLeader) }
             do throws(OperationError) {
-                propose([try makeCommand()]) { completion(OperationError($0[0])) }
+                propose([try makeCommand()], by: author) { completion(OperationError($0[0])) }
             } catch {
                 completion(error)
             }

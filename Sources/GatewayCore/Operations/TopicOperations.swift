@@ -25,12 +25,12 @@ package struct TopicOperations {
 
     /// Creates a topic. In `configs`, a nil value stands for the default. `completion` gets nil on success.
     package func create(
-        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [],
+        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], by owner: Principal = .anonymous,
         completion: @escaping (OperationError?) -> Void
     ) {
         hub.execute(
             { () throws(OperationError) in try planCreation(name, partitions: partitions, configs: configs).command },
-            completion: completion)
+            by: owner, completion: completion)
     }
 
     package func addPartitions(to name: ByteString, total: Int, completion: @escaping (OperationError?) -> Void) {

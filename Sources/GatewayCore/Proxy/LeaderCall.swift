@@ -41,13 +41,16 @@ struct CreateTopicCall: LeaderCall {
     let name: ByteString
     let partitions: Int64
     let configs: [ConfigChange]
+    let owner: Principal
 }
 
 extension CreateTopicCall {
-    func encode(into writer: inout ByteWriter) { writer.write(name, partitions, configs) }
+    func encode(into writer: inout ByteWriter) { writer.write(name, partitions, configs, owner) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(name: try reader.read(), partitions: try reader.read(), configs: try reader.read())
+        self.init(
+            name: try reader.read(), partitions: try reader.read(), configs: try reader.read(), owner: try reader.read()
+        )
     }
 }
 

@@ -98,10 +98,10 @@ package final class LeaderProxy {
 
     /// Creates a topic unless it exists. `completion` gets nil when this node knows the topic.
     package func createTopic(
-        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], deadline: Instant,
-        completion: @escaping (OperationError?) -> Void
+        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], by owner: Principal = .anonymous,
+        deadline: Instant, completion: @escaping (OperationError?) -> Void
     ) {
-        let request = CreateTopicCall(name: name, partitions: Int64(partitions), configs: configs)
+        let request = CreateTopicCall(name: name, partitions: Int64(partitions), configs: configs, owner: owner)
         change(by: request, deadline: deadline, completion)
     }
 
@@ -189,7 +189,8 @@ package final class LeaderProxy {
             }
         }
         serve(CreateTopicCall.self) { [unowned hub] call, _, respond in
-            hub.topics.create(call.name, partitions: Int(call.partitions), configs: call.configs) { error in
+            hub.topics.create(call.name, partitions: Int(call.partitions), configs: call.configs, by: call.owner) {
+                error in
                 if let error, error != .refused(.topicExists(name: call.name)) { return respond(.failure(error)) }
                 respond(.success(hub.replica.appliedIndex))
             }

@@ -14,7 +14,7 @@ extension OperationError: BinaryCodable {
         + [
             BrokerError.unknownTopic, .unknownPartition, .invalidTopicID, .severalIdempotentBatches,
             .transactionMismatch, .unreadableRecords, .invalidTransactionState, .unknownTransaction, .producerFenced,
-            .concurrentTransactions, .transactionTooLarge, .tooManyTransactions, .duplicateSequence, .unknownGroup,
+            .concurrentTransactions, .transactionTooLarge, .duplicateSequence, .unknownGroup,
             .groupNotEmpty, .offsetsExhausted, .topicIsQueue, .queueFull, .unknownExchange, .exchangeInUse, .entryFull,
             .staleReplacement, .originalInTransaction, .virtualHostDeleted,
         ].map(OperationError.refused)
@@ -29,8 +29,8 @@ extension OperationError: BinaryCodable {
         case .topicNameCollision(let name, let existing): (3, [name, existing], [])
         case .invalidPartitionCount(let count, let limit): (4, [], [Int64(count), Int64(limit)])
         case .partitionCountNotLarger(let current, let requested): (5, [], [Int64(current), Int64(requested)])
-        case .tooManyTopics(let limit): (6, [], [Int64(limit)])
-        case .tooManyPartitions(let limit): (7, [], [Int64(limit)])
+        case .exhausted(let resource, let limit, let isShare):
+            (isShare ? 7 : 6, [], [Int64(limit), Int64(resource.rawValue)])
         case .unknownConfig(let name): (8, [name], [])
         case .invalidConfig(let name, let value, let expected): (9, [name, value, ByteString(expected)], [])
         case .duplicateConfig(let name): (10, [name], [])
@@ -77,8 +77,8 @@ extension OperationError: BinaryCodable {
         case 3: .topicNameCollision(name: name, existing: texts[1])
         case 4: .invalidPartitionCount(first, limit: second)
         case 5: .partitionCountNotLarger(current: first, requested: second)
-        case 6: .tooManyTopics(limit: first)
-        case 7: .tooManyPartitions(limit: first)
+        case 6, 7:
+            Resource(rawValue: UInt8(clamping: second)).map { .exhausted($0, limit: first, isShare: parts.code == 7) }
         case 8: .unknownConfig(name: name)
         case 9: .invalidConfig(name: name, value: texts[1], expected: texts[2].description)
         case 10: .duplicateConfig(name: name)

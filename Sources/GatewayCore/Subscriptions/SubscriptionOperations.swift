@@ -11,8 +11,6 @@ package final class SubscriptionOperations {
     package static let maximumMessages = 1_024
 
     private unowned let hub: GatewayHub
-    /// Memory of this node's takes, in bytes.
-    private var takeBytes = 0
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
@@ -30,13 +28,12 @@ package final class SubscriptionOperations {
     ) {
         // Takes wait long, so they must leave room in the proxy for sends and acknowledgements.
         let bytes = 600 + request.group.count + (request.filter?.expression.count ?? 0)
-        let limit = hub.settings.maximumProxyBytes / 2
-        guard takeBytes < limit else {
-            return completion(.failure(.refused(.tooMany("bytes for waiting consumers", limit: limit))))
+        let memory: Reservation
+        do { memory = try hub.replica.ledger.reserve(bytes, of: .takeMemory, for: request.user) } catch {
+            return completion(.failure(.refused(error)))
         }
-        takeBytes += bytes
         hub.proxy.call(TakeCall(request: request), deadline: deadline) { [unowned self] result in
-            takeBytes -= bytes
+            memory.release()
             // A new leader begins the wait again, and must not give messages to a call that has ended.
             if case .failure(.timedOut) = result { cancel(group: request.group, token: request.token) }
             completion(result)
@@ -48,16 +45,18 @@ package final class SubscriptionOperations {
         hub.proxy.call(CancelTakeCall(group: group, token: token), deadline: hub.defaultDeadline) { _ in }
     }
 
-    /// See `SubscriptionManager.settle`. Receipts of another group or topic are invalid.
+    /// See `SubscriptionManager.settle`. Receipts of another group or topic are invalid. `user` is charged for the
+    /// dead letters of rejected messages.
     package func settle(
         _ receipts: [TakeReceipt], group: ByteString, topic: UInt32, _ type: AckType, milliseconds: Int64 = 0,
-        deadline: Instant, completion: @escaping (Result<[Bool], OperationError>) -> Void
+        by user: Principal = .anonymous, deadline: Instant,
+        completion: @escaping (Result<[Bool], OperationError>) -> Void
     ) {
         guard receipts.count <= Self.maximumMessages else {
             return completion(.failure(.refused(.tooMany("receipts in a request", limit: Self.maximumMessages))))
         }
         let call = SettleCall(
-            receipts: receipts, group: group, topic: topic, type: type, milliseconds: milliseconds)
+            receipts: receipts, group: group, topic: topic, type: type, milliseconds: milliseconds, user: user)
         hub.proxy.call(call, deadline: deadline) { result in
             completion(result.flatMap { $0.count == receipts.count ? .success($0) : .failure(.unreadable) })
         }
@@ -78,7 +77,7 @@ package final class SubscriptionOperations {
         serve(SettleCall.self, proxy) { manager, call, _, reply in
             manager.settle(
                 call.receipts, group: call.group, topic: call.topic, call.type, milliseconds: call.milliseconds,
-                reply)
+                by: call.user, reply)
         }
     }
 

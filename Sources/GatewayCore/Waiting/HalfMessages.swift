@@ -9,8 +9,6 @@ import HoldfastQueues
 package final class HalfMessages {
     package typealias EndCompletion = (Result<HalfMessageOutcome, OperationError>) -> Void
 
-    /// Maximum number of producer groups that a node reports.
-    private static let maximumGroups = 20_000
     /// Maximum length of a producer group's name and of a transaction id, in bytes.
     private static let maximumNameBytes = 255
 
@@ -79,10 +77,14 @@ package final class HalfMessages {
     }
 
     /// Counts a producer of this node that can respond to the checks of `group`. Returns false, and counts nothing, if
-    /// the name is too long or the node has too many groups.
+    /// the name is too long or its owner has too many groups on this node.
     @discardableResult package func addProducer(group: ProducerGroup) -> Bool {
         if producers[group] == nil {
-            guard producers.count < Self.maximumGroups, group.name.count <= Self.maximumNameBytes else { return false }
+            let ledger = hub.replica.ledger
+            guard ledger.refusal(1, of: .producerGroups, for: group.owner) == nil,
+                group.name.count <= Self.maximumNameBytes
+            else { return false }
+            ledger.add(1, of: .producerGroups, for: group.owner)
             isReportDue = true
         }
         producers[group, default: 0] += 1
@@ -93,7 +95,9 @@ package final class HalfMessages {
     package func removeProducer(group: ProducerGroup) {
         guard let count = producers[group] else { return }
         producers[group] = count > 1 ? count - 1 : nil
-        if count == 1 { isReportDue = true }
+        guard count == 1 else { return }
+        hub.replica.ledger.add(-1, of: .producerGroups, for: group.owner)
+        isReportDue = true
     }
 
     /// Adds a handler for the checks that this node gets. It passes a check on to one producer of the check's group
@@ -144,7 +148,7 @@ package final class HalfMessages {
         proxy.serve(EndHalfMessageCall.self) { [unowned self] call, _, respond in serve(call.end, respond) }
         proxy.serve(ProducerGroupsCall.self) { [unowned self] call, session, respond in
             reports.removeAll { $0.session === session }
-            reports.append((session, Set(call.groups.prefix(Self.maximumGroups))))
+            reports.append((session, Set(call.groups.prefix(hub.replica.ledger.limits[.producerGroups]))))
             respond(.success(EmptyResponse()))
         }
         proxy.serve(UndeliveredCheckCall.self) { [unowned self] call, session, respond in

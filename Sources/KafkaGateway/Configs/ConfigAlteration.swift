@@ -79,9 +79,6 @@ struct ConfigAlteration {
         guard !resource.name.isEmpty else { throw ApiError(.invalidRequest, "the name of a group must not be empty") }
         let configs = gateway.broker.configs
         let owner = ConfigOwner.group(resource.name)
-        guard !configs[owner].isEmpty || configs.groups.count < gateway.settings.groups.maximumConfigured else {
-            throw ApiError(.policyViolation, "\(configs.groups.count) groups have settings, which is the limit")
-        }
         let changes = try resolved(ConfigCatalog.ofGroups, configs[owner])
         let kept = replacesAll ? [] : configs[owner].filter { entry in !changes.contains { $0.name == entry.name } }
         let set = changes.compactMap { change in change.value.map { ConfigEntry(name: change.name, value: $0) } }

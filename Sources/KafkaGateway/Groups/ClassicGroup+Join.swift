@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastKafkaWire
+import HoldfastNode
 
 /// JoinGroup requests, and the rebalance from one generation to the next.
 extension ClassicGroup {
@@ -16,6 +17,10 @@ extension ClassicGroup {
         if others + ClassicMember.byteCount(of: request, client) > settings.maximumBytes {
             return reply(.failed(.groupMaxSizeReached, memberId: request.memberId))
         }
+        var client = client
+        do { client.memory = try reserve(for: request, client) } catch {
+            return reply(.failed(.groupMaxSizeReached, memberId: request.memberId))
+        }
         if request.memberId.isEmpty {
             return joinAsNewMember(request, version: version, client: client, now: now, reply: reply)
         }
@@ -25,10 +30,21 @@ extension ClassicGroup {
         }
         do throws(GroupError) {
             let member = try identify(request.memberId, instance: request.groupInstanceId)
+            member.memory = client.memory
             rejoin(member, request, now: now, reply: reply)
         } catch {
             reply(.failed(error.code, memberId: request.memberId))
         }
+    }
+
+    /// Reserves the memory of a joining member, in place of what it has had so far.
+    private func reserve(for request: JoinGroupRequest, _ client: GroupClient) throws(BrokerError) -> Reservation {
+        let known = request.groupInstanceId.flatMap { member(instance: $0) } ?? member(request.memberId)
+        let old = known?.memory ?? pending.first { $0.id == request.memberId }?.memory
+        // The member id repeats the client id or the instance id.
+        let names = 2 * (client.id.count + (request.groupInstanceId?.count ?? 0)) + request.protocolType.count
+        let bytes = memoryBytes(of: request.protocols, names: names)
+        return try ledger.reserve(bytes, of: .groupMembers, for: user, replacing: old)
     }
 
     /// Whether the sender offers a protocol that all other members support.
@@ -59,7 +75,7 @@ extension ClassicGroup {
         }
         if version >= 4 {
             let timeout = Duration.milliseconds(max(request.sessionTimeoutMs, 0))
-            pending.append((id, now + timeout))
+            pending.append((id, now + timeout, client.memory))
             return reply(.failed(.memberIdRequired, memberId: id))
         }
         add(request, id: id, client: client, now: now, reply: reply)

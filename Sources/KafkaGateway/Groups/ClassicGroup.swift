@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastKafkaWire
+import HoldfastNode
 
 /// State of one group of the classic protocol, at its coordinator: the node that leads the Raft group.
 ///
@@ -25,6 +26,8 @@ final class ClassicGroup {
 
     let name: ByteString
     let settings: GroupSettings
+    let ledger: Ledger
+    var user = Principal.anonymous
     /// Writes a generation to the log. Calls back with true when it is committed, with false if that is not certain.
     let store: (GroupGeneration, @escaping (Bool) -> Void) -> Void
     /// Random suffix for a new member id.
@@ -38,7 +41,7 @@ final class ClassicGroup {
     var leader: ByteString?
     var members: [ClassicMember] = []
     /// Ids given to clients that have not joined with them yet, and the time at which each expires (KIP-394).
-    var pending: [(id: ByteString, deadline: Instant)] = []
+    var pending: [(id: ByteString, deadline: Instant, memory: Reservation?)] = []
     /// Time at which a rebalance stops waiting for members to join.
     var joinDeadline = Instant.zero
     /// State of a new group's wait for more members (KIP-134); nil if it does not wait.
@@ -58,11 +61,12 @@ final class ClassicGroup {
     }
 
     init(
-        stored: GroupGeneration, now: Instant, settings: GroupSettings, makeSuffix: @escaping () -> ByteString,
-        store: @escaping (GroupGeneration, @escaping (Bool) -> Void) -> Void
+        stored: GroupGeneration, now: Instant, settings: GroupSettings, _ ledger: Ledger,
+        makeSuffix: @escaping () -> ByteString, store: @escaping (GroupGeneration, @escaping (Bool) -> Void) -> Void
     ) {
         name = stored.group
         self.settings = settings
+        self.ledger = ledger
         self.makeSuffix = makeSuffix
         self.store = store
         generation = stored.number
@@ -71,6 +75,19 @@ final class ClassicGroup {
         leader = stored.leader
         members = stored.members.map { ClassicMember(stored: $0, protocolName: stored.protocolName ?? "", now: now) }
         phase = members.isEmpty ? .empty : .stable
+    }
+
+    /// Memory charged for a member with these protocols, in bytes. `names` is the size of its ids.
+    func memoryBytes(of protocols: [JoinGroupRequest.GroupProtocol], names: Int) -> Int {
+        protocols.reduce(1_024 + name.count + names) { $0 + 64 + $1.name.count + $1.metadata.count }
+    }
+
+    /// Charges the members that come from the log to `user`. They exist already, so they cannot be refused.
+    func chargeStoredMembers() {
+        for member in members {
+            let names = member.id.count + member.clientID.count + (member.instance?.count ?? 0)
+            member.memory = ledger.charge(memoryBytes(of: member.protocols, names: names), of: .groupMembers, for: user)
+        }
     }
 
     func member(_ id: ByteString) -> ClassicMember? { members.first { $0.id == id } }
@@ -150,8 +167,6 @@ package struct GroupSettings: Sendable {
     package var maximumBytes = 8 << 20
     /// Maximum size of the metadata stored with an offset (`offset.metadata.max.bytes`).
     package var maximumMetadataBytes = 4_096
-    /// Maximum number of groups that have settings of their own.
-    package var maximumConfigured = ConfigTable.maximumGroups
 
     package init() {}
 }

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastKafkaWire
+import HoldfastNode
 
 /// Member of a `ClassicGroup`, with its session and its waiting requests.
 final class ClassicMember {
@@ -13,6 +14,7 @@ final class ClassicMember {
     /// Protocols that the member supports; it prefers the first.
     private(set) var protocols: [JoinGroupRequest.GroupProtocol]
     var assignment: ByteSlice
+    var memory: Reservation?
     /// Time when the member's session expires.
     private(set) var deadline = Instant.zero
     /// Callback for the member's waiting JoinGroup request, called when the next generation begins; nil if none waits.
@@ -31,6 +33,7 @@ final class ClassicMember {
         sessionMilliseconds = 0
         protocols = []
         assignment = .empty
+        memory = client.memory
         update(request, now: now)
     }
 
@@ -72,6 +75,7 @@ final class ClassicMember {
     /// fenced.
     func replace(id: ByteString, client: GroupClient) {
         failRequests(.fencedInstanceId)
+        memory = client.memory
         self.id = id
         clientID = client.id
         clientHost = client.host
@@ -144,6 +148,8 @@ final class ClassicMember {
 struct GroupClient {
     let id: ByteString
     let host: ByteString
+    /// Memory that is reserved for the client as a member of a classic group.
+    var memory: Reservation?
 }
 
 extension JoinGroupResponse {

@@ -30,6 +30,7 @@ final class ConsumerProtocolGroup {
     /// Value of `catalog.stamp` at the last check of the target assignments. It changes with the topics and the ACLs.
     private var checkedStamp: TopicCatalog.Stamp?
     var patterns: SubscribedPatterns
+    var user = Principal.anonymous
 
     private struct Deadlines {
         /// End of the session.

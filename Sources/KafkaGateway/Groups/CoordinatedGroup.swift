@@ -9,6 +9,8 @@ protocol CoordinatedGroup: AnyObject {
     var typeName: ByteString { get }
     var protocolType: ByteString { get }
     var hasMembers: Bool { get }
+    /// User of the last request that may have changed the members. It is the author of the group's commands.
+    var user: Principal { get set }
     /// Topics that the members subscribe to; nil if the subscriptions cannot be read.
     var subscribedTopics: [ByteString]? { get }
 

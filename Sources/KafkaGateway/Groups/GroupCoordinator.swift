@@ -62,14 +62,21 @@ final class GroupCoordinator {
     }
 
     private func make(_ state: ConsumerMembership, _ name: ByteString, isStored: Bool) -> ConsumerProtocolGroup {
-        ConsumerProtocolGroup(
+        let group = ConsumerProtocolGroup(
             name: name, state: state, isStored: isStored, now: now,
             settings: { [unowned self] in settings.applying(gateway.broker.configs[.group(name)]) }, catalog: catalog,
             makeSuffix: { [unowned self] in makeSuffix() },
             store: { [unowned self] change, completion in
                 let command = Command.groups(.change(change))
-                gateway.hub.propose([command]) { completion($0[0].coordinatorCode) }
+                gateway.hub.propose([command], by: user(of: name)) { completion($0[0].coordinatorCode) }
             })
+        group.user = user(of: name)
+        return group
+    }
+
+    /// Author of the group's next command.
+    private func user(of name: ByteString) -> Principal {
+        active(name)?.user ?? gateway.broker.group(named: name)?.payer ?? .anonymous
     }
 
     private var catalog: TopicCatalog { TopicCatalog(gateway: gateway) }
@@ -90,12 +97,16 @@ final class GroupCoordinator {
     private func rebalance(_ membership: ConsumerMembership, _ name: ByteString) {
         let group = load(GroupGeneration(group: name, number: membership.epoch, protocolType: "consumer"))
         group.begin(with: membership, catalog: catalog, now: now)
+        group.chargeStoredMembers()
     }
 
     @discardableResult private func load(_ stored: GroupGeneration) -> ClassicGroup {
         let group = ClassicGroup(
-            stored: stored, now: now, settings: settings, makeSuffix: { [unowned self] in makeSuffix() },
+            stored: stored, now: now, settings: settings, gateway.replica.ledger,
+            makeSuffix: { [unowned self] in makeSuffix() },
             store: { [unowned self] generation, completion in store(generation, completion) })
+        group.user = user(of: stored.group)
+        group.chargeStoredMembers()
         groups.append(group)
         groupOfName[stored.group] = group
         return group
@@ -107,7 +118,9 @@ final class GroupCoordinator {
     }
 
     private func store(_ generation: GroupGeneration, _ completion: @escaping (Bool) -> Void) {
-        gateway.hub.propose([.groups(.store(generation))]) { outcomes in
+        gateway.hub.propose([.groups(.store(generation))], by: user(of: generation.group)) { outcomes in
+            // Only a group that was never stored needs room to become empty. It is forgotten instead.
+            if case .applied(.refused(.exhausted)) = outcomes[0] { return completion(generation.members.isEmpty) }
             if case .applied(.done) = outcomes[0] { completion(true) } else { completion(false) }
         }
     }

@@ -45,6 +45,7 @@ extension KafkaSession {
         let id = request.memberId.isEmpty ? gateway.newMemberID() : request.memberId
         let client = GroupClient(id: header.clientIdText ?? "", host: "/\(link.client.host)")
         let now = gateway.hub.now
+        coordinator.active(request.groupId)?.user = link.client.principal
         group.heartbeat(request, id: id, client: client, rights: rights, now: now, reply: reply)
         coordinator.finishMigration(group)
     }

@@ -39,7 +39,7 @@ extension KafkaSession {
             rights.auditOffsets("set offsets", of: request.groupId, in: topics)
         }
         let ticket = reserve(holding: 0)
-        gateway.hub.offsets.commit(offsets, group: request.groupId) { [weak self] result in
+        gateway.hub.offsets.commit(offsets, group: request.groupId, by: link.client.principal) { [weak self] result in
             let (committed, unknown): (KafkaErrorCode, Set<PartitionKey>) =
                 switch result {
                 case .success(let unknown): (.none, Set(unknown))

@@ -55,6 +55,7 @@ extension KafkaSession {
         }
         let ticket = reserve(holding: 0)
         let client = GroupClient(id: header.clientIdText ?? "", host: "/\(link.client.host)")
+        group.user = link.client.principal
         group.join(request, version: header.apiVersion, client: client, now: now) { [weak self] response in
             self?.fill(ticket, header, response)
         }
@@ -67,6 +68,7 @@ extension KafkaSession {
             return respond(header, SyncGroupResponse.failed(.unknownMemberId))
         }
         let ticket = reserve(holding: 0)
+        group.user = link.client.principal
         group.sync(request, now: now) { [weak self] response in self?.fill(ticket, header, response) }
     }
 

@@ -40,7 +40,7 @@ final class OffsetsPublisher {
         nextRun = now + Self.interval
         guard let number = gateway.broker.topicNumber(named: Self.topic) else {
             // If the creation of the topic fails, this method tries again a second later.
-            return gateway.hub.propose([creation]) { _ in }
+            return gateway.hub.propose([creation], by: .cluster) { _ in }
         }
         publish(to: PartitionKey(topic: number, partition: 0))
     }

@@ -188,7 +188,7 @@ extension KafkaSession {
         guard let number, !offsets.isEmpty else { return finish(refusal) }
         let kind = gateway.broker.subscriptions.find(group: group, topic: number)?.kind ?? .kafka
         rights.auditOffsets("reset offsets", of: group, in: [topic.name])
-        manager.reset(group: group, topic: number, kind, to: .offsets(offsets)) { result in
+        manager.reset(group: group, topic: number, kind, to: .offsets(offsets), by: link.client.principal) { result in
             guard case .failure(let error) = result else { return finish(nil) }
             finish(ApiError(ofCoordinator: OperationError(error)))
         }

@@ -89,7 +89,7 @@ extension KafkaSession {
         // The response waits, so that the group gets all records that are written after it. Fetches report refusals.
         var missing = new.count
         for topic in new {
-            manager.subscribe(group: group, topic: topic, .kafka) { result in
+            manager.subscribe(group: group, topic: topic, .kafka, by: link.client.principal) { result in
                 if case .failure(.notLeading) = result { response = .failed(.notCoordinator) }
                 missing -= 1
                 if missing == 0 { reply(response) }
@@ -120,7 +120,8 @@ extension KafkaSession {
             client: GroupClient(id: header.clientIdText ?? "", host: link.client.host),
             rack: request.rackId ?? old?.rack, topics: topics.uniqued { $0 })
         member.epoch = old?.epoch ?? 0
-        try gateway.coordinator.shareGroups.add(member, limit: gateway.settings.groups.maximumMembers)
+        let limit = gateway.settings.groups.maximumMembers
+        try gateway.coordinator.shareGroups.add(member, of: link.client.principal, limit: limit, replica.ledger)
         return member
     }
 }

@@ -16,6 +16,7 @@ final class ShareCall {
 
     private let connection: KafkaSession
     private let gateway: KafkaGateway
+    private let user: Principal
     private let header: KafkaRequestHeader
     private let ticket: ResponseQueue.Ticket
     private let frameBytes: Int
@@ -30,6 +31,7 @@ final class ShareCall {
     init(_ connection: KafkaSession, _ header: KafkaRequestHeader, frame: ByteSlice) {
         (self.connection, gateway, self.header) = (connection, connection.gateway, header)
         (ticket, frameBytes) = (connection.reserve(holding: 0), frame.count)
+        user = connection.link.client.principal
     }
 
     /// ShareAcknowledge (key 79), which is a ShareFetch that neither changes the session's partitions nor takes.
@@ -75,7 +77,7 @@ final class ShareCall {
             }
         }
         let session = epoch == 0 ? sessions.open(key, for: connection) : try sessions.resume(key, epoch: epoch)
-        try sessions.update(session, request)
+        try sessions.update(session, request, by: user)
         return session
     }
 
@@ -109,7 +111,8 @@ final class ShareCall {
                     }
                     let ranges = try Self.ranges(partition.batches, mayRenew: request.isRenewAck)
                     guard let id = gateway.broker.subscriptions.id(group: group, topic: key.topic),
-                        queues?.subscriptions.acknowledge(ranges, group: group, at: key, token: session.token) == true
+                        queues?.subscriptions.acknowledge(ranges, group: group, at: key, token: session.token, by: user)
+                            == true
                     else { throw Self.notHeld }
                     applied.append((place, id))
                 } catch {
@@ -178,6 +181,7 @@ final class ShareCall {
         var take = TakeRequest(group: session.key.group, sources: sources, token: session.token, invisibleTime: nil)
         (take.maximumCount, take.maximumBytes) = (Int(request.maxRecords), Int(request.maxBytes))
         take.waitMilliseconds = request.minBytes > 0 ? Int64(request.maxWaitMs) : 0
+        take.user = user
         openSteps += 1
         manager.take(take, demand: demand) { [self, sources, ids] result in
             switch result {

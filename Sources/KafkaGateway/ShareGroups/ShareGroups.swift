@@ -30,6 +30,7 @@ final class ShareMember {
     /// Subscribed topics that exist; nil before the first heartbeat is handled.
     var assignment: [AssignedTopic]?
     fileprivate var timer: (number: UInt64, deadline: Instant)?
+    fileprivate var memory: Reservation?
 
     init(group: ByteString, id: ByteString, client: GroupClient, rack: ByteString?, topics: [ByteString]) {
         (self.group, self.id, self.client, self.rack, self.topics) = (group, id, client, rack, topics)
@@ -39,14 +40,9 @@ final class ShareMember {
 
 /// Members of all share groups (KIP-932). They are only in the leader's memory, and join again at the next leader.
 struct ShareGroups {
-    /// Maximum size of all members, in bytes. The members of one host get half of it.
-    private static let maximumBytes = 64 << 20
-
     private var groups: [ByteString: [ByteString: ShareMember]] = [:]
     private var deadlines = TimerList<ShareMember>()
     private var lastTimer: UInt64 = 0
-    private var bytes = 0
-    private var bytesOfHost: [ByteString: Int] = [:]
     private(set) var memberCount = 0
 
     /// Names of the groups that have members, in no particular order.
@@ -58,28 +54,24 @@ struct ShareGroups {
     func members(of group: ByteString) -> [ShareMember] { groups[group]?.values.sorted { $0.id < $1.id } ?? [] }
 
     /// Adds a member, in place of one with the same id.
-    mutating func add(_ new: ShareMember, limit: Int) throws(ApiError) {
+    mutating func add(_ new: ShareMember, of user: Principal, limit: Int, _ ledger: Ledger) throws(ApiError) {
         remove(new.id, from: new.group)
         guard memberCount(of: new.group) < limit else {
             throw ApiError(.groupMaxSizeReached, "the group has \(limit) members, which is the limit")
         }
-        guard max(bytes + new.size, 2 * (bytesOfHost[new.client.host, default: 0] + new.size)) <= Self.maximumBytes
-        else { throw ApiError(.groupMaxSizeReached, "the memory for the members of share groups is used up") }
+        do { new.memory = try ledger.reserve(new.size, of: .groupMembers, for: user) } catch {
+            throw ApiError(.groupMaxSizeReached, error.description)
+        }
         groups[new.group, default: [:]][new.id] = new
-        account(new, 1)
+        memberCount += 1
     }
 
     mutating func remove(_ id: ByteString, from group: ByteString) {
         guard let old = groups[group]?.removeValue(forKey: id) else { return }
         if memberCount(of: group) == 0 { groups[group] = nil }
         if let timer = old.timer { deadlines.remove(number: timer.number, at: timer.deadline) }
-        account(old, -1)
-    }
-
-    private mutating func account(_ member: ShareMember, _ sign: Int) {
-        let own = bytesOfHost[member.client.host, default: 0] + sign * member.size
-        bytesOfHost[member.client.host] = own == 0 ? nil : own
-        (bytes, memberCount) = (bytes + sign * member.size, memberCount + sign)
+        old.memory?.release()
+        memberCount -= 1
     }
 
     mutating func keep(_ member: ShareMember, until deadline: Instant) {

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
@@ -28,6 +29,8 @@ final class ShareSession {
     /// Topics, sorted by id.
     fileprivate(set) var topics: [Topic] = []
     fileprivate var partitionCount = 0
+    /// Charge for `partitionCount`.
+    fileprivate var reservation: Reservation?
 
     fileprivate init(_ key: Key, token: UInt64) { (self.key, self.token) = (key, token) }
 
@@ -65,8 +68,7 @@ final class ShareSession {
 /// some clients fetch and acknowledge on different ones.
 final class ShareSessions {
     static let maximumPartitionsOfSession = 20_000
-    /// Number of partitions in all sessions above which a session may only grow to `guaranteedPartitions`.
-    private static let maximumPartitions = 500_000
+    /// Number of partitions that a session of a user without a share may have even if the node has reached its limit.
     private static let guaranteedPartitions = 64
 
     private unowned let gateway: KafkaGateway
@@ -99,18 +101,27 @@ final class ShareSessions {
     }
 
     /// Adds and removes the partitions that a request names. A session that becomes too large is closed.
-    func update(_ session: ShareSession, _ request: ShareFetchRequest) throws(ApiError) {
+    func update(_ session: ShareSession, _ request: ShareFetchRequest, by user: Principal) throws(ApiError) {
         let before = session.partitionCount
         session.update(request)
         partitionCount += session.partitionCount - before
-        let limit =
-            partitionCount > Self.maximumPartitions
-            ? max(before, Self.guaranteedPartitions) : Self.maximumPartitionsOfSession
-        if session.partitionCount <= limit, session.topics.count <= ShareMember.maximumTopics { return }
-        close(session)
-        throw ApiError(
-            .shareSessionLimitReached,
-            "the share session may have \(limit) partitions in \(ShareMember.maximumTopics) topics")
+        let (count, limit, ledger) = (session.partitionCount, Self.maximumPartitionsOfSession, gateway.replica.ledger)
+        guard count <= limit, session.topics.count <= ShareMember.maximumTopics else {
+            close(session)
+            throw ApiError(
+                .shareSessionLimitReached,
+                "the share session may have \(limit) partitions in \(ShareMember.maximumTopics) topics")
+        }
+        guard count != before else { return }
+        do {
+            session.reservation =
+                count <= Self.guaranteedPartitions && !ledger.limits.hasShare(user)
+                ? ledger.charge(count, of: .shareSessions, for: user)
+                : try ledger.reserve(count, of: .shareSessions, for: user, replacing: session.reservation)
+        } catch {
+            close(session)
+            throw ApiError(.shareSessionLimitReached, error.description)
+        }
     }
 
     /// Ends a session, and releases its records.
@@ -119,6 +130,7 @@ final class ShareSessions {
         sessions[session.key] = nil
         partitionCount -= session.partitionCount
         session.topics = []
+        session.reservation = nil
         gateway.replica.leader?.queues?.subscriptions.endSession(group: session.key.group, token: session.token)
     }
 }

@@ -49,8 +49,12 @@ extension KafkaSession {
         _ commands: [Command], validateOnly: Bool, for call: LeaderCall,
         completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
-        if validateOnly { return completion(commands.map { .applied(gateway.broker.preview($0)) }) }
-        propose(commands, for: call, completion: completion)
+        guard validateOnly else { return propose(commands, for: call, completion: completion) }
+        let outcomes = commands.map { command -> CommandBatch.Outcome in
+            let refusal = replica.ledger.refusal(of: command, by: link.client.principal)
+            return .applied(refusal.map { .refused($0) } ?? gateway.broker.preview(command))
+        }
+        completion(outcomes)
     }
 }
 

@@ -10,7 +10,7 @@ package enum AppendResult {
     case appended(index: UInt64)
     /// This node no longer leads, or transfers leadership. Retriable.
     case notLeading
-    /// The command is too large for an entry, needs a higher cluster level, or would exceed a memory limit.
+    /// The command is too large for an entry, needs a higher cluster level, or would exceed a limit of the `Ledger`.
     case refused(BrokerError)
 }
 
@@ -30,6 +30,8 @@ package final class Leader {
     let dedupClock: DedupClock
     private var waiters = WaiterQueue()
     private var proposals = PendingProposals()
+    /// Claims of the commands that are not applied yet, in log order.
+    private var reservations = Deque<(index: UInt64, claims: [Reservation])>()
     private var scheduler: WriteScheduler
     private var readBarriers = ReadBarriers()
     private var tasks: LeaderTasks?
@@ -40,14 +42,15 @@ package final class Leader {
     private let appender: LogAppender
     private let diskSpace: DiskSpaceMonitor
     private let clock: ClusterClock
+    private let ledger: Ledger
     private let startedAt: Instant
 
     init(
         _ context: ReplicaContext, _ consensus: Consensus, _ machine: StateMachine, _ appender: LogAppender,
-        _ diskSpace: DiskSpaceMonitor, _ clock: ClusterClock
+        _ diskSpace: DiskSpaceMonitor, _ clock: ClusterClock, _ ledger: Ledger
     ) {
         (self.context, self.consensus, self.machine) = (context, consensus, machine)
-        (self.appender, self.diskSpace, self.clock) = (appender, diskSpace, clock)
+        (self.appender, self.diskSpace, self.clock, self.ledger) = (appender, diskSpace, clock, ledger)
         (term, startedAt) = (consensus.raft.term, context.clock.now)
         admission = Admission(leading: machine.broker, term: term)
         scheduler = WriteScheduler(context.settings, term: term)
@@ -131,23 +134,24 @@ package final class Leader {
         guard index == expected else { fatalError("records of term \(term) sealed for \(expected), not appended") }
     }
 
-    /// Proposes one command as an entry of its own. `author` owns what the command makes.
+    /// Proposes one command as an entry of its own. `author` owns what the command makes. With `isReserved`, the caller
+    /// has the command's reservations in the `Ledger`.
     package func propose(
-        _ command: Command, by author: Principal = .anonymous, waiter: any CommitWaiter, ticket: UInt64
+        _ command: Command, by author: Principal = .anonymous, isReserved: Bool = false, waiter: any CommitWaiter,
+        ticket: UInt64
     ) -> AppendResult {
         guard isActive else { return .notLeading }
         let (payload, settings) = (command.encode(by: author), context.settings)
         if payload.count > settings.maximumProposalBytes {
             return .refused(.messageTooLarge(size: payload.count, limit: settings.maximumProposalBytes))
         }
-        if let refusal = command.refusal(at: machine.broker.level)
-            ?? machine.broker.memoryLimitError(for: command, limit: settings.groupStateBytes)
-        {
-            return .refused(refusal)
-        }
+        if let refusal = command.refusal(at: machine.broker.level) { return .refused(refusal) }
+        let claims: [Reservation]
+        do { claims = isReserved ? [] : try ledger.reserve(for: command, by: author) } catch { return .refused(error) }
         queueService?.willPropose(command)
         return appendInOrder(waiter, ticket) { index in
             admission.onProposed(command, index: index)
+            if !claims.isEmpty { reservations.append((index, claims)) }
             return [payload]
         }
     }
@@ -219,14 +223,15 @@ package final class Leader {
             now = max(now, queues.arrivalTime)
         }
         let outcome = admission.admit(
-            batches, to: key, broker: machine.broker, now: now, earlier: earlier, mayJoin: mayJoin, ids: ids)
+            batches, to: key, broker: machine.broker, now: now, earlier: earlier, mayJoin: mayJoin, ids: ids,
+            limits: ledger.limits)
         guard case .rejected(.timestampOutOfRange) = outcome else { return outcome }
         // A wrong clock on the leader must not reject a record, so check again with the voters' clocks. If too few
         // clocks are known, the client has to retry.
         guard let time = clock.plausibleMilliseconds else { return nil }
         return admission.admit(
             batches, to: key, broker: machine.broker, now: now, time: time, earlier: earlier, mayJoin: mayJoin,
-            ids: ids)
+            ids: ids, limits: ledger.limits)
     }
 
     /// Commit status of a record, counting the entries that are not applied yet; nil if its partition does not exist.
@@ -335,6 +340,9 @@ package final class Leader {
             scheduler.onApplied(proposal, isSynced: entry.kind != .relaxedCommand, at: now)
         }
         if entry.term == term { proposals.onApplied(bytes: entry.payloadLength) }
+        while let first = reservations.first, first.index <= entry.index {
+            for claim in reservations.removeFirst().claims { claim.release() }
+        }
         while let waiter = waiters.next(through: entry.index) {
             waiter.target.onCommitOutcome(ticket: waiter.ticket, .applied(result ?? .produced(rejected: [])))
         }
@@ -350,6 +358,7 @@ package final class Leader {
     /// still commit their entries.
     func end(notifiesWaiters: Bool) {
         isActive = false
+        reservations = []
         readBarriers = ReadBarriers()
         tasks.take()?.stop()
         queueService.take()?.close(notifiesWaiters: notifiesWaiters)

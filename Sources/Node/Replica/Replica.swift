@@ -19,6 +19,7 @@ package final class Replica {
     package let diskSpace: DiskSpaceMonitor
     package let clusterClock: ClusterClock
     package let backups: BackupServer
+    package let ledger: Ledger
     package let queueFactory: any QueueServiceFactory
 
     let context: ReplicaContext
@@ -51,6 +52,7 @@ package final class Replica {
         consensus = Consensus(raft, Members(identity, settings, restored), environment.transport, context)
         machine = StateMachine(broker: restored.broker, appliedIndex: restored.appliedIndex)
         queueFactory = environment.queueFactory
+        ledger = Ledger(settings.limits, machine)
 
         let entries = LogReader(context, storage)
         reader = PartitionReader(context, storage, machine, entries)
@@ -254,7 +256,7 @@ package final class Replica {
     private func refreshLeadership() {
         guard consensus.raft.isReady, context.fault == nil else { return endLeadership(notifiesWaiters: true) }
         if leader == nil {
-            let new = Leader(context, consensus, machine, appender, diskSpace, clusterClock)
+            let new = Leader(context, consensus, machine, appender, diskSpace, clusterClock, ledger)
             new.start(LeaderTasks(new, self, schedule))
             (leader, applier.isLeading) = (new, true)
             diskSpace.checkWrites()

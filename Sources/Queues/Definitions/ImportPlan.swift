@@ -21,17 +21,17 @@ package final class ImportPlan {
     private var policies: [ByteString: PolicyMatcher.List] = [:]
     private var exchanges: [QueueName: ExchangeDeclaration] = [:]
     private var queues: Set<QueueName>
-    /// Counts and memory as they will be after the steps.
+    /// Counts as they will be after the steps.
     private var hostCount: Int
     private var policyCount: Int
-    private var queueUsage: SharedUsage<ByteString>
-    private var routingUsage: SharedUsage<ByteString>
+    /// Memory that the steps add, in bytes.
+    private var queueUsage = Tally<Principal>()
+    private var routingUsage = Tally<Principal>()
 
     package init(_ manager: QueueManager, queueCount: Int) {
         let broker = manager.context.broker
         (self.manager, number, queues) = (manager, broker.lastImport.number + 1, Set(minimumCapacity: queueCount))
         (hostCount, policyCount) = (broker.virtualHosts.all.count, broker.virtualHosts.policyCount)
-        (queueUsage, routingUsage) = (broker.queueUsage, broker.routing.usage)
     }
 
     private var broker: Broker { manager.context.broker }
@@ -133,10 +133,11 @@ package final class ImportPlan {
         where registry.policies.match(new, in: list, steps: &cost) == .tooCostly {
             throw .costlyPolicies(.queue(name))
         }
-        guard new.memoryBytes <= queueUsage.availableBytes(for: "", limit: settings.queueStateBytes) else {
+        guard manager.context.ledger.refusal(new.memoryBytes, of: .queues, for: .cluster, besides: queueUsage) == nil
+        else {
             throw .outOfMemory(.queues, user: "")
         }
-        queueUsage.add(new.memoryBytes, to: "")
+        queueUsage.add(new.memoryBytes, to: .cluster)
         queues.insert(name)
         return append(.queue(new))
     }
@@ -167,7 +168,7 @@ package final class ImportPlan {
     }
 
     private func reserveRouting(_ bytes: Int, for user: ByteString) throws(QueueError) {
-        try manager.requireMemory(bytes, in: routingUsage, for: user)
-        routingUsage.add(bytes, to: user)
+        try manager.requireMemory(bytes, for: user, besides: routingUsage)
+        routingUsage.add(bytes, to: Principal(declaredBy: user))
     }
 }

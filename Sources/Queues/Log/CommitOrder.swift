@@ -9,8 +9,8 @@ import HoldfastBytes
 struct CommitOrder {
     enum Proposal {
         case update(PendingQueueUpdate, [QueueBatch], [QueueUpdate.Step])
-        /// A command, and the closure that gets its result. The result is nil if leadership has ended.
-        case command(Command, (ApplyResult?) -> Void)
+        /// A command, its author, and the closure that gets its result. The result is nil if leadership has ended.
+        case command(Command, Principal, (ApplyResult?) -> Void)
     }
 
     private struct Wait {
@@ -74,7 +74,7 @@ struct CommitOrder {
         let (proposal, barrier) = proposed.removeFirst()
         applied += 1
         confirm(barrier)
-        if case .command(_, let done) = proposal { results.append((done, result)) }
+        if case .command(_, _, let done) = proposal { results.append((done, result)) }
         return proposal
     }
 
@@ -131,7 +131,7 @@ struct CommitOrder {
     /// Calls all remaining client callbacks, because leadership has ended. Unfinished requests fail.
     mutating func end() {
         while let reply = takeReply() { reply() }
-        for case .command(_, let done) in proposed.takeAll().map(\.proposal) + unproposed.takeAll() { done(nil) }
+        for case .command(_, _, let done) in proposed.takeAll().map(\.proposal) + unproposed.takeAll() { done(nil) }
         for wait in waits.takeAll() { wait.done(false) }
     }
 }

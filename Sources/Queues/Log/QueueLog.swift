@@ -58,18 +58,27 @@ final class QueueLog: CommitWaiter {
         }
     }
 
-    /// Proposes a command after the pending entry. Other requests for `name` wait until it is applied.
-    func propose(_ command: Command, changing name: QueueName? = nil, _ reply: @escaping QueueReply<Void>) {
+    /// Proposes a command after the pending entry. Other requests for `name` wait until it is applied. If the
+    /// ledger has no room for the command, `reply` is called at once.
+    func propose(
+        _ command: Command, by author: Principal = .anonymous, changing name: QueueName? = nil,
+        _ reply: @escaping QueueReply<Void>
+    ) {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
+        let claims: [Reservation]
+        do { claims = try context.ledger.reserve(for: command, by: author) } catch {
+            return reply(.failure(.broker(error)))
+        }
         sealEntry()
         context.charge(Steps.command)
         if let name { changing.insert(name) }
         let done = { [self] (result: ApplyResult?) in
+            for claim in claims { claim.release() }
             if let name { changing.remove(name) }
             guard context.isOpen else { return reply(.failure(.notLeading)) }
             if case .refused(let error) = result { reply(.failure(.broker(error))) } else { reply(.success(())) }
         }
-        commits.add(.command(command, done))
+        commits.add(.command(command, author, done))
     }
 
     /// Proposes a command before the pending entry, and ignores its result. Returns false if the leader refuses it.
@@ -210,8 +219,8 @@ final class QueueLog: CommitWaiter {
                     batches, steps, sessions: update.sessions, subscriptions: update.subscriptions, waiter: self)
                 guard case .appended = result else { fatalError("QueueLog: \(result) in term \(leader.term)") }
                 for part in update.parts where part.queue.hasPriorities { rememberPriority(of: part) }
-            case .command(let command, _):
-                let outcome = leader.propose(command, waiter: self, ticket: 0)
+            case .command(let command, let author, _):
+                let outcome = leader.propose(command, by: author, isReserved: true, waiter: self, ticket: 0)
                 guard case .appended = outcome else { fatalError("QueueLog: \(outcome) for \(command)") }
             }
         }

@@ -42,8 +42,7 @@ final class QueueLifecycle {
 
     /// Whether the queue's owner has enough memory left to declare this queue.
     func hasCapacity(for queue: QueueDeclaration) -> Bool {
-        let limit = context.settings.queueStateBytes
-        return queue.memoryBytes <= context.broker.queueUsage.availableBytes(for: queue.owner, limit: limit)
+        context.ledger.refusal(queue.memoryBytes, of: .queues, for: Principal(declaredBy: queue.owner)) == nil
     }
 
     /// Whether a topic blocks this name for a new queue. An auto-created topic without settings that never had a record

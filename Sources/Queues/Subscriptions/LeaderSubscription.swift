@@ -29,11 +29,14 @@ final class LeaderSubscription {
     var watchesUntil: Instant?
     /// Filter of the last take; nil before the first.
     var filter: MessageFilter?
+    /// User of the last take; before the first, the owner of the subscription.
+    var lastUser: Principal
     var nextWarning = Instant.zero
     var isDue = false
 
     init(_ stored: Subscription, _ broker: Broker) {
         (id, group, topic, kind) = (stored.id, stored.group, stored.topic, stored.kind)
+        lastUser = stored.owner
         settings = SubscriptionSettings(group: group, kind, topics: [topic], broker)
     }
 
@@ -68,6 +71,8 @@ final class SubscribedPartition {
     var ready = OffsetRanges()
     /// Offsets in the phase `dead`.
     var dead = OffsetRanges()
+    /// Offsets of `dead` that each user has rejected in this term.
+    var rejections: [(user: Principal, offsets: OffsetRanges)] = []
     var counts = SubscriptionCounts()
 
     /// Lower bound of the due times of invisible and of locked messages.
@@ -89,6 +94,22 @@ final class SubscribedPartition {
         key = PartitionKey(topic: owner.topic, partition: position.partition)
         (next, attempts, redrivenEnd) = (position.next, position.attempts, position.redrivenEnd)
         owner.storedCount += attempts.messageCount
+    }
+
+    func noteRejection(of offsets: Range<Int64>, by user: Principal) {
+        if !rejections.contains(where: { $0.user == user }) { rejections.append((user, OffsetRanges())) }
+        for index in rejections.indices {
+            if rejections[index].user == user {
+                rejections[index].offsets.insert(offsets)
+            } else {
+                rejections[index].offsets.remove(offsets)
+            }
+        }
+    }
+
+    /// User who is charged for the dead letter of a message: the one who has rejected it, or else the last consumer.
+    func payer(of offset: Int64) -> Principal {
+        rejections.first { $0.offsets.contains(offset) }?.user ?? owner.lastUser
     }
 }
 

@@ -48,7 +48,7 @@ final class SubscriptionDeadLetters {
 
     func serve(_ partition: SubscribedPartition) {
         if partition.dead.isEmpty {
-            (partition.deadRetry, partition.counts.deadLetterProblem) = (nil, nil)
+            (partition.deadRetry, partition.counts.deadLetterProblem, partition.rejections) = (nil, nil, [])
             return
         }
         if let retry = partition.deadRetry {
@@ -75,8 +75,14 @@ final class SubscriptionDeadLetters {
                 agenda.wake(partition, at: context.now)
                 break
             }
-            guard let batch = cache.batch(at: offset, for: partition) else { break }
-            if move(offset, in: batch, of: partition, to: target) { moved.insert(offset..<offset + 1) }
+            // Retention must not wait for one user's quota.
+            if offset >= partition.expiring.upperBound, charge(0, to: partition.payer(of: offset)) > 0 {
+                context.charge(Steps.message)
+                postpone(before: offset + 1, in: partition, "the user's quota for producing is used up")
+            } else {
+                guard let batch = cache.batch(at: offset, for: partition) else { break }
+                if move(offset, in: batch, of: partition, to: target) { moved.insert(offset..<offset + 1) }
+            }
             agenda.markDue(partition)
             guard agenda.mayContinue else { break }
         }
@@ -102,11 +108,17 @@ final class SubscriptionDeadLetters {
             return nil
         }
         changing.insert(name)
-        log.propose(command) { [self] result in
+        log.propose(command, by: partition.payer(of: partition.dead.first ?? 0)) { [self] result in
             changing.remove(name)
             if case .success = result { agenda.markDue(partition) }
+            if case .failure(.broker(let error)) = result { postpone(before: .max, in: partition, "\(error)") }
         }
         return nil
+    }
+
+    /// Charges a user's quota for producing. Returns the throttle time, in milliseconds.
+    private func charge(_ bytes: Int, to user: Principal) -> Int {
+        user == .cluster ? 0 : context.environment.policy?.chargeProduce(bytes, to: user.name) ?? 0
     }
 
     private func creation(of name: ByteString) -> TopicCommand {
@@ -142,6 +154,8 @@ final class SubscriptionDeadLetters {
             postpone(before: offset + 1, in: partition, "\(error)")
             return false
         }
+        _ = charge(size, to: partition.payer(of: offset))
+        for index in partition.rejections.indices { partition.rejections[index].offsets.remove(offset) }
         log.ensureCapacity(for: size)
         log.append(record, id: nil, to: target)
         log.update(partition) { step in

@@ -10,7 +10,7 @@ extension SubscriptionManager {
     /// message succeeds, so the call can be repeated.
     package func settle(
         _ receipts: [TakeReceipt], group: ByteString, topic: UInt32, _ type: AckType, milliseconds: Int64,
-        _ reply: @escaping SubscriptionReply<[Bool]>
+        by user: Principal, _ reply: @escaping SubscriptionReply<[Bool]>
     ) {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
         context.charge(Steps.request + receipts.count)
@@ -19,7 +19,7 @@ extension SubscriptionManager {
             guard let owner, owner.id == receipt.subscription,
                 let partition = agenda.partition(receipt.partition, of: owner), 0..<partition.next ~= receipt.offset
             else { return false }
-            return settle(receipt, in: partition, type, milliseconds)
+            return settle(receipt, in: partition, type, milliseconds, by: user)
         }
         log.whenStored { [context] isStored in
             guard isStored else { return reply(.failure(.notLeading)) }
@@ -29,7 +29,8 @@ extension SubscriptionManager {
     }
 
     private func settle(
-        _ receipt: TakeReceipt, in partition: SubscribedPartition, _ type: AckType, _ milliseconds: Int64
+        _ receipt: TakeReceipt, in partition: SubscribedPartition, _ type: AckType, _ milliseconds: Int64,
+        by user: Principal
     ) -> Bool {
         let (offsets, isFinal) = (receipt.offset..<receipt.offset + 1, type == .accept || type == .reject)
         guard var attempt = partition.attempts[receipt.offset]?.clamped(to: offsets), attempt.mark != .rejected else {
@@ -37,7 +38,7 @@ extension SubscriptionManager {
         }
         guard attempt.token == receipt.token, receipt.token != 0, attempt.phase != .locked else { return false }
         if isFinal {
-            finish(attempt, in: partition, type)
+            finish(attempt, in: partition, type, by: user)
             return true
         }
         if attempt.phase == .moving || type == .renew && attempt.mark == .postponed { return false }
@@ -48,7 +49,7 @@ extension SubscriptionManager {
     }
 
     /// Accepts or rejects messages. A rejection is logged at once, because its dead letter may have to wait.
-    private func finish(_ attempt: Attempt, in partition: SubscribedPartition, _ type: AckType) {
+    private func finish(_ attempt: Attempt, in partition: SubscribedPartition, _ type: AckType, by user: Principal) {
         if type == .accept {
             context.environment.subscriptionEvents.accepted += attempt.offsets.count
             return ledger.settle(attempt.offsets, in: partition)
@@ -57,13 +58,14 @@ extension SubscriptionManager {
         var rejected = Attempt(attempt.offsets, count: attempt.count)
         (rejected.mark, rejected.phase) = (.rejected, .dead)
         ledger.record(rejected, in: partition)
+        partition.noteRejection(of: attempt.offsets, by: user)
     }
 
     /// Applies a session's words to records that it has locked: all, or none if it does not hold all. Returns whether
     /// it has done so. The ranges must ascend. The client may learn of success only after `QueueManager.whenStored`.
     package func acknowledge(
         _ ranges: [(offsets: Range<Int64>, type: AckType)], group: ByteString, at key: PartitionKey,
-        token: UInt64
+        token: UInt64, by user: Principal
     ) -> Bool {
         context.charge(Steps.request + ranges.count)
         guard context.isOpen, let owner = find(group: group, topic: key.topic),
@@ -84,7 +86,7 @@ extension SubscriptionManager {
         }
         for (var attempt, type) in held {
             switch type {
-            case .accept, .reject: finish(attempt, in: partition, type)
+            case .accept, .reject: finish(attempt, in: partition, type, by: user)
             case .release: ledger.expire(attempt, in: partition)
             case .renew:
                 attempt.due = ledger.lockEnd(for: owner)
@@ -99,20 +101,20 @@ extension SubscriptionManager {
     /// Makes a subscription unless it exists. If `start` is nil, the group's settings decide.
     package func subscribe(
         group: ByteString, topic: UInt32, _ kind: Subscription.Kind, at start: SubscriptionStart? = nil,
-        _ reply: @escaping SubscriptionReply<Void>
+        by user: Principal, _ reply: @escaping SubscriptionReply<Void>
     ) {
         guard context.isOpen, context.broker.subscriptions.id(group: group, topic: topic) == nil else {
             return log.whenStored { reply($0 ? .success(()) : .failure(.notLeading)) }
         }
-        starter.start(group: group, topic: topic, kind, at: start, resets: false, reply)
+        starter.start(group: group, topic: topic, kind, at: start, resets: false, by: user, reply)
     }
 
     /// Lets a subscription begin again at `start`, or makes it. All its receipts and locks become invalid.
     package func reset(
         group: ByteString, topic: UInt32, _ kind: Subscription.Kind, to start: SubscriptionStart,
-        _ reply: @escaping SubscriptionReply<Void>
+        by user: Principal = .anonymous, _ reply: @escaping SubscriptionReply<Void>
     ) {
-        starter.start(group: group, topic: topic, kind, at: start, resets: true, reply)
+        starter.start(group: group, topic: topic, kind, at: start, resets: true, by: user, reply)
     }
 
     /// Delivers settled messages to the group again, with a new delivery count. The error is `offsetOutOfRange` if a

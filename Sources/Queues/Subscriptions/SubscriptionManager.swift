@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Runs all subscriptions while this node leads. It checks no rights and no quotas.
+/// Runs all subscriptions while this node leads. It checks no rights, and only the quota for dead letters.
 ///
 /// Each reply waits for its log entry or for a read barrier. Only that to a take without messages does not.
 /// `Handbook/Change/Subscriptions.md` explains the design.
@@ -56,16 +56,17 @@ package final class SubscriptionManager {
     ) {
         dispatcher.cancel(group: request.group, token: request.token)
         guard context.isOpen else { return reply(.failure(.notLeading)) }
-        let (limit, sources) = (context.environment.subscriptionLimits.waitingTakes, request.sources)
-        guard dispatcher.waitingCount + sources.count <= limit else {
-            return reply(.failure(.refused(.tooMany("waiting consumers", limit: limit))))
+        let (sources, user) = (request.sources, request.user)
+        if let error = context.ledger.refusal(sources.count, of: .waitingTakes, for: user) {
+            return reply(.failure(.refused(error)))
         }
         context.charge(Steps.request + Steps.message * sources.count)
         let take = dispatcher.add(request, demand: demand, reply)
         // The first topic with messages answers, so the order varies.
         let first = Int((take.number &* 0x9e37_79b9_7f4a_7c15) >> 33) % max(sources.count, 1)
         for source in sources[first...] + sources[..<first] where !attach(take, to: source) {
-            starter.start(group: request.group, topic: source.topic, request.kind, at: nil, resets: false) { [self] in
+            starter.start(group: request.group, topic: source.topic, request.kind, at: nil, resets: false, by: user) {
+                [self] in
                 if case .failure(let error) = $0 { return dispatcher.end(take, error: error) }
                 if context.isOpen, !take.hasEnded, !attach(take, to: source) { dispatcher.end(take) }
             }
@@ -78,6 +79,7 @@ package final class SubscriptionManager {
         owner.refreshSettings(context.broker)
         owner.prune()
         owner.takeCount += 1
+        owner.lastUser = take.request.user
         owner.arrivals.append((take, source.partitions))
         take.subscriptions.append(owner)
         if owner.watchesUntil == nil {

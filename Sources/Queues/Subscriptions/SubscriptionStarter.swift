@@ -15,6 +15,7 @@ final class SubscriptionStarter {
         let start: SubscriptionStart
         let resets: Bool
         let partitionCount: Int
+        var user = Principal.anonymous
         var offsets: [Int64?] = []
         var replies: [SubscriptionReply<Void>] = []
 
@@ -38,7 +39,7 @@ final class SubscriptionStarter {
     private var searching = Deque<Job>()
     private var isSearchRunning = false
     /// Totals of all jobs that have not ended.
-    private var pending = (jobs: 0, partitions: 0, replies: 0)
+    private var pending = (partitions: 0, replies: 0)
 
     init(_ context: QueueContext, _ log: QueueLog, _ writer: MessageWriter, _ agenda: SubscriptionAgenda) {
         (self.context, self.log, self.writer, self.agenda) = (context, log, writer, agenda)
@@ -49,7 +50,7 @@ final class SubscriptionStarter {
     /// Makes or resets a subscription. If `start` is nil, the group's committed offsets decide, or its settings.
     func start(
         group: ByteString, topic: UInt32, _ kind: Subscription.Kind, at start: SubscriptionStart?, resets: Bool,
-        _ reply: @escaping SubscriptionReply<Void>
+        by user: Principal, _ reply: @escaping SubscriptionReply<Void>
     ) {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
         let (key, broker) = (Key(group: group, topic: topic), context.broker)
@@ -64,28 +65,21 @@ final class SubscriptionStarter {
         var start = start ?? committed ?? SubscriptionSettings(group: group, kind, topics: [], broker).start
         if case .age(let age) = start { start = .timestamp(writer.arrivalTime - age) }
         let job = Job(key, kind, start, resets: resets, partitionCount: broker.partitionCount(ofTopic: topic) ?? 0)
-        job.replies = [reply]
-        (pending.jobs, pending.partitions) = (pending.jobs + 1, pending.partitions + job.partitionCount)
+        (job.replies, job.user) = ([reply], user)
+        pending.partitions += job.partitionCount
         if !resets { creations[key] = job }
         if case .timestamp = start { searching.append(job) } else { ready.append(job) }
     }
 
     private func refusal(of key: Key, isNew: Bool) -> BrokerError? {
-        let (broker, limits) = (context.broker, context.environment.subscriptionLimits)
-        guard let count = broker.partitionCount(ofTopic: key.topic) else { return .unknownTopic }
+        let broker = context.broker
+        guard broker.partitionCount(ofTopic: key.topic) != nil else { return .unknownTopic }
         if broker.isQueue(topic: key.topic) == true { return .topicIsQueue }
         if key.group.count > Self.maximumGroupBytes {
             return .tooMany("bytes in the name of a group", limit: Self.maximumGroupBytes)
         }
-        if pending.replies >= Self.maximumReplies || isNew && pending.partitions > limits.partitions {
-            return .entryFull
-        }
-        guard isNew, broker.subscriptions.id(group: key.group, topic: key.topic) == nil else { return nil }
-        if broker.subscriptions.all.count + pending.jobs >= limits.subscriptions {
-            return .tooMany("subscriptions", limit: limits.subscriptions)
-        }
-        let isFull = broker.subscriptions.positionCount + pending.partitions + count > limits.partitions
-        return isFull ? .tooMany("partitions in subscriptions", limit: limits.partitions) : nil
+        let isCrowded = isNew && pending.partitions > context.ledger.limits[.subscribedPartitions]
+        return pending.replies >= Self.maximumReplies || isCrowded ? .entryFull : nil
     }
 
     func serve() {
@@ -94,7 +88,9 @@ final class SubscriptionStarter {
             job.offsets += (job.offsets.count..<job.partitionCount).map { offset(ofPartition: UInt32($0), job) }
             let command = SubscriptionCommand.start(
                 group: job.key.group, topic: job.key.topic, job.kind, offsets: job.offsets, resets: job.resets)
-            log.propose(.subscriptions(command)) { [self] in end(job, $0.mapError(SubscriptionError.init)) }
+            log.propose(.subscriptions(command), by: job.user) { [self] result in
+                end(job, result.mapError(SubscriptionError.init))
+            }
         }
         while agenda.mayContinue, !isSearchRunning, let job = searching.first { search(job) }
     }
@@ -139,7 +135,7 @@ final class SubscriptionStarter {
 
     private func end(_ job: Job, _ result: Result<Void, SubscriptionError>) {
         if !job.resets { creations[job.key] = nil }
-        pending = (pending.jobs - 1, pending.partitions - job.partitionCount, pending.replies - job.replies.count)
+        pending = (pending.partitions - job.partitionCount, pending.replies - job.replies.count)
         for reply in job.replies { reply(result) }
     }
 

@@ -42,6 +42,8 @@ package struct TakeRequest: Sendable {
     package var waitMilliseconds: Int64 = 0
     /// Filter for messages that were never delivered. The whole group skips those that do not match.
     package var filter: MessageFilter?
+    /// User of the consumer. The take counts in that user's shares, and so does a subscription that it makes.
+    package var user = Principal.anonymous
 
     package init(group: ByteString, sources: [Source], token: UInt64, invisibleTime: Int64?) {
         (self.group, self.sources, self.token, self.invisibleTime) = (group, sources, token, invisibleTime)
@@ -92,11 +94,6 @@ package enum AckType: UInt8, Sendable, BinaryCodable {
 }
 
 package struct SubscriptionLimits: Sendable {
-    package var subscriptions = 100_000
-    /// Maximum number of partitions in all subscriptions together.
-    package var partitions = 500_000
-    /// Maximum number of waiting takes. A take counts once for each of its topics.
-    package var waitingTakes = 100_000
     /// Number of unsettled messages from which a partition delivers only retries.
     package var unsettledOfPartition = 250_000
     /// Number of unsettled messages of all subscriptions from which each partition may have only one. From half of

@@ -31,8 +31,6 @@ final class TakeDispatcher {
     private var deadlines = TimerList<WaitingTake>()
     private var lastNumber: UInt64 = 0
     private var uncommittedBytes = 0
-    /// Number of topics in all waiting takes.
-    private(set) var waitingCount = 0
 
     init(
         _ context: QueueContext, _ log: QueueLog, _ agenda: SubscriptionAgenda, _ ledger: AttemptLedger,
@@ -56,7 +54,7 @@ final class TakeDispatcher {
         take.reply = reply
         takes[Key(group: request.group, token: request.token)] = take
         deadlines.insert(take, number: take.number, at: deadline)
-        waitingCount += request.sources.count
+        context.ledger.add(request.sources.count, of: .waitingTakes, for: request.user)
         return take
     }
 
@@ -69,7 +67,7 @@ final class TakeDispatcher {
         guard context.isOpen, let reply = take.reply.take() else { return }
         takes[Key(group: take.request.group, token: take.request.token)] = nil
         deadlines.remove(number: take.number, at: take.deadline)
-        waitingCount -= take.request.sources.count
+        context.ledger.add(-take.request.sources.count, of: .waitingTakes, for: take.request.user)
         for subscription in take.subscriptions { subscription.takeCount -= 1 }
         context.charge(Steps.request + take.subscriptions.count + 2 * Steps.copying(take.byteCount))
         let (answer, bytes) = (take.finish(), take.byteCount)
@@ -94,6 +92,7 @@ final class TakeDispatcher {
     /// Forgets and returns the waiting takes.
     func close() -> [WaitingTake] {
         defer { (takes, deadlines) = ([:], TimerList()) }
+        context.ledger.clear(.waitingTakes)
         return deadlines.items
     }
 

@@ -231,7 +231,7 @@ final class HalfMessageChecker {
         let command = TopicCommand.create(
             name: name, id: TopicID(high: entropy.next() | 1, low: entropy.next()), partitionCount: 1,
             configs: ([("cleanup.policy", "delete")] + configs).map { ConfigEntry(name: $0.0, value: $0.1) })
-        log.propose(.topics(command)) { [self] result in
+        log.propose(.topics(command), by: .cluster) { [self] result in
             creation.isPending = false
             // Messages are parked without a copy while the topic cannot be created.
             if case .failure = result { creation.retryAt = context.now + .seconds(60) }

@@ -26,9 +26,7 @@ package final class HalfMessageStore {
     private lazy var reader = InternalReader(context, maximumBytes: 0) { [unowned self] in isDue = true }
     private var queues: [ByteString: InternalQueue] = [:]
     private var requests = Deque<Request>()
-    /// Number of open messages by owner. The messages of earlier leaders count once the checker has read them.
-    private var usage = SharedUsage<Principal>()
-    /// Offsets of the messages that count in `usage`.
+    /// Offsets of the messages that count in the ledger. Those of earlier leaders count once the checker has read them.
     private var counted = OffsetRanges()
     /// Whether a request may be able to go on.
     var isDue = false
@@ -65,7 +63,10 @@ package final class HalfMessageStore {
     }
 
     /// Forgets all requests. Returns the functions that fail them.
-    func close() -> [(QueueError) -> Void] { requests.takeAll().map(\.fail) }
+    func close() -> [(QueueError) -> Void] {
+        context.ledger.clear(.halfMessages)
+        return requests.takeAll().map(\.fail)
+    }
 
     private func add<Value>(_ reply: @escaping QueueReply<Value>, _ advance: @escaping () -> Bool?) {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
@@ -93,15 +94,16 @@ package final class HalfMessageStore {
         }
     }
 
-    /// Finds the first owner whose share a batch would exceed. The rule is that of `SharedUsage`, so another owner
-    /// always finds room.
+    /// Finds the first owner whose share a batch would exceed.
     package func firstWithoutRoom(of owners: [Principal]) -> Principal? {
         guard !owners.isEmpty, let open = queue(named: InternalQueueName.open) else { return nil }
         let proposed = (context.proposedEndOffset(of: open.key) ?? open.end) - open.end
-        let room = context.environment.halfMessages.maximumOpen - Int(open.ready.count + proposed)
-        var added = SharedUsage<Principal>()
+        // Messages whose owner is not known yet count only in the total.
+        var added = Tally<Principal>()
+        let known = context.ledger.use(of: .halfMessages, by: .cluster).total
+        added.add(Int(open.ready.count + proposed) - known, to: .cluster)
         for owner in owners {
-            if usage[owner] + added[owner] >= room - added.total { return owner }
+            if context.ledger.refusal(1, of: .halfMessages, for: owner, besides: added) != nil { return owner }
             added.add(1, to: owner)
         }
         return nil
@@ -111,7 +113,7 @@ package final class HalfMessageStore {
     package func count(_ owners: [Principal], from offset: Int64) {
         guard !owners.isEmpty else { return }
         counted.insert(offset..<offset + Int64(owners.count))
-        for owner in owners { usage.add(1, to: owner) }
+        for owner in owners { context.ledger.add(1, of: .halfMessages, for: owner) }
     }
 
     /// Makes a message count if it is open, and not otherwise. Call it after each read or change of a message.
@@ -121,7 +123,7 @@ package final class HalfMessageStore {
         let isOpen = queue.ready.contains(offset)
         guard isOpen != counted.contains(offset) else { return }
         if isOpen { counted.insert(offset..<offset + 1) } else { counted.remove(offset) }
-        usage.add(isOpen ? 1 : -1, to: origin.owner)
+        if context.isOpen { context.ledger.add(isOpen ? 1 : -1, of: .halfMessages, for: origin.owner) }
     }
 
     // MARK: Ending

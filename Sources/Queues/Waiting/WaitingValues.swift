@@ -35,8 +35,6 @@ package struct HalfMessageSettings: Sendable {
     package var maximumChecks = 15
     /// Age at which a message is parked, even if it was never checked.
     package var maximumAge = Duration.days(3)
-    /// Maximum number of open messages. One owner may have at most as many as there is still room for.
-    package var maximumOpen = 200_000
     /// Topic that gets a copy of each parked message, so that clients can read it; nil for no copies.
     package var parkedTopic: ByteString?
 

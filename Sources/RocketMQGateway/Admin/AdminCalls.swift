@@ -86,15 +86,16 @@ struct OffsetReset: LeaderCall, LeaderNotice {
     let timestamp: Int64
     /// Stored name of the topic.
     let topic: ByteString
+    let user: Principal
     var offsets: [CommittedOffset] = []
 }
 
 extension OffsetReset {
-    func encode(into writer: inout ByteWriter) { writer.write(group, timestamp, topic, offsets) }
+    func encode(into writer: inout ByteWriter) { writer.write(group, timestamp, topic, user, offsets) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
             group: try reader.read(), timestamp: try reader.read(), topic: try reader.read(),
-            offsets: try reader.read())
+            user: try reader.read(), offsets: try reader.read())
     }
 }

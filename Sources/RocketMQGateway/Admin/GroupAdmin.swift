@@ -40,7 +40,8 @@ final class GroupAdmin {
         }
         try queue.run(request) { [unowned gateway] job in
             job.rights.auditChange("create group", AclResourceType.group.label(group))
-            gateway.topics.create(RocketMQTopic(retriesOf: group), deadline: job.deadline) { job.end($0.error) }
+            let topic = RocketMQTopic(retriesOf: group)
+            gateway.topics.create(topic, by: job.rights, deadline: job.deadline) { job.end($0.error) }
         }
     }
 

@@ -39,7 +39,8 @@ final class OffsetResets {
         let mayAdvance: Bool = try fields.optional("isForce") ?? false
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
             let stored = try gateway.topics.readable(topic)
-            var reset = OffsetReset(group: group, timestamp: timestamp, topic: stored.name)
+            let user = job.rights.client.principal
+            var reset = OffsetReset(group: group, timestamp: timestamp, topic: stored.name, user: user)
             var keys = stored.partitions.indices.map { PartitionKey(topic: stored.number, partition: UInt32($0)) }
             if partition >= 0 { keys = [try gateway.topics.readableKey(partition, of: topic)] }
             let add = { (key: PartitionKey, offset: Int64) in
@@ -122,7 +123,7 @@ final class OffsetResets {
             guard members.allSatisfy({ $0.consumer.kind == .push }),
                 !hub.gateways.contains(where: { $0 !== gateway && $0.hasMembers(inGroup: reset.group) })
             else { return completion(.refused(.groupNotEmpty)) }
-            hub.offsets.commit(reset.offsets, group: reset.group) { [unowned self] result in
+            hub.offsets.commit(reset.offsets, group: reset.group, by: reset.user) { [unowned self] result in
                 guard case .success(let unknown) = result else { return completion(result.error) }
                 guard unknown.isEmpty else { return completion(.unknownTopic) }
                 announce(reset, from: node)

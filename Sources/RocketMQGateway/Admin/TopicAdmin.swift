@@ -33,7 +33,9 @@ final class TopicAdmin {
             if hub.broker.topicNumber(named: topic.storedName) == nil {
                 if !mayCreate { try job.responder.require(.create, topic) }
                 job.rights.auditCreation(of: topic)
-                return gateway.topics.create(topic, partitions: count, deadline: job.deadline) { job.end($0.error) }
+                return gateway.topics.create(topic, partitions: count, by: job.rights, deadline: job.deadline) {
+                    job.end($0.error)
+                }
             }
             let found = try gateway.topics.readable(topic)
             if found.partitions.count == count { return job.respond() }

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRecords
 import HoldfastRocketMQWire
 
@@ -17,6 +18,8 @@ struct Registration {
     /// Size of the heartbeat, in bytes.
     let bytes: Int
     fileprivate var expiry: Instant
+    /// Charge for `bytes`.
+    fileprivate let memory: Reservation
 
     fileprivate var heartbeat: Heartbeat {
         var heartbeat = client.heartbeat
@@ -28,7 +31,7 @@ struct Registration {
 /// The producers and consumers of this node's connections. It reports them to the leader, gets the member lists from
 /// there, and tells consumers when their group has changed.
 final class ClientRegistry {
-    /// Size of a heartbeat that is accepted even if the node has reached its limit, in bytes.
+    /// Size of a heartbeat that a user without a share may have even if the node has reached its limit, in bytes.
     private static let guaranteedBytes = 16 << 10
     /// Size of heartbeats from which a report takes no more connections, in bytes.
     private static let reportBytes = 256 << 10
@@ -41,7 +44,6 @@ final class ClientRegistry {
     private var sessions: [UInt64: RocketMQSession] = [:]
     /// Numbers of the sessions in each consumer group.
     private var consumers: [ByteString: Set<UInt64>] = [:]
-    private var bytes = 0
     private var nextExpiry = Instant.zero
     /// Numbers of the sessions whose changes the leader does not know yet.
     private var unreported: Set<UInt64> = []
@@ -165,12 +167,24 @@ final class ClientRegistry {
         let size =
             old.flatMap { $0.client == client ? $0.bytes : nil }
             ?? sql.reduce(client.heartbeat.body.count) { $0 + 4 * $1.expression.count }
-        let growth = size - (old?.bytes ?? 0)
-        guard size <= JSONValue.maximumBodyBytes,
-            size <= Self.guaranteedBytes || growth <= 0 || bytes + growth <= settings.maximumHeartbeatBytes
-        else { throw .unavailable("the node has no room for a heartbeat of \(size) bytes") }
+        guard size <= JSONValue.maximumBodyBytes else {
+            throw .unavailable("the node has no room for a heartbeat of \(size) bytes")
+        }
+        let memory = try reserve(size, for: request.rights.client.principal, replacing: old?.memory)
         let expiry = hub.now + settings.memberLifetime
-        set(Registration(client: client, groups: groups, bytes: size, expiry: expiry), of: session)
+        set(Registration(client: client, groups: groups, bytes: size, expiry: expiry, memory: memory), of: session)
+    }
+
+    private func reserve(_ size: Int, for user: Principal, replacing old: Reservation?) throws(RocketMQError)
+        -> Reservation
+    {
+        let ledger = hub.replica.ledger
+        if size <= Self.guaranteedBytes, !ledger.limits.hasShare(user) {
+            return ledger.charge(size, of: .heartbeats, for: user)
+        }
+        do { return try ledger.reserve(size, of: .heartbeats, for: user, replacing: old) } catch {
+            throw RocketMQError(.refused(error))
+        }
     }
 
     private func set(_ new: Registration?, of session: RocketMQSession) {
@@ -178,7 +192,6 @@ final class ClientRegistry {
         session.registration = new
         guard old?.client != new?.client else { return }
         sessions[number] = new == nil ? nil : session
-        bytes += (new?.bytes ?? 0) - (old?.bytes ?? 0)
         let (before, after) = (old?.client.heartbeat, new?.client.heartbeat)
         Self.move(number, in: &consumers, from: before?.consumers.map(\.group), to: after?.consumers.map(\.group))
         if new == nil, number > highestReported { unreported.remove(number) } else { unreported.insert(number) }

@@ -90,17 +90,19 @@ struct CommitOffsetsCall: LeaderCall {
     }
 
     let group: ByteString
+    /// A user who has committed some of the offsets.
+    let user: Principal
     var offsets: [Offset] = []
 }
 
 extension CommitOffsetsCall {
     func encode(into writer: inout ByteWriter) {
-        writer.write(group, UInt32(offsets.count))
+        writer.write(group, user, UInt32(offsets.count))
         for offset in offsets { writer.write(offset.key, offset.offset, offset.mayDecrease) }
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(group: try reader.read())
+        self.init(group: try reader.read(), user: try reader.read())
         for _ in 0..<(try reader.uint32()) {
             offsets.append(Offset(key: try reader.read(), offset: try reader.read(), mayDecrease: try reader.read()))
         }
@@ -132,13 +134,16 @@ struct FindOffsetCall: LeaderCall {
     let topic: ByteString
     let partition: UInt32
     var group: ByteString = ""
+    /// User who is charged for the offsets that `startOrEnd` commits.
+    var user = Principal.anonymous
 }
 
 extension FindOffsetCall {
-    func encode(into writer: inout ByteWriter) { writer.write(kind, topic, partition, group) }
+    func encode(into writer: inout ByteWriter) { writer.write(kind, topic, partition, group, user) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            kind: try reader.read(), topic: try reader.read(), partition: try reader.read(), group: try reader.read())
+            kind: try reader.read(), topic: try reader.read(), partition: try reader.read(), group: try reader.read(),
+            user: try reader.read())
     }
 }

@@ -7,8 +7,6 @@ package struct ConsumerSettings: Sendable {
     package var memberLifetime = Duration.seconds(120)
     /// Time for which a new leader waits for the nodes' reports. A node that has lost its session has as long.
     package var reportWait = Duration.seconds(1)
-    /// Maximum size of the heartbeats that a node keeps, in bytes. Small heartbeats are accepted beyond it.
-    package var maximumHeartbeatBytes = 32 << 20
     /// Time that a query waits for the leader. Go and Java clients give up after 3 s.
     package var queryTimeout = Duration.milliseconds(2500)
 
@@ -16,15 +14,11 @@ package struct ConsumerSettings: Sendable {
     package var offsetInterval = Duration.seconds(1)
     /// Time after which a node drops an offset that it could not pass on.
     package var offsetLifetime = Duration.seconds(5)
-    /// Maximum number of offsets that wait on a node.
-    package var maximumWaitingOffsets = 100_000
     /// Size in bytes below which a new group reads a partition from its beginning, if no record was deleted.
     package var youngPartitionBytes = SubscriptionStart.youngPartitionBytes
     /// Time for which a pull waits before it is rewound to a message whose send-back has failed.
     package var rewindPause = Duration.seconds(10)
 
-    /// Maximum number of pulls without a response on a node. One connection may have a tenth.
-    package var maximumPulls = 100_000
     /// Maximum size of the batches that a node keeps between pulls, in bytes.
     package var cursorCacheBytes = 128 << 20
 
@@ -34,8 +28,6 @@ package struct ConsumerSettings: Sendable {
     package var lockTimeout = Duration.milliseconds(800)
     /// Time after which a C++ client learns that its lock request was refused.
     package var lockRefusalHold = Duration.milliseconds(500)
-    /// Maximum number of locks in the cluster.
-    package var maximumLocks = 100_000
 
     package init() {}
 }

@@ -14,7 +14,7 @@ struct LockCall: LeaderCall {
     let client: ByteString
     let keys: [PartitionKey]
     let releases: Bool
-    /// The user in whose share the locks count; the group if the client has not logged in.
+    /// The user in whose share the locks count.
     let owner: Principal
 }
 
@@ -54,9 +54,8 @@ final class LockKeeper {
     private let settings: ConsumerSettings
     private let members: MemberDirectory
     /// Decisions of this term, also those that are not applied yet. They count before the replicated state.
+    /// The ledger counts them.
     private var leases: [Key: Lease] = [:]
-    /// Number of `leases` by owner.
-    private var usage = SharedUsage<Principal>()
     /// End of the locks that were not renewed in this term.
     private var inheritedEnd = Instant.zero
     private var nextSweep = Instant.zero
@@ -81,31 +80,33 @@ final class LockKeeper {
     private func lock(_ call: LockCall, at node: NodeID, _ respond: @escaping Respond) {
         let logged = hub.broker.locks(ofGroup: call.group)
         var (granted, taken): ([PartitionKey], [PartitionKey]) = ([], [])
-        var lacksRoom = false
+        var refusal: BrokerError?
         for partition in call.keys {
             let key = Key(group: call.group, partition: partition)
             let holder = lease(key, logged)?.client
             guard holder == nil || holder == call.client else { continue }
-            // An owner may have at most as many locks as stay free, so another owner always finds room.
-            let total = max(hub.broker.lockCount + taken.count, usage.total)
-            if holder == nil, leases[key] == nil, total + usage[call.owner] >= settings.maximumLocks {
-                lacksRoom = true
-                continue
+            if holder == nil, leases[key] == nil {
+                // Locks from earlier terms have no known owner, and count only in the total.
+                var inherited = Tally<Principal>()
+                inherited.add(max(hub.broker.lockCount + taken.count - leases.count, 0), to: .cluster)
+                if let error = hub.replica.ledger.refusal(1, of: .locks, for: call.owner, besides: inherited) {
+                    refusal = error
+                    continue
+                }
             }
             set(Lease(client: call.client, end: hub.now + settings.lockLifetime, node: node, owner: call.owner), key)
             granted.append(partition)
             if holder == nil || logged?.holder(of: partition) != call.client { taken.append(partition) }
         }
-        if lacksRoom, granted.isEmpty {
-            return respond(.failure(.refused(.tooMany("locks for this user", limit: usage[call.owner]))))
-        }
+        if let refusal, granted.isEmpty { return respond(.failure(.refused(refusal))) }
         let confirm = { [unowned hub] in
             let applied = hub.broker.locks(ofGroup: call.group)
             respond(.success(granted.filter { applied?.holder(of: $0) == call.client }))
         }
         // A deposed leader must not renew: its successor lets the lock end.
         if taken.isEmpty { return hub.replica.readBarrier { $0 ? confirm() : respond(.failure(.notLeader)) } }
-        hub.propose([.groups(.lock(group: call.group, client: call.client, taken: taken, released: []))]) {
+        let command = GroupCommand.lock(group: call.group, client: call.client, taken: taken, released: [])
+        hub.propose([.groups(command)], by: call.owner) {
             if let error = OperationError($0[0]) { respond(.failure(error)) } else { confirm() }
         }
     }
@@ -127,8 +128,8 @@ final class LockKeeper {
     }
 
     private func set(_ lease: Lease?, _ key: Key) {
-        if let old = leases[key] { usage.add(-1, to: old.owner) }
-        if let lease { usage.add(1, to: lease.owner) }
+        if let old = leases[key] { hub.replica.ledger.add(-1, of: .locks, for: old.owner) }
+        if let lease { hub.replica.ledger.add(1, of: .locks, for: lease.owner) }
         leases[key] = lease
     }
 
@@ -146,10 +147,11 @@ final class LockKeeper {
 
     /// A new leader counts all locks as just renewed.
     func onRoleChange() {
-        (leases, usage, inheritedEnd, unswept) = ([:], SharedUsage(), hub.now + settings.lockLifetime, 0)
+        (leases, inheritedEnd, unswept) = ([:], hub.now + settings.lockLifetime, 0)
+        hub.replica.ledger.clear(.locks)
     }
 
-    /// Removes expired locks from the log, so that clients which have died do not use up `maximumLocks`.
+    /// Removes expired locks from the log, so that clients which have died do not use up the limit.
     func tick(now: Instant) {
         guard hub.replica.leader != nil else { return }
         if unswept == 0, now >= nextSweep {

@@ -60,10 +60,9 @@ final class LockRequests {
     private static func call(
         _ holder: Holder, _ keys: [PartitionKey], releases: Bool, _ responder: Responder
     ) -> LockCall {
-        let client = responder.rights.client
-        return LockCall(
+        LockCall(
             group: holder.group, client: holder.client, keys: keys, releases: releases,
-            owner: client.isAnonymous ? Principal(.group, holder.group) : client.principal)
+            owner: responder.rights.client.principal)
     }
 
     /// Reads a request. It leaves out the partitions that this node does not know, or that the client may not read.

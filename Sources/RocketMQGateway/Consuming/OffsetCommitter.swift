@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 
 /// Passes the offsets of this node's consumers on to the leader. A group has at most one call under way. Meanwhile it
 /// keeps the newest offset of each partition.
@@ -11,6 +12,8 @@ final class OffsetCommitter {
         var value: CommitOffsetsCall.Offset
         /// Time after which the offset is dropped, because another node may have committed a newer one.
         let deadline: Instant
+        /// User in whose share the offset counts.
+        let user: Principal
     }
 
     /// Offsets that go to the leader in one call, and the callers that wait for them.
@@ -50,23 +53,29 @@ final class OffsetCommitter {
         (self.gateway, hub, settings) = (gateway, gateway.hub, gateway.settings.consumers)
     }
 
+    private var ledger: Ledger { hub.replica.ledger }
+
     /// Takes an offset. One that a client commits by its own request goes at once, and may decrease the group's offset.
     /// Returns false if too many offsets wait.
     @discardableResult
-    func commit(_ offset: Int64, of key: PartitionKey, group name: ByteString, isExplicit: Bool) -> Bool {
-        let earlier = groups[name]?.open.offsets[key]?.value
+    func commit(_ offset: Int64, of key: PartitionKey, group name: ByteString, by user: Principal, isExplicit: Bool)
+        -> Bool
+    {
+        let waiting = groups[name]?.open.offsets[key]
+        let earlier = waiting?.value
         if let earlier, earlier.offset > offset, !isExplicit { return true }
         if earlier == nil {
-            guard count < settings.maximumWaitingOffsets else {
+            guard ledger.refusal(1, of: .waitingOffsets, for: user) == nil else {
                 gateway.metrics.droppedOffsets += 1
                 return false
             }
+            ledger.add(1, of: .waitingOffsets, for: user)
             count += 1
         }
         let group = group(named: name)
         group.open.offsets[key] = Offset(
             value: .init(key: key, offset: offset, mayDecrease: isExplicit || earlier?.mayDecrease == true),
-            deadline: hub.now + settings.offsetLifetime)
+            deadline: hub.now + settings.offsetLifetime, user: waiting?.user ?? user)
         if isExplicit || gateway.isStopping { hurry(group) }
         return true
     }
@@ -76,7 +85,7 @@ final class OffsetCommitter {
         guard let group = groups[name], group.sealed != nil || !group.open.offsets.isEmpty else {
             return completion(nil)
         }
-        guard count < 2 * settings.maximumWaitingOffsets else { return completion(.refused(.entryFull)) }
+        guard count < 2 * ledger.limits[.waitingOffsets] else { return completion(.refused(.entryFull)) }
         count += 1
         if group.open.offsets.isEmpty {
             group.sealed?.waiters.append(completion)
@@ -152,8 +161,8 @@ final class OffsetCommitter {
         let now = hub.now
         let fresh = batch.offsets.values.filter { $0.deadline > now }.sorted { $0.value.key < $1.value.key }
         guard let deadline = fresh.map(\.deadline).min() else { return finish(group, stored: 0, .timedOut) }
-        hub.proxy.call(CommitOffsetsCall(group: group.name, offsets: fresh.map(\.value)), deadline: deadline) {
-            [unowned self] result in
+        let call = CommitOffsetsCall(group: group.name, user: fresh[0].user, offsets: fresh.map(\.value))
+        hub.proxy.call(call, deadline: deadline) { [unowned self] result in
             switch result {
             case .success: finish(group, stored: fresh.count, fresh.count < batch.offsets.count ? .timedOut : nil)
             // The call had the deadline of its oldest offset. The younger offsets still have time.
@@ -166,6 +175,7 @@ final class OffsetCommitter {
     private func finish(_ group: Group, stored: Int, _ error: OperationError?) {
         guard let batch = group.sealed.take() else { return }
         count -= batch.count
+        for offset in batch.offsets.values { ledger.add(-1, of: .waitingOffsets, for: offset.user) }
         gateway.metrics.droppedOffsets += UInt64(batch.offsets.count - stored)
         removeIfIdle(group)
         for waiter in batch.waiters { waiter(error) }

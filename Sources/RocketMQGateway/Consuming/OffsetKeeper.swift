@@ -53,19 +53,19 @@ final class OffsetKeeper {
         }
         let finish = { (error: OperationError?) in respond(error.map { .failure($0) } ?? .success(EmptyResponse())) }
         if changes.isEmpty { return whenCurrent(finish) }
-        propose(changes.map { ($0.key, $0.offset) }, group: call.group, finish)
+        propose(changes.map { ($0.key, $0.offset) }, group: call.group, by: call.user, finish)
     }
 
     private func propose(
-        _ offsets: [(key: PartitionKey, offset: Int64)], group: ByteString,
+        _ offsets: [(key: PartitionKey, offset: Int64)], group: ByteString, by user: Principal,
         _ completion: @escaping (OperationError?) -> Void
     ) {
         proposals += 1
         let proposal = proposals
         for (key, offset) in offsets { proposed[Key(group: group, partition: key)] = (offset, proposal) }
         let metadata = CommittedOffset.permanentMetadata
-        hub.offsets.commit(offsets.map { .init(key: $0.key, offset: $0.offset, metadata: metadata) }, group: group) {
-            [unowned self] result in
+        let committed = offsets.map { CommittedOffset(key: $0.key, offset: $0.offset, metadata: metadata) }
+        hub.offsets.commit(committed, group: group, by: user) { [unowned self] result in
             for key in offsets.map({ Key(group: group, partition: $0.key) }) where proposed[key]?.proposal == proposal {
                 proposed[key] = nil
             }
@@ -120,7 +120,7 @@ final class OffsetKeeper {
             respond(.success(hub.broker.offsets(ofGroup: call.group).offset(of: key)?.offset))
         }
         guard isNew(key) else { return whenCurrent(finish) }
-        propose(starts.filter { isNew($0.key) }, group: call.group, finish)
+        propose(starts.filter { isNew($0.key) }, group: call.group, by: call.user, finish)
     }
 
     private func isYoung(_ partition: PartitionState) -> Bool {

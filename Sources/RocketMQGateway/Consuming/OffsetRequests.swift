@@ -36,7 +36,7 @@ final class OffsetRequests {
             kind = .startOrEnd
         }
         var call = try makeCall(kind, header.topic, header.partition, request)
-        call.group = group
+        (call.group, call.user) = (group, request.rights.client.principal)
         let (responder, language) = (request.responder, request.command.language)
         if let key = gateway.topics.find(try RocketMQTopic(header.topic))?.key(header.partition),
             let readers = Rewinds.key(key, group: group, of: request)
@@ -82,7 +82,8 @@ final class OffsetRequests {
             if responder.isOneway { return responder.finish() }
             throw .unavailable("offset \(header.offset) may be beyond a message that the group must read again")
         }
-        guard committer.commit(header.offset, of: key, group: group, isExplicit: true) else {
+        let user = request.rights.client.principal
+        guard committer.commit(header.offset, of: key, group: group, by: user, isExplicit: true) else {
             throw RocketMQError(.refused(.entryFull))
         }
         if responder.isOneway { return responder.finish() }

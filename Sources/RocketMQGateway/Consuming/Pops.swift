@@ -31,7 +31,7 @@ final class Pops {
                 && !hub.broker.offsets(ofGroup: group).contains(topic: topic)
             do throws(OperationError) {
                 let manager = try hub.subscriptions.manager()
-                manager.subscribe(group: group, topic: topic, .rocketMQ, at: isNew ? .earliest : nil) {
+                manager.subscribe(group: group, topic: topic, .rocketMQ, at: isNew ? .earliest : nil, by: call.user) {
                     respond($0.map { EmptyResponse() }.mapError { OperationError($0) })
                 }
             } catch {
@@ -105,6 +105,7 @@ final class Pops {
             invisibleTime: try Self.invisibleTime(header.invisibleMilliseconds, minimum: 10))
         take.maximumCount = min(max(Int(header.maxMessages), 1), SubscriptionOperations.maximumMessages)
         take.maximumBytes = Self.maximumBytes
+        take.user = request.rights.client.principal
         take.waitMilliseconds = min(max(header.waitMilliseconds, Self.waits.lowerBound), Self.waits.upperBound)
         take.filter = try MessageFilter(type: header.expressionType, header.expression)
         guard waiting[session.number]?.count ?? 0 < Self.maximumWaitingOfSession, session.responseRoom > 0 else {
@@ -125,7 +126,7 @@ final class Pops {
         }
         let isNew = hub.broker.subscriptions.id(group: group, topic: key.topic) == nil
         guard isNew, header.startsAtOldest else { return begin() }
-        hub.proxy.call(SubscribeAtOldestCall(group: group, topic: key.topic), deadline: deadline) {
+        hub.proxy.call(SubscribeAtOldestCall(group: group, topic: key.topic, user: take.user), deadline: deadline) {
             if let error = $0.error { finish(.failure(error)) } else { begin() }
         }
     }
@@ -174,7 +175,8 @@ final class Pops {
         // Java does not repeat an acknowledgement, so the call gets time for an election.
         let end = hub.now + .seconds(10)
         hub.subscriptions.settle(
-            [receipt], group: header.group, topic: key.topic, type, milliseconds: time, deadline: end
+            [receipt], group: header.group, topic: key.topic, type, milliseconds: time,
+            by: responder.rights.client.principal, deadline: end
         ) { result in
             switch result {
             case .success([true]): responder.respond(fields: type == .accept ? [:] : response.fields)
@@ -241,8 +243,13 @@ private struct SubscribeAtOldestCall: LeaderCall {
 
     let group: ByteString
     let topic: UInt32
+    let user: Principal
+}
 
-    init(group: ByteString, topic: UInt32) { (self.group, self.topic) = (group, topic) }
-    init(from reader: inout ByteReader) throws(DecodeError) { (group, topic) = (try reader.read(), try reader.read()) }
-    func encode(into writer: inout ByteWriter) { writer.write(group, topic) }
+extension SubscribeAtOldestCall {
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(group: try reader.read(), topic: try reader.read(), user: try reader.read())
+    }
+
+    func encode(into writer: inout ByteWriter) { writer.write(group, topic, user) }
 }

@@ -1,14 +1,15 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRecords
 import HoldfastRocketMQWire
 
 /// The pulls of one session that have no response yet.
 struct PullState {
     fileprivate let watches = WatchSet()
-    /// Sum of their `Pull.weight`.
-    fileprivate var weight = 0
+    /// Sums of their `Pull.weight`, by signer.
+    fileprivate var weights = Tally<Principal>()
     /// Whether the connection has sent a pull.
     fileprivate(set) var hasPulled = false
 }
@@ -25,8 +26,6 @@ final class Pulls {
     fileprivate let reader: RecordReader
     private let offsets: OffsetCommitter
     fileprivate let rewinds: Rewinds
-    /// Sum of `Pull.weight` over all sessions.
-    fileprivate(set) var weight = 0
 
     init(_ gateway: RocketMQGateway, _ reader: RecordReader, _ offsets: OffsetCommitter, _ rewinds: Rewinds) {
         (self.gateway, self.reader, self.offsets, self.rewinds) = (gateway, reader, offsets, rewinds)
@@ -40,18 +39,17 @@ final class Pulls {
         let key = try gateway.topics.readableKey(header.partition, of: topic)
         let pull = Pull(self, request.responder, header, topic, key, try Self.ownFilter(of: header))
         _ = try pull.filter()
+        let (ledger, user) = (gateway.hub.replica.ledger, request.rights.client.principal)
         let readers = Rewinds.key(key, group: group, of: request)
         if header.flags.contains(.commitsOffset), header.commitOffset >= 0,
             readers.map({ rewinds.allowsCommit(of: header.commitOffset, $0, by: session) }) != false
         {
-            offsets.commit(header.commitOffset, of: key, group: group, isExplicit: false)
+            offsets.commit(header.commitOffset, of: key, group: group, by: user, isExplicit: false)
         }
-        let limit = gateway.settings.consumers.maximumPulls
-        guard weight + pull.weight <= limit, session.pulling.weight + pull.weight <= limit / 10 else {
-            throw .unavailable("too many pulls wait on this node")
-        }
-        weight += pull.weight
-        session.pulling.weight += pull.weight
+        guard ledger.refusal(pull.weight, of: .pulls, for: user) == nil,
+            session.pulling.weights.total + pull.weight <= ledger.limits[.pulls] / 10
+        else { throw .unavailable("too many pulls wait on this node") }
+        count(pull.weight, for: user, in: session)
         session.pulling.hasPulled = true
         let wait = header.flags.contains(.suspends) ? min(header.suspendMilliseconds, Self.maximumWaitMilliseconds) : 0
         let deadline = gateway.hub.now + .milliseconds(wait)
@@ -77,14 +75,22 @@ final class Pulls {
 
     func onEnd(_ session: RocketMQSession) {
         gateway.hub.longPolls.cancel(session.pulling.watches)
-        weight -= session.pulling.weight
-        session.pulling.weight = 0
+        let weights = session.pulling.weights
+        for user in weights.owners { count(-weights[user], for: user, in: session) }
+    }
+
+    /// Sum of `Pull.weight` over all sessions.
+    var weight: Int { gateway.hub.replica.ledger.use(of: .pulls, by: .cluster).total }
+
+    fileprivate func count(_ weight: Int, for user: Principal, in session: RocketMQSession) {
+        gateway.hub.replica.ledger.add(weight, of: .pulls, for: user)
+        session.pulling.weights.add(weight, to: user)
     }
 }
 
 /// One pull, until its response.
 private final class Pull: LongPollRequest {
-    /// Share of `ConsumerSettings.maximumPulls`: 1, and more for a long filter.
+    /// Amount of `Resource.pulls`: 1, and more for a long filter.
     let weight: Int
     /// The partition's readers and the pull's first offset, if `Rewinds` follows the consumer.
     var rewindable: (readers: Rewinds.Key, start: Int64)?
@@ -260,8 +266,7 @@ private final class Pull: LongPollRequest {
     /// Returns false if the connection has ended, which has ended its pulls.
     private func end() -> Bool {
         if session.link.isClosed { return false }
-        pulls.weight -= weight
-        session.pulling.weight -= weight
+        pulls.count(-weight, for: rights.client.principal, in: session)
         return true
     }
 }

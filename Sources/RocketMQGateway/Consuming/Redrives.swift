@@ -131,8 +131,10 @@ final class Redrives {
         }
         if retries.isEmpty { return onStored(nil) }
         let topic = RocketMQTopic(retriesOf: group)
-        hub.proxy.createTopic(topic.storedName, partitions: 1, configs: Topics.configs(of: topic), deadline: deadline) {
-            [unowned self] error in
+        let owner = hub.broker.topic(number: redrive.source.topic)?.owner ?? .cluster
+        hub.proxy.createTopic(
+            topic.storedName, partitions: 1, configs: Topics.configs(of: topic), by: owner, deadline: deadline
+        ) { [unowned self] error in
             guard let target = gateway.topics.find(topic)?.key(0) else { return onStored(error ?? .unknownTopic) }
             let origin = RocketMQTopic(deadLettersOf: group).storedName
             let sources = hub.broker.missingSources(of: target.topic, forCopyFrom: origin)

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRocketMQWire
 
 /// Keeps the consumers of the C++ client from skipping messages. That client commits past a message whose send-back has
@@ -110,7 +111,7 @@ final class Rewinds {
     private func extend(_ key: Key, of session: RocketMQSession, to offset: Int64) {
         if session.link.isClosed { return }
         if keys[session.number]?.contains(key) != true {
-            let (own, limit) = (keys[session.number]?.count ?? 0, gateway.settings.consumers.maximumPulls)
+            let (own, limit) = (keys[session.number]?.count ?? 0, hub.replica.ledger.limits[.pulls])
             if own >= limit / 10 || count >= limit && own >= Self.guaranteedPartitions { forget(session) }
             keys[session.number, default: []].insert(key)
             count += 1

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRecords
 import HoldfastRocketMQWire
 
@@ -23,6 +24,7 @@ final class SendBacks {
         var mustDeadLetter = false
         /// The partition's readers, if the client commits past the message even after an error.
         var readers: Rewinds.Key?
+        var reservation: Reservation?
 
         init(_ header: SendBackRequest, _ locator: Locator, _ responder: Responder, release: @escaping () -> Void) {
             (self.header, self.locator, self.responder) = (header, locator, responder)
@@ -58,9 +60,13 @@ final class SendBacks {
         let group = try GroupName.parse(header.group)
         guard let locator = Locator(rawValue: header.locator) else { throw .missingOriginal }
         let readers = Rewinds.key(locator.key, group: group, of: request)
+        let user = request.rights.client.principal
         let responder: Responder
         do throws(RocketMQError) {
             try request.require(.read, group: group)
+            if let error = hub.replica.ledger.refusal(1, of: .sendBacks, for: user) {
+                throw RocketMQError(.refused(error))
+            }
             responder = try request.responder.holding(Self.requestBytes)
         } catch {
             onFailed(locator, group: group, readers, error)
@@ -69,6 +75,7 @@ final class SendBacks {
         count += 1
         let sendBack = SendBack(header, locator, responder, release: committer.hold(group: group))
         sendBack.readers = readers
+        sendBack.reservation = hub.replica.ledger.charge(1, of: .sendBacks, for: user)
         begin(sendBack)
     }
 
@@ -92,7 +99,13 @@ final class SendBacks {
 
     // MARK: Reading the original
 
+    /// Charges the quota of the consumer's user, who may have gone. Returns whether the quota is used up.
+    @discardableResult private func charge(_ bytes: Int, for sendBack: SendBack) -> Bool {
+        hub.chargeProduce(bytes, to: sendBack.rights.client.user) > 0
+    }
+
     private func begin(_ sendBack: SendBack) {
+        if charge(0, for: sendBack) { return paused.append(sendBack) }
         reader.schedule(for: sendBack.responder.session.link, outlivesLink: true) { [unowned self] done in
             guard copyBytes < Self.maximumCopyBytes else {
                 paused.append(sendBack)
@@ -153,7 +166,8 @@ final class SendBacks {
         }
         guard let key = gateway.topics.find(target)?.key(0) else {
             // The original is read again afterwards, so that waiting takes little memory.
-            return gateway.topics.create(target, deadline: .distantFuture) { [unowned self] result in
+            return gateway.topics.create(target, by: sendBack.rights, deadline: .distantFuture) {
+                [unowned self] result in
                 guard case .failure(let error) = result else { return paused.append(sendBack) }
                 onRefused(sendBack, isDead: isDead, error)
             }
@@ -165,6 +179,7 @@ final class SendBacks {
                 onRefused(sendBack, isDead: isDead, RocketMQError(error))
             }
         }
+        if charge(0, for: sendBack) { return paused.append(sendBack) }
         var copy = NewRecord(
             copying: original, of: topic, retryCount: min(retries, .max - 1) + 1, at: hub.proxy.leaderMilliseconds)
         let id = OffsetMessageID(host: sendBack.responder.session.storeHost, locator: sendBack.locator.rawValue)
@@ -179,9 +194,10 @@ final class SendBacks {
             $0 + 64 + $1.name.count + ($1.value?.count ?? 0)
         }
         copyBytes += bytes
-        // The copy counts as the client's own write.
+        // The copy counts as the client's own write, so its connection pauses, too.
+        charge(bytes, for: sendBack)
         let link = sendBack.responder.session.link
-        if link.hasProduceQuota, link.isOpen { _ = link.chargeProduce(bytes, hasResponse: true) }
+        if link.hasProduceQuota, link.isOpen { _ = link.chargeProduce(0, hasResponse: true) }
         let finish = { [unowned self] (error: OperationError?) in
             copyBytes -= bytes
             onStored(sendBack, isDead: isDead, error)
@@ -217,6 +233,7 @@ final class SendBacks {
 
     private func end(_ sendBack: SendBack, _ error: RocketMQError?) {
         count -= 1
+        sendBack.reservation?.release()
         if let error {
             let (locator, group) = (sendBack.locator, sendBack.header.group)
             if let ceiling = onFailed(locator, group: group, sendBack.readers, error) {

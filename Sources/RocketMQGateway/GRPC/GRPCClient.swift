@@ -28,9 +28,11 @@ struct GRPCClient {
         let creates =
             gateway.settings.autoCreateTopics && topic.group == nil && topic != .template && topic != .parked
             && request.rights.allowCreating(topic: topic.storedName)
-        let lookUp = {
+        let lookUp = { [rights = request.rights] in
             guard creates else { return topics.catchUp(deadline: call.leaderDeadline, completion: finish) }
-            topics.create(topic, partitions: Self.newPartitions, deadline: call.leaderDeadline) { finish($0.error) }
+            topics.create(topic, partitions: Self.newPartitions, by: rights, deadline: call.leaderDeadline) {
+                finish($0.error)
+            }
         }
         try call.hold(message)
         if creates { request.rights.auditCreation(of: topic) }

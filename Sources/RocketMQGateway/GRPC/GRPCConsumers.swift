@@ -68,6 +68,7 @@ final class GRPCConsumers {
         let wanted = min(message.has(7) ? try message.duration(7) : .hours(1), call.deadline - hub.now - .seconds(1))
         let wait = min(max(wanted, Self.waits.lowerBound), Self.waits.upperBound)
         take.waitMilliseconds = wait.wholeMilliseconds
+        take.user = user
         try call.hold(message, besides: take.filter?.memoryBytes ?? 0)
         waiting[token] = (call, hub.now + wait)
         call.onCancel = { [unowned self, id = ObjectIdentifier(call)] in
@@ -209,7 +210,8 @@ final class GRPCConsumers {
         try call.hold(message)
         renewals.remove(receipts, of: call.session)
         hub.subscriptions.settle(
-            receipts, group: group, topic: topic, type, milliseconds: milliseconds, deadline: call.leaderDeadline
+            receipts, group: group, topic: topic, type, milliseconds: milliseconds,
+            by: call.responder.rights.client.principal, deadline: call.leaderDeadline
         ) { result in
             let invalid = GRPCStatus(.invalidReceipt, "the receipt is not that of the message's newest delivery")
             do { respond(try result.mapError { RocketMQError($0) }.get().map { $0 ? .ok : invalid }) } catch {

@@ -11,7 +11,8 @@ extension RocketMQError {
         case .refused(.entryFull): self = .unavailable("too many requests wait for the leader")
         case .refused(let reason):
             switch reason {
-            case .queueFull, .tooMany, .levelTooLow, .originalInTransaction: self = .unavailable(reason.description)
+            case .queueFull, .tooMany, .exhausted, .levelTooLow, .originalInTransaction:
+                self = .unavailable(reason.description)
             case .messageTooLarge, .headersTooLarge, .keyMissing, .timestampOutOfRange:
                 self.init(.messageIllegal, reason.description)
             default: self.init(.systemError, reason.description)

@@ -45,7 +45,7 @@ final class Routes {
             return gateway.topics.catchUp(deadline: deadline, completion: finish)
         }
         try GroupName.parse(topic.group ?? "")
-        gateway.topics.create(topic, deadline: deadline) { finish($0.error) }
+        gateway.topics.create(topic, by: request.rights, deadline: deadline) { finish($0.error) }
     }
 
     private func respond(to responder: Responder, partitions: Int) {

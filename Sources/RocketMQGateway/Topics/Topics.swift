@@ -52,12 +52,12 @@ final class Topics {
     /// Creates a topic unless it exists. The topic of a group gets one partition. `completion` runs when this node
     /// knows the topic.
     func create(
-        _ topic: RocketMQTopic, partitions: Int = 1, deadline: Instant,
+        _ topic: RocketMQTopic, partitions: Int = 1, by rights: Rights, deadline: Instant,
         completion: @escaping (Result<Found, RocketMQError>) -> Void
     ) {
         hub.proxy.createTopic(
             topic.storedName, partitions: topic.group == nil ? partitions : 1, configs: Self.configs(of: topic),
-            deadline: deadline
+            by: rights.client.principal, deadline: deadline
         ) { [unowned self] error in
             if let found = find(topic) { return completion(.success(found)) }
             let taken = RocketMQError(.topicNotExist, "topic \(topic.name) was deleted, or a queue has its name")

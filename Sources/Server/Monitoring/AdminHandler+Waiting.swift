@@ -38,7 +38,7 @@ extension AdminHandler {
                     + "'holdfast half commit' or 'holdfast half rollback'.")
         }
         // From half of the limit on, one owner may have used up its share.
-        if counts.open >= hub.halfMessages.settings.maximumOpen / 2 {
+        if counts.open >= replica.ledger.limits[.halfMessages] / 2 {
             raise(
                 "half-messages-full",
                 "\(counts.open) half messages are open, so the users with the most may be refused new ones.",

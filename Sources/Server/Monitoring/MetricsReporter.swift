@@ -81,6 +81,7 @@ final class MetricsReporter: AdminHandler {
         addQueueMetrics(queues, to: &page)
         addWaitingMetrics(to: &page)
         addDedupMetrics(to: &page)
+        addLedgerMetrics(to: &page)
         addBackupMetrics(to: &page)
         addSubscriptionMetrics(to: &page)
         context.credentials?.addMetrics(to: &page)

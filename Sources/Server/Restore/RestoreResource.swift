@@ -49,7 +49,8 @@ final class RestoreResource: AdminHandler {
             }
             let configs = plan.settings.map { ConfigChange(name: $0.name, value: $0.value) }
             hub.topics.create(
-                name, partitions: Int(plan.partitionCount), configs: configs, completion: acknowledge(created))
+                name, partitions: Int(plan.partitionCount), configs: configs, by: .cluster,
+                completion: acknowledge(created))
         }
     }
 

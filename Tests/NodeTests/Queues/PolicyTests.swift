@@ -80,7 +80,7 @@ struct PolicyTests {
         try rig.changeLeader()
         rig.cluster.run(milliseconds: 2_000)
         let broker = try rig.replica.broker
-        #expect(broker.queueCount == 0 && broker.virtualHosts.all.isEmpty && broker.routing.usage.total == 0)
+        #expect(broker.queueCount == 0 && broker.virtualHosts.all.isEmpty && broker.usage(of: .routing).total == 0)
     }
 
     @Test func oneHungConsumerAmongBusyOnesIsAnIncident() throws {

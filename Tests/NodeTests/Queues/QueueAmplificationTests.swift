@@ -128,7 +128,7 @@ struct QueueAmplificationTests {
     }
 
     @Test func groupsAndTransactionalIDsHaveALimitInBytes() throws {
-        let rig = try QueueRig(count: 1) { $0.groupStateBytes = 10_000 }
+        let rig = try QueueRig(count: 1) { ($0.limits[.groups], $0.limits[.transactions]) = (10_000, 5_000) }
         try rig.declare("q")
         let key = PartitionKey(queue: try #require(try rig.replica.broker.topicNumber(named: "q")))
         func commit(_ group: ByteString, bytes: Int) throws -> Bool {
@@ -136,9 +136,9 @@ struct QueueAmplificationTests {
                 key: key, offset: 0, metadata: ByteString(String(repeating: "m", count: bytes)))
             return try Self.propose(.offsets(.commit(group: group, offsets: [offset])), rig)
         }
-        #expect(try commit("a", bytes: 0) && commit("b", bytes: 5_000) && !commit("c", bytes: 0))
-        #expect(try commit("a", bytes: 5_000) && !commit("a", bytes: 5_001) && commit("a", bytes: 5_000))
-        #expect(try Self.propose(.groups(.delete("b")), rig) && commit("a", bytes: 0) && commit("c", bytes: 0))
+        #expect(try commit("a", bytes: 0) && commit("b", bytes: 5_000) && !commit("c", bytes: 5_000))
+        #expect(try commit("a", bytes: 3_000) && !commit("a", bytes: 5_000) && commit("a", bytes: 3_000))
+        #expect(try Self.propose(.groups(.delete("b")), rig) && commit("c", bytes: 5_000))
         func initialize(_ name: ByteString) throws -> Bool {
             try Self.propose(.transactions(.initialize(name: name, timeoutMilliseconds: 1_000, expected: nil)), rig)
         }

@@ -110,7 +110,7 @@ struct QueueBoundsTests {
     }
 
     @Test func oneUserCannotUseUpTheMemoryForDeclarations() throws {
-        let rig = try QueueRig { ($0.queueStateBytes, $0.routingStateBytes) = (100_000, 100_000) }
+        let rig = try QueueRig { ($0.limits[.queues], $0.limits[.routing]) = (100_000, 100_000) }
         func count(_ add: (ByteString) throws -> Void) throws -> Int {
             for number in 0..<1_000 {
                 do { try add(ByteString("\(number)")) } catch is QueueError { return number }
@@ -146,7 +146,7 @@ struct QueueBoundsTests {
         #expect(restored.digest() == broker.digest() && restored.exclusiveQueues.numbers(of: first).count == 1)
         try rig.manager.disconnect(first)
         rig.cluster.settle()
-        #expect(try !rig.exists("mine") && rig.replica.broker.queueUsage.total == 0)
+        #expect(try !rig.exists("mine") && rig.replica.broker.usage(of: .queues).total == 0)
     }
 
     @Test func moreQueuesThanSlotsAreReadFromTheDisk() throws {

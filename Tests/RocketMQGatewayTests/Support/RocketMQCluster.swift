@@ -1,3 +1,4 @@
+import HoldfastAMQPGateway
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -20,7 +21,7 @@ final class RocketMQCluster {
 
     /// Starts the nodes, waits for a leader, and creates the topic "t" with two partitions.
     init(
-        count: Int = 3, node: (inout NodeSettings) -> Void = { _ in },
+        count: Int = 3, amqp: AMQPSettings? = nil, node: (inout NodeSettings) -> Void = { _ in },
         rocketMQ: (inout RocketMQSettings) -> Void = { _ in }, clients: (inout GatewaySettings) -> Void = { _ in }
     ) throws {
         var (nodeSettings, ownSettings, clientSettings) = (NodeSettings(), RocketMQSettings(), GatewaySettings())
@@ -33,7 +34,7 @@ final class RocketMQCluster {
             throw TestError("no leader was elected")
         }
         (self.nodes, self.leader, followers) = (nodes, leader, nodes.members.filter { $0 !== leader })
-        for member in nodes.members { member.serve(clientSettings, rocketMQ: ownSettings) }
+        for member in nodes.members { member.serve(clientSettings, amqp: amqp, rocketMQ: ownSettings) }
         try createTopic("t", partitions: 2)
     }
 

@@ -132,6 +132,12 @@ def test_a_follower_forwards_changes_of_the_cluster(api, cluster):
     assert api("/cluster/upgrade")["leader"] == leader
 
 
+def test_limits_show_their_use(api):
+    limits = {row["name"]: row for row in api("/limits")["limits"]}
+    assert (limits["topics"]["limit"], limits["groups"]["unit"]) == (100_000, "bytes")
+    assert all(row["used"] >= sum(owner["used"] for owner in row["largestOwners"]) for row in limits.values())
+
+
 def test_a_follower_serves_a_backup(api):
     session, index = str(2**64 - 1), api("/backup/index")
     for path, numbers in (("/backup/begin", {"index": index}), ("/backup/state", {"offset": 0})):

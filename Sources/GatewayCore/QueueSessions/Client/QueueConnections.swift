@@ -15,7 +15,7 @@ package final class QueueConnections {
     private var hasReportedAll = false
     /// Connections that may have something to send, in round-robin order.
     private var ready = Deque<QueueConnection>()
-    private var usage = SharedUsage<Principal>()
+    private var usage = Tally<Principal>()
     private var awaitingMemory: [QueueConnection] = []
     private var hasFreedMemory = false
     /// Whether the node needs a channel to the leader. False until its first use.
@@ -64,7 +64,8 @@ package final class QueueConnections {
     /// without pending messages has twice the limit, so that bulk publishers cannot shut it out.
     func hasMemory(for connection: QueueConnection, isIdle: Bool) -> Bool {
         let limit = hub.settings.maximumProxyBytes * (isIdle ? 2 : 1)
-        if usage.total < limit / 2 || usage.availableBytes(for: connection.user, limit: limit) > 0 { return true }
+        // The rule of `ResourceLimits`. It holds for the anonymous user too, because this memory only makes them wait.
+        if usage.total < limit / 2 || usage[connection.user] < limit - usage.total - 1 { return true }
         if !connection.awaitsMemory { awaitingMemory.append(connection) }
         connection.awaitsMemory = true
         return false

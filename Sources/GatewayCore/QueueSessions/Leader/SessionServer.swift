@@ -7,8 +7,6 @@ import HoldfastQueues
 /// Serves the `QueueConnection`s of all nodes while this node leads. It attaches their sessions, lets them take turns,
 /// and ends the sessions of silent nodes.
 final class SessionServer {
-    /// Memory for the routes of all open transactions, in bytes.
-    private static let routeBytes = 256 << 20
     /// Maximum number of sessions that one tick ends, so that the tick stays short.
     private static let maximumEndsPerTick = 1_000
     /// Time for which an attachment waits for the copies of its unconfirmed messages. It is well below the time for
@@ -32,7 +30,6 @@ final class SessionServer {
     private var stalled: [LeaderSession] = []
     private var deferred: [() -> Void] = []
     private var consumerTimeouts = ConsumerTimeouts()
-    private var routeUsage = SharedUsage<Principal>()
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
@@ -206,11 +203,13 @@ final class SessionServer {
     }
 
     func chargeRoutes(_ bytes: Int, to client: ClientIdentity) throws(QueueError) {
-        guard bytes <= routeUsage.availableBytes(for: client.principal, limit: Self.routeBytes) else {
+        guard hub.replica.ledger.refusal(bytes, of: .transactionRoutes, for: client.principal) == nil else {
             throw .outOfMemory(.transactions, user: ByteString(client.user))
         }
-        routeUsage.add(bytes, to: client.principal)
+        hub.replica.ledger.add(bytes, of: .transactionRoutes, for: client.principal)
     }
 
-    func releaseRoutes(_ bytes: Int, of client: ClientIdentity) { routeUsage.add(-bytes, to: client.principal) }
+    func releaseRoutes(_ bytes: Int, of client: ClientIdentity) {
+        hub.replica.ledger.add(-bytes, of: .transactionRoutes, for: client.principal)
+    }
 }

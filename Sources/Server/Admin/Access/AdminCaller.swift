@@ -67,6 +67,8 @@ struct AdminCaller {
     var isLimited: Bool { !may { $0.areUnlimited } }
     /// User whose rights and quota apply to the dead letters of a queue that the caller declares.
     var owner: ByteString { isUser ? name : "" }
+    /// Principal in whose shares the caller's topics and groups count.
+    var principal: Principal { Principal(declaredBy: owner) }
 
     func may(_ isAllowed: (Rights) -> Bool) -> Bool { rights.map(isAllowed) ?? !hasNoRights }
 

@@ -38,7 +38,7 @@ enum AdminRight: Sendable {
         "/access /topics /groups /queues": [.anybody],
         "/login /queue/list /exchanges /vhosts /policies": [.login],
         "/overview /digest /connections /channels /history /half-messages /muted /definitions/progress": [.monitor],
-        "/users /user/keys": [.describeCluster],
+        "/users /user/keys /limits": [.describeCluster],
         "/history/named": [.history],
 
         "/topic": [.topic(.describe)],

@@ -205,7 +205,7 @@ final class GroupResource: AdminHandler {
         let name = try parameters.required("name")
         let changes = try parameters.stringMap("settings").map { ConfigChange(name: $0.name, value: $0.value) }
         try beginChange(parameters)
-        let (known, limit) = (ConfigCatalog.ofSubscriptions, ConfigTable.maximumGroups)
+        let known = ConfigCatalog.ofSubscriptions
         for change in changes {
             guard let setting = known.definition(of: change.name) else {
                 throw .badRequest("'\(change.name)' is not one of \(known.map(\.name).joined(separator: ", "))")
@@ -213,13 +213,9 @@ final class GroupResource: AdminHandler {
             let error = known.refusal(of: change.name, value: change.value ?? setting.defaultValue)
             if let error { throw AdminError(.refused(error)) }
         }
-        guard broker.configs.groups.count < limit || !broker.configs[.group(name)].isEmpty else {
-            throw AdminError(.refused(.tooMany("groups with settings", limit: limit)))
-        }
         let completion = acknowledge(respond)
-        hub.propose([.configuration(.set(.group(name), changes: changes, replacesAll: false))]) {
-            completion(OperationError($0[0]))
-        }
+        let command = ConfigCommand.set(.group(name), changes: changes, replacesAll: false)
+        hub.propose([.configuration(command)], by: parameters.caller.principal) { completion(OperationError($0[0])) }
     }
 
     func redrive(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -267,12 +263,12 @@ final class GroupResource: AdminHandler {
                 offset: try Self.offset(target ?? .string("latest"), in: topic.partitions[number], number))
         }
         if isDryRun, self.group(named: group)?.memberCount ?? 0 > 0 { throw AdminError(.refused(.groupNotEmpty)) }
-        let commit = { [self] (offsets: [CommittedOffset]) in
+        let commit = { [self, user = parameters.caller.principal] (offsets: [CommittedOffset]) in
             let rows = offsets.map {
                 ["topic": name, "partition": $0.key.partition, "nextOffset": $0.offset] as Document
             }
             if isDryRun { return respond((["offsets": rows] as Document).response) }
-            reset(offsets, of: group, in: topic.number, acknowledge(respond, with: ["offsets": rows]))
+            reset(offsets, of: group, in: topic.number, by: user, acknowledge(respond, with: ["offsets": rows]))
         }
         guard let time else { return commit(offsets) }
         moveOffsets(offsets, to: Int64(time), respond, then: commit)
@@ -280,21 +276,21 @@ final class GroupResource: AdminHandler {
 
     /// Resets the group's subscription of the topic, its committed offsets, or both if it has both.
     private func reset(
-        _ offsets: [CommittedOffset], of group: ByteString, in topic: UInt32,
+        _ offsets: [CommittedOffset], of group: ByteString, in topic: UInt32, by user: Principal,
         _ completion: @escaping (OperationError?) -> Void
     ) {
         // A group that has only subscriptions gets one more. Share consumers would ignore committed offsets.
         let other = broker.group(named: group) == nil ? broker.subscriptions.all(ofGroup: group).first : nil
         guard let kind = (broker.subscriptions.find(group: group, topic: topic) ?? other)?.kind else {
-            return hub.offsets.reset(offsets, group: group, completion: completion)
+            return hub.offsets.reset(offsets, group: group, by: user, completion: completion)
         }
         guard let manager = subscriptionManager else { return completion(.notLeader) }
         if hub.offsets.hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
         let starts = Dictionary(uniqueKeysWithValues: offsets.map { ($0.key.partition, $0.offset) })
-        manager.reset(group: group, topic: topic, kind, to: .offsets(starts)) { [self] result in
+        manager.reset(group: group, topic: topic, kind, to: .offsets(starts), by: user) { [self] result in
             if case .failure(let error) = result { return completion(OperationError(error)) }
             guard broker.offsets(ofGroup: group).contains(topic: topic) else { return completion(nil) }
-            hub.offsets.reset(offsets, group: group, completion: completion)
+            hub.offsets.reset(offsets, group: group, by: user, completion: completion)
         }
     }
 

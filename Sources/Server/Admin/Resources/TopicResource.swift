@@ -111,7 +111,7 @@ final class TopicResource: AdminHandler {
         try beginChange(parameters)
         hub.topics.create(
             name, partitions: count ?? context.configuration.defaultPartitions, configs: settings,
-            completion: acknowledge(respond))
+            by: parameters.caller.principal, completion: acknowledge(respond))
     }
 
     func configure(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {

@@ -65,8 +65,9 @@ final class SubscriptionWorkload {
             simulation.coverage[.subscriptionReset] += group.history.subscriptions.count - 1
         }
         _ = simulation.wait {
-            let table = leader?.node?.replica.broker.subscriptions
-            return table?.positionCount == 0 && table?.unsettledCount == 0 ? nil : "C1: a deleted topic has groups"
+            let broker = leader?.node?.replica.broker
+            let positions = broker?.usage(of: .subscribedPartitions).total
+            return positions == 0 && broker?.subscriptions.unsettledCount == 0 ? nil : "C1: a deleted topic has groups"
         }
     }
 

@@ -1,0 +1,160 @@
+import HoldfastBytes
+
+/// An amount of a resource that a command adds for an owner.
+package struct Claim: Sendable {
+    package let resource: Resource
+    package let owner: Principal
+    package let amount: Int
+
+    init(_ amount: Int, of resource: Resource, for owner: Principal) {
+        (self.resource, self.owner, self.amount) = (resource, owner, amount)
+    }
+}
+
+/// The replicated part of the ledger. Each table counts its own contents, and counts them again when it is restored.
+extension Broker {
+    /// Amounts of a resource in the replicated state, by owner.
+    package func usage(of resource: Resource) -> Tally<Principal> {
+        var sum = Tally<Principal>()
+        forEachTally(of: resource) { sum.add($0) }
+        guard resource == .producerIDs || resource == .producerStates else { return sum }
+        for owner in state.producers.owners { sum.add(use(of: resource, by: owner).own, to: owner) }
+        // An administrator may write with a producer id that has no owner.
+        sum.add(use(of: resource, by: .cluster).total - sum.total, to: .cluster)
+        return sum
+    }
+
+    package func use(of resource: Resource, by owner: Principal) -> ResourceUse {
+        var use = ResourceUse()
+        switch resource {
+        case .producerIDs:
+            use = ResourceUse(total: state.producers.entries.count, own: state.producers.count(of: owner))
+        case .producerStates:
+            let own = state.producers.number(of: owner).map { directory.producerStates[$0] }
+            use = ResourceUse(total: directory.producerStates.total, own: own ?? 0)
+        default: forEachTally(of: resource) { use.add($0, for: owner) }
+        }
+        return use
+    }
+
+    private func forEachTally(of resource: Resource, _ body: (Tally<Principal>) -> Void) {
+        switch resource {
+        case .topics: body(directory.topicUsage)
+        case .groupTopics: body(directory.groupTopicUsage)
+        case .partitions: body(directory.partitionUsage)
+        case .groups:
+            body(state.offsets.usage)
+            body(state.groups.usage)
+            body(state.locks.groups.usage)
+            body(directory.sourceUsage)
+        case .groupSettings: body(state.configs.usage)
+        case .transactions: body(state.transactions.usage)
+        case .subscriptions: body(state.subscriptions.usage)
+        case .subscribedPartitions: body(state.subscriptions.positionUsage)
+        case .queues: body(directory.queueUsage)
+        case .routing: body(state.routing.bindings.usage)
+        case .deduplication: body(state.dedup.usage)
+        // These two count by the numbers of owners.
+        case .producerIDs, .producerStates: break
+        case .groupMembers, .halfMessages, .locks, .waitingTakes, .transactionRoutes, .shareSessions, .heartbeats,
+            .producerGroups, .pulls, .takeMemory, .waitingOffsets, .sendBacks:
+            break
+        }
+    }
+
+    // MARK: Claims
+
+    /// Amounts that a command would add to the state now. A command that makes nothing larger has no claim, so it is
+    /// never refused. The queue manager itself checks the declarations of queues, exchanges and bindings.
+    package func claims(of command: Command, by author: Principal) -> [Claim] {
+        switch command {
+        case .topics(let command): return claims(of: command, by: author)
+        case .transactions(let command): return claims(of: command, by: author)
+        case .groups(let command): return claims(of: command, by: author)
+        case .offsets(.commit(let group, let offsets)): return claims(committing: offsets, in: group, by: author)
+        // RocketMQ sends of all users need the producer ids of the nodes.
+        case .producers(.allocate) where author != .cluster: return [Claim(1, of: .producerIDs, for: author)]
+        case .configuration(.set(.group(let name), let changes, _)):
+            let isNew = configs[.group(name)].isEmpty && changes.contains { $0.value != nil }
+            return isNew ? [Claim(1, of: .groupSettings, for: author)] : []
+        case .subscriptions(.start(let group, let topic, _, _, _))
+        where subscriptions.id(group: group, topic: topic) == nil:
+            let count = partitionCount(ofTopic: topic) ?? 0
+            return [Claim(1, of: .subscriptions, for: author), Claim(count, of: .subscribedPartitions, for: author)]
+        default: return []
+        }
+    }
+
+    private func claims(of command: TopicCommand, by author: Principal) -> [Claim] {
+        if case .refused = directory.preview(command) { return [] }
+        switch command {
+        case .create(let name, _, let count, _, _):
+            let claims = [Claim(1, of: .topics, for: author), Claim(Int(count), of: .partitions, for: author)]
+            return TopicName.isOfGroup(name) ? claims + [Claim(1, of: .groupTopics, for: author)] : claims
+        case .addPartitions(let number, let total):
+            guard let topic = storedTopic(number: number) else { return [] }
+            return [Claim(Int(total) - topic.partitions.count, of: .partitions, for: topic.owner)]
+        case .addSources(let number, let names):
+            guard let topic = storedTopic(number: number) else { return [] }
+            return [Claim(Topic.memoryBytes(ofSources: names), of: .groups, for: topic.owner)]
+        case .delete, .configure: return []
+        }
+    }
+
+    private func claims(of command: TransactionCommand, by author: Principal) -> [Claim] {
+        switch command {
+        case .initialize(let name, _, _) where transaction(named: name)?.owner != author:
+            let bytes = Transaction.baseBytes + name.count
+            return [Claim(bytes, of: .transactions, for: author), Claim(1, of: .producerIDs, for: author)]
+        case .add(let name, _, let partitions, let group):
+            return claims(ofTransaction: name) { $0.add(partitions, group: group, index: 0, now: 0) }
+        case .addOffsets(let name, _, let group, let offsets):
+            guard let owner = transaction(named: name)?.owner else { return [] }
+            // The group may be added by a command that is not applied yet.
+            return claims(ofTransaction: name) {
+                $0.add([], group: group, index: 0, now: 0) ?? $0.add(offsets, group: group)
+            }
+                + claims(committing: offsets, in: group, by: owner)
+        case .initialize, .end, .expire: return []
+        }
+    }
+
+    private func claims(ofTransaction name: ByteString, _ change: (inout Transaction) -> BrokerError?) -> [Claim] {
+        guard var changed = transaction(named: name) else { return [] }
+        let before = changed.memoryBytes
+        guard change(&changed) == nil, changed.memoryBytes > before else { return [] }
+        return [Claim(changed.memoryBytes - before, of: .transactions, for: changed.owner)]
+    }
+
+    private func claims(committing offsets: [CommittedOffset], in group: ByteString, by author: Principal) -> [Claim] {
+        let old = state.offsets[group]
+        let growth = (old ?? GroupOffsets(name: group, createdAt: 0)).growth(by: offsets)
+        return claims(adding: growth + (old == nil ? GroupOffsets.baseBytes + group.count : 0), to: old, by: author)
+    }
+
+    private func claims(of command: GroupCommand, by author: Principal) -> [Claim] {
+        func changing(_ name: ByteString, _ change: (inout ConsumerGroup) -> Void) -> [Claim] {
+            let old = state.groups[name]
+            var new = old ?? ConsumerGroup(name: name, emptySince: 0)
+            change(&new)
+            return claims(adding: new.memoryBytes - (old?.memoryBytes ?? 0), to: old, by: author)
+        }
+        switch command {
+        case .store(let generation): return changing(generation.group) { $0.store(generation, now: 0) }
+        case .change(let change): return changing(change.group) { $0.apply(change, now: 0) }
+        case .lock(let group, let client, let taken, _) where !taken.isEmpty:
+            let old = locks(ofGroup: group)
+            let locks = old ?? GroupLocks(name: group)
+            let growth = locks.growth(taking: taken, for: client) + (old == nil ? locks.memoryBytes : 0)
+            return claims(adding: growth, to: old, by: author)
+        case .lock, .delete: return []
+        }
+    }
+
+    /// Claim for a part of a group that grows; see `Charged`.
+    private func claims(adding bytes: Int, to old: (some Charged)?, by author: Principal) -> [Claim] {
+        guard bytes > 0 else { return [] }
+        let inherited = old.map { $0.payer == author ? 0 : $0.memoryBytes } ?? 0
+        return [Claim(bytes + inherited, of: .groups, for: author)]
+    }
+}

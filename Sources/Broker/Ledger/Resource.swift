@@ -1,0 +1,75 @@
+/// A table that clients can fill. Each has a limit, of which a user gets a share (`ResourceLimits`).
+package enum Resource: UInt8, CaseIterable, Sendable {
+    case topics, groupTopics, partitions, groups, groupSettings, producerIDs, producerStates, transactions
+    case subscriptions, subscribedPartitions, queues, routing, deduplication
+    case groupMembers, halfMessages, locks, waitingTakes, transactionRoutes
+    case shareSessions, heartbeats, producerGroups, pulls, takeMemory, waitingOffsets, sendBacks
+
+    package enum Unit: String, Sendable {
+        case count, bytes
+    }
+
+    /// Place of a table.
+    package enum Scope: String, Sendable {
+        /// The table is in the replicated state. The leader's limit holds.
+        case cluster
+        /// The table is in the leader's memory.
+        case leader
+        /// Each node has a table for its own clients.
+        case node
+    }
+
+    package struct Definition: Sendable {
+        /// Name in metrics, in the admin API and in the handbook.
+        package let name: String
+        package let scope: Scope
+        package let unit: Unit
+        package let defaultLimit: Int
+        /// Things that are counted, in the plural. Errors and the handbook use the text.
+        package let contents: String
+        /// Name of the setting that changes the limit; nil if the limit is fixed.
+        package var setting: String?
+    }
+
+    package var definition: Definition {
+        func count(_ name: String, _ scope: Scope, _ limit: Int, _ contents: String) -> Definition {
+            Definition(name: name, scope: scope, unit: .count, defaultLimit: limit, contents: contents)
+        }
+        func memory(_ name: String, _ scope: Scope, mebibytes: Int, _ contents: String, setting: String? = nil)
+            -> Definition
+        {
+            Definition(
+                name: name, scope: scope, unit: .bytes, defaultLimit: mebibytes << 20, contents: contents,
+                setting: setting)
+        }
+        return switch self {
+        case .topics: count("topics", .cluster, 100_000, "topics")
+        case .groupTopics: count("group-topics", .cluster, 50_000, "topics for the retries and dead letters of groups")
+        case .partitions: count("partitions", .cluster, 200_000, "partitions")
+        case .groups: memory("groups", .cluster, mebibytes: 256, "groups with their members, offsets and locks")
+        case .groupSettings: count("group-settings", .cluster, 10_000, "groups with settings")
+        case .producerIDs: count("producer-ids", .cluster, 10_000_000, "unexpired producer ids")
+        case .producerStates: count("producer-states", .cluster, 4_000_000, "states of producers in partitions")
+        case .transactions: memory("transactions", .cluster, mebibytes: 128, "transactional ids and their transactions")
+        case .subscriptions: count("subscriptions", .cluster, 100_000, "subscriptions")
+        case .subscribedPartitions: count("subscribed-partitions", .cluster, 500_000, "partitions in subscriptions")
+        case .queues: memory("queues", .cluster, mebibytes: 512, "queues")
+        case .routing: memory("routing", .cluster, mebibytes: 256, "exchanges and bindings")
+        case .deduplication: memory("deduplication", .cluster, mebibytes: 256, "message ids", setting: "dedup-bytes")
+        case .groupMembers:
+            memory("group-members", .leader, mebibytes: 256, "members of classic groups and share groups")
+        case .halfMessages: count("half-messages", .leader, 200_000, "open half messages")
+        case .locks: count("locks", .leader, 100_000, "locks of partitions")
+        case .waitingTakes: count("waiting-takes", .leader, 100_000, "consumers that wait at a subscription")
+        case .transactionRoutes:
+            memory("transaction-routes", .leader, mebibytes: 256, "routes of open AMQP transactions")
+        case .shareSessions: count("share-sessions", .node, 500_000, "partitions in share sessions")
+        case .heartbeats: memory("heartbeats", .node, mebibytes: 32, "heartbeats of RocketMQ clients")
+        case .producerGroups: count("producer-groups", .node, 20_000, "RocketMQ producer groups")
+        case .pulls: count("pulls", .node, 100_000, "pulls without a response")
+        case .takeMemory: memory("take-memory", .node, mebibytes: 32, "waiting POP and gRPC consumers")
+        case .waitingOffsets: count("waiting-offsets", .node, 100_000, "RocketMQ offsets on their way to the leader")
+        case .sendBacks: count("send-backs", .node, 80_000, "send-backs that are not stored yet")
+        }
+    }
+}

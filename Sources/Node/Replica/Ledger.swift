@@ -1,0 +1,93 @@
+import HoldfastBroker
+
+/// Counts what each user has of each `Resource`, and refuses what exceeds a share. A node has one ledger.
+///
+/// The ledger adds two parts. The broker counts the replicated tables. This node counts its own tables, and the claims
+/// of the commands that it has proposed and not applied yet.
+package final class Ledger {
+    package var limits: ResourceLimits
+    private let machine: StateMachine
+    private var local = Resource.allCases.map { _ in Tally<Principal>() }
+
+    init(_ limits: ResourceLimits, _ machine: StateMachine) { (self.limits, self.machine) = (limits, machine) }
+
+    package func usage(of resource: Resource) -> Tally<Principal> {
+        var sum = machine.broker.usage(of: resource)
+        sum.add(local[Int(resource.rawValue)])
+        return sum
+    }
+
+    package func use(of resource: Resource, by owner: Principal) -> ResourceUse {
+        var use = machine.broker.use(of: resource, by: owner)
+        use.add(local[Int(resource.rawValue)], for: owner)
+        return use
+    }
+
+    /// Error if `owner` may not add `amount`; otherwise nil. `planned` counts too, but is not in the ledger.
+    package func refusal(
+        _ amount: Int, of resource: Resource, for owner: Principal, besides planned: Tally<Principal> = Tally()
+    ) -> BrokerError? {
+        var use = use(of: resource, by: owner)
+        use.add(planned, for: owner)
+        return limits.refusal(amount, of: resource, for: owner, use)
+    }
+
+    /// Charges `amount` without a check. A negative value frees it.
+    package func add(_ amount: Int, of resource: Resource, for owner: Principal) {
+        local[Int(resource.rawValue)].add(amount, to: owner)
+    }
+
+    /// Frees all of a resource whose table was emptied. The resource must have no `Reservation`.
+    package func clear(_ resource: Resource) { local[Int(resource.rawValue)] = Tally() }
+
+    // MARK: Reservations
+
+    /// Charges `amount` without a check, until the result is released.
+    package func charge(_ amount: Int, of resource: Resource, for owner: Principal) -> Reservation {
+        add(amount, of: resource, for: owner)
+        return Reservation(amount, of: resource, for: owner, in: self)
+    }
+
+    /// Like `charge`, but throws if the owner has no room. The caller is about to release `old`, so only the growth
+    /// needs room.
+    package func reserve(
+        _ amount: Int, of resource: Resource, for owner: Principal, replacing old: Reservation? = nil
+    ) throws(BrokerError) -> Reservation {
+        let freed = old.map { $0.owner == owner ? $0.amount : 0 } ?? 0
+        if let error = refusal(amount - freed, of: resource, for: owner) { throw error }
+        return charge(amount, of: resource, for: owner)
+    }
+
+    /// Reserves all that a command adds to the replicated state. Keep the result until the command is applied.
+    package func reserve(for command: Command, by author: Principal) throws(BrokerError) -> [Reservation] {
+        try machine.broker.claims(of: command, by: author).map { claim throws(BrokerError) in
+            try reserve(claim.amount, of: claim.resource, for: claim.owner)
+        }
+    }
+
+    /// Error if `reserve` would throw for this command now; otherwise nil.
+    package func refusal(of command: Command, by author: Principal) -> BrokerError? {
+        machine.broker.claims(of: command, by: author).lazy.compactMap {
+            self.refusal($0.amount, of: $0.resource, for: $0.owner)
+        }.first
+    }
+}
+
+/// An amount that stays charged until `release` is called, or until the last reference ends.
+package final class Reservation {
+    fileprivate var amount: Int
+    fileprivate let owner: Principal
+    private let resource: Resource
+    private let ledger: Ledger
+
+    fileprivate init(_ amount: Int, of resource: Resource, for owner: Principal, in ledger: Ledger) {
+        (self.amount, self.resource, self.owner, self.ledger) = (amount, resource, owner, ledger)
+    }
+
+    deinit { release() }
+
+    package func release() {
+        ledger.add(-amount, of: resource, for: owner)
+        amount = 0
+    }
+}

@@ -1,0 +1,57 @@
+import Foundation
+import HoldfastBytes
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastBroker
+
+struct LedgerTests {
+    @Test func eachUserLeavesRoomForTheNext() {
+        var (limits, usage) = (ResourceLimits(), Tally<Principal>())
+        limits[.topics] = 64
+        func fill(_ owner: Principal) -> Int {
+            while limits.refusal(1, of: .topics, for: owner, .init(total: usage.total, own: usage[owner])) == nil {
+                usage.add(1, to: owner)
+            }
+            return usage[owner]
+        }
+        #expect([.user("a"), .user("b"), .user("c"), .user("a")].map(fill) == [32, 16, 8, 32])
+        limits.areRulesEnforced = true
+        #expect(fill(.anonymous) == 4)
+        limits.areRulesEnforced = false
+        #expect(fill(.anonymous) == 8 && usage.total == 64)
+    }
+
+    /// A restored broker counts its tables anew.
+    @Test(arguments: UInt64(10)..<14) func theSumsEqualTheTablesAfterEveryEntry(seed: UInt64) throws {
+        var (broker, random) = (Broker(), SplitMix64(seed: seed))
+        let authors: [Principal] = [.anonymous, .anonymous, .anonymous, .user("a"), .user("b")]
+        for entry in try RandomLog(seed: seed, steps: 300).entries {
+            var payload = entry.payload
+            switch try Command.decode(payload) {
+            // Later entries of the log need the producer ids that the anonymous user gets.
+            case .records, .producers, .transactions: break
+            case let command: payload = command.encode(by: authors[random.below(authors.count)])
+            }
+            _ = try broker.apply(index: entry.index, term: entry.term, timestamp: entry.timestamp, payload: payload)
+            let restored = try Broker(snapshot: .joined(broker.encodeSnapshot()))
+            let wrong = Resource.allCases.filter { broker.usage(of: $0) != restored.usage(of: $0) }
+            try #require(wrong.isEmpty, "entry \(entry.index)")
+        }
+    }
+
+    @Test func theHandbookListsEveryResource() throws {
+        let root = #filePath.split(separator: "/").dropLast(3).reduce("") { $0 + "/" + $1 }
+        let page = try String(contentsOfFile: root + "/Sources/Handbook/Run/Configuration.md", encoding: .utf8)
+        let rows = Resource.allCases.map(\.definition).map { resource -> String in
+            let digits = String(resource.defaultLimit).reversed().enumerated().flatMap { place, digit -> [Character] in
+                place > 0 && place % 3 == 0 ? [",", digit] : [digit]
+            }
+            let limit = resource.unit == .bytes ? "\(resource.defaultLimit >> 20) MiB" : String(digits.reversed())
+            let setting = resource.setting.map { " (`\($0)`)" } ?? ""
+            return "| `\(resource.name)` | \(resource.contents) | \(limit)\(setting) | \(resource.scope.rawValue) |\n"
+        }
+        let table = "| name | what counts | limit | where |\n|---|---|---|---|\n" + rows.joined() + "\n"
+        #expect(page.contains(table), "the page needs this table:\n\(table)")
+    }
+}

@@ -1,0 +1,54 @@
+import HoldfastAMQPGateway
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRocketMQWire
+import HoldfastTestSupport
+import Testing
+
+/// Real requests fill each resource of the ledger. A new resource needs its case in `Tenant.take`.
+struct ShareOfLimitsTests {
+    private struct Setup {
+        let cluster: RocketMQCluster
+        let locator: Int64
+
+        init(_ change: (inout NodeSettings) -> Void = { _ in }) throws {
+            cluster = try RocketMQCluster(count: 1, amqp: AMQPSettings(), node: change)
+            try cluster.append(kafka: .batch(["a"]))
+            locator = try #require(try cluster.connect().call(.pull(from: 0)).pulled.first).locator
+        }
+    }
+
+    /// Starts a node that has room for 16 pieces of a resource. Returns it, its limit, and the size of a piece.
+    private func setUp(_ resource: Resource) throws -> (setup: Setup, limit: Int, piece: Int) {
+        let probe = try Setup()
+        let tenant = Tenant("eve", in: probe.cluster)
+        try tenant.take(resource, locator: probe.locator)
+        let use = try tenant.use(of: resource)
+        try #require(use.own > 0, "the request is not charged to its user")
+        let limit = use.total + 15 * use.own
+        return (try Setup { $0.limits[resource] = limit }, limit, use.own)
+    }
+
+    @Test(arguments: Resource.allCases) func oneUserLeavesRoomForOthers(_ resource: Resource) throws {
+        let (setup, limit, piece) = try setUp(resource)
+        let tenants = ["eve", "ann", "bob"].map { Tenant($0, in: setup.cluster) }
+        for _ in 0..<18 { try tenants[0].take(resource, locator: setup.locator) }
+        // Deduplication refuses no id. Its largest owner loses ids instead, when others need the room.
+        let share = resource == .deduplication ? 16 : 8
+        #expect(try ((share - 1) * piece...share * piece).contains(tenants[0].use(of: resource).own))
+        for tenant in tenants.dropFirst() {
+            try tenant.take(resource, locator: setup.locator)
+            let use = try tenant.use(of: resource)
+            #expect(use.own == piece && use.total <= limit)
+        }
+    }
+
+    @Test(arguments: [Resource.topics, .groups, .transactions, .queues, .groupMembers, .halfMessages, .pulls])
+    func aClusterWithoutLoginsUsesAllOfALimit(_ resource: Resource) throws {
+        let (setup, limit, piece) = try setUp(resource)
+        let tenant = Tenant(nil, in: setup.cluster)
+        for _ in 0..<18 { try tenant.take(resource, locator: setup.locator) }
+        #expect(try (limit - 2 * piece...limit).contains(tenant.use(of: resource).total))
+    }
+}
