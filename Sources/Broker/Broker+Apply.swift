@@ -8,13 +8,13 @@ extension Broker {
         index: UInt64, term: UInt64, timestamp: Int64, payload: ByteSlice, changes: inout BrokerChanges
     ) throws(ApplyError) -> ApplyResult {
         if index <= appliedIndex { throw .outOfOrder(index: index, applied: appliedIndex) }
-        let command: Command
+        let (command, author): (Command, Principal)
         do {
-            command = try Command.decode(payload)
+            (command, author) = try Command.decodeWithAuthor(payload)
         } catch {
             throw .undecodable(index: index, error)
         }
-        return state.apply(command, index: index, term: term, timestamp: timestamp, &changes)
+        return state.apply(command, by: author, index: index, term: term, timestamp: timestamp, &changes)
     }
 
     /// Returns the result that the command would have now, without applying it.
@@ -24,13 +24,14 @@ extension Broker {
         if case .topics(let command) = command { return directory.preview(command) }
         var copy = state
         var changes = BrokerChanges()
-        return copy.perform(command, &changes)
+        return copy.perform(command, by: .anonymous, &changes)
     }
 }
 
 extension BrokerState {
     fileprivate mutating func apply(
-        _ command: Command, index: UInt64, term: UInt64, timestamp: Int64, _ changes: inout BrokerChanges
+        _ command: Command, by author: Principal, index: UInt64, term: UInt64, timestamp: Int64,
+        _ changes: inout BrokerChanges
     ) -> ApplyResult {
         // A new leader may have a slow clock. Its timestamps are unconfirmed until it has checked the other nodes'
         // clocks.
@@ -39,27 +40,27 @@ extension BrokerState {
         appliedTerm = term
         clock = max(clock, timestamp)
         storageTimes.record(index, at: clock)
-        return perform(command, &changes)
+        return perform(command, by: author, &changes)
     }
 
-    mutating func perform(_ command: Command, _ changes: inout BrokerChanges) -> ApplyResult {
+    mutating func perform(_ command: Command, by author: Principal, _ changes: inout BrokerChanges) -> ApplyResult {
         if let refusal = command.refusal(at: level) ?? openVirtualHost(for: command) { return .refused(refusal) }
         changes.parts.formUnion(command.changedParts)
         return switch command {
         case .records(let command): apply(command, &changes)
-        case .topics(let command): apply(command, &changes)
-        case .producers(let command): apply(command)
-        case .transactions(let command): apply(command, &changes)
-        case .offsets(let command): apply(command)
-        case .groups(let command): apply(command)
+        case .topics(let command): apply(command, by: author, &changes)
+        case .producers(let command): apply(command, by: author)
+        case .transactions(let command): apply(command, by: author, &changes)
+        case .offsets(let command): apply(command, by: author)
+        case .groups(let command): apply(command, by: author)
         case .access(let command): access.apply(command, index: appliedIndex)
         case .accounts(let command): access.apply(command)
         case .imports(let command): apply(command)
         case .quotas(let command): quotas.apply(command, index: appliedIndex)
-        case .configuration(let command): apply(command)
+        case .configuration(let command): apply(command, by: author)
         case .clock(let command): apply(command)
         case .queues(let command): apply(command, &changes)
-        case .subscriptions(let command): apply(command)
+        case .subscriptions(let command): apply(command, by: author)
         case .virtualHosts(let command): apply(command)
         case .routing(.declare(let exchange)) where exchange.type == .delayed: declare(delayed: exchange)
         case .routing(let command): routing.apply(command, directory, index: appliedIndex)
@@ -73,12 +74,14 @@ extension BrokerState {
         return .done
     }
 
-    private mutating func apply(_ command: TopicCommand, _ changes: inout BrokerChanges) -> ApplyResult {
+    private mutating func apply(_ command: TopicCommand, by author: Principal, _ changes: inout BrokerChanges)
+        -> ApplyResult
+    {
         if case .delete(let topic) = command, let slot = directory.slot(topic), directory.topics[slot].queue != nil {
             routing.remove(queue: QueueID(topic), index: appliedIndex)
             changes.insert(PartitionKey(queue: topic))
         }
-        let result = directory.apply(command, index: appliedIndex, defaults: configs.topicDefaults)
+        let result = directory.apply(command, by: author, index: appliedIndex, defaults: configs.topicDefaults)
         if case .delete(let topic) = command, directory.slot(topic) == nil {
             forgetOffsets(ofTopic: topic)
             locks.remove(topic: topic)
@@ -92,8 +95,8 @@ extension BrokerState {
         return result
     }
 
-    private mutating func apply(_ command: ConfigCommand) -> ApplyResult {
-        let result = configs.apply(command)
+    private mutating func apply(_ command: ConfigCommand, by author: Principal) -> ApplyResult {
+        let result = configs.apply(command, by: author)
         if case .set(.brokers, _, _) = command { directory.resolveSettings(defaults: configs.topicDefaults) }
         return result
     }

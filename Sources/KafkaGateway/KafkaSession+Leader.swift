@@ -53,7 +53,7 @@ extension KafkaSession {
     ) {
         let part = Array(commands.prefix(Self.commandsPerPart))
         part.forEach(audit)
-        gateway.hub.propose(part, deadline: call.deadline) { [self] outcomes in
+        gateway.hub.propose(part, by: link.client.principal, deadline: call.deadline) { [self] outcomes in
             guard part.count < commands.count else { return completion(outcomes) }
             propose(Array(commands[part.count...]), for: call) { completion(outcomes + $0) }
         }

@@ -153,6 +153,21 @@ struct WaitingSendTests {
         #expect(try owner.code(end("m", offset, .commit)) == .success && cluster.bodies() == ["m"])
     }
 
+    @Test func anotherWriterOfTheTopicNeitherSeesNorEndsAHalfMessage() throws {
+        let cluster = try Self.cluster(isEnforced: true)
+        for user in ["shop", "eve", "root"] as [ByteString] { try cluster.allow(user, .write, .topic, "t") }
+        try cluster.allow("root", .alter, .cluster, AclResource.clusterName)
+        let (shop, eve) = (try cluster.connect(user: "shop"), try cluster.connect(user: "eve"))
+        try eve.call(Self.heartbeat)
+        let (first, second) = (try prepare("m", shop), try prepare("n", shop))
+        shop.disconnect()
+        cluster.run(milliseconds: 5000)
+        #expect(try checks(eve).isEmpty && eve.code(end("m", first, .rollback)) == .noPermission)
+        #expect(try cluster.connect(user: "shop").code(end("m", first, .commit)) == .success)
+        #expect(try cluster.connect(user: "root").code(end("n", second, .commit)) == .success)
+        #expect(try cluster.bodies() == ["m", "n"])
+    }
+
     @Test func aProducerWithoutTheRightUsesUpNoChecks() throws {
         let cluster = try Self.cluster(isEnforced: true)
         try cluster.allow("owner", .write, .topic, "t")
@@ -177,7 +192,7 @@ struct WaitingSendTests {
                 RemotingCommand(
                     .heartbeat, body: Heartbeat(clientID: "c", producerGroups: groups.map { ByteString($0) }).body))
         }
-        #expect(clients[20].gateway.transactions.producers.sessions(of: "p").count == 1)
+        #expect(clients[20].gateway.transactions.producers.sessions(of: .init("p", of: .anonymous)).count == 1)
     }
 
     @Test func waitingMessagesNeedTheCopiesThatTheirTopicWants() throws {
@@ -241,15 +256,15 @@ struct WaitingSendTests {
     }
 
     /// The greedy client has more sends on their way than there is room for, and they share batches with the others.
-    @Test(arguments: [true, false]) func noUserOrTopicTakesAllPlacesForHalfMessages(hasLogins: Bool) throws {
-        let cluster = try RocketMQCluster(rocketMQ: { $0.halfMessages.maximumOpen = 16 })
+    @Test func noUserTakesAllPlacesForHalfMessages() throws {
+        let cluster = try RocketMQCluster(node: { $0.limits[.halfMessages] = 16 })
         try cluster.createTopic("u")
-        let greedy = try cluster.connect(user: hasLogins ? "greedy" : nil)
-        let modest = try cluster.connect(user: hasLogins ? "modest" : nil)
+        let greedy = try cluster.connect(user: "greedy")
+        let modest = try cluster.connect(user: "modest")
         let half = { RemotingCommand.send("m", to: $0, ["TRAN_MSG": "true", "UNIQ_KEY": "m"]) }
-        let (own, shared) = (half("t"), half(hasLogins ? "t" : "u"))
+        let (own, shared) = (half("t"), half("t"))
         let offsets = try (0..<8).map { _ in try prepare("m", greedy) }
-        let flood = (0..<20).map { _ in greedy.post(hasLogins ? half("u") : own) }
+        let flood = (0..<20).map { _ in greedy.post(half("u")) }
         #expect(try modest.code(shared) == .success)
         #expect(try flood.allSatisfy { try greedy.response(to: $0).responseCode == .serviceNotAvailable })
         // The next leader counts again, and an end makes room.

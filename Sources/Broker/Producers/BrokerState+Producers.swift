@@ -1,11 +1,13 @@
 extension BrokerState {
-    mutating func apply(_ command: ProducerCommand) -> ApplyResult {
+    mutating func apply(_ command: ProducerCommand, by author: Principal) -> ApplyResult {
         switch command {
         case .allocate(let bumping):
+            if let refusal = producers.refusal(of: author) { return .refused(refusal) }
             // A transactional producer that does not give its transactional id gets a new producer id instead of a new
             // epoch.
             let isTransactional = bumping.map { transactions.slot(producer: $0.id) != nil } ?? false
-            return .producer(producers.allocate(bumping: isTransactional ? nil : bumping, index: appliedIndex))
+            return .producer(
+                producers.allocate(bumping: isTransactional ? nil : bumping, for: author, index: appliedIndex))
         case .expire(let time, let slots):
             let index = lastIndex(storedBy: time.saturatingAdding(-1))
             producers.expire(through: index)
@@ -25,13 +27,18 @@ extension TopicDirectory {
                 guard topics[slot].partitions[partition].producers.hasExpired(through: index, keeping: open) else {
                     continue
                 }
+                count(topics[slot].partitions[partition].producers, sign: -1)
                 topics[slot].partitions[partition].producers.expire(through: index, keeping: open)
+                count(topics[slot].partitions[partition].producers, sign: 1)
             }
         }
     }
 }
 
 extension Broker {
+    /// Principal who may use a producer id; nil if this node knows of none.
+    package func owner(ofProducer id: Int64) -> Principal? { state.producers.owner(of: id) }
+
     /// True if `ProducerCommand.expire` with this time would change the state.
     package func hasExpiredProducers(before time: Int64, in slots: SlotRange = .all) -> Bool {
         let index = state.lastIndex(storedBy: time.saturatingAdding(-1))

@@ -41,14 +41,31 @@ struct CreateTopicCall: LeaderCall {
     let name: ByteString
     let partitions: Int64
     let configs: [ConfigChange]
+    let owner: Principal
 }
 
 extension CreateTopicCall {
-    func encode(into writer: inout ByteWriter) { writer.write(name, partitions, configs) }
+    func encode(into writer: inout ByteWriter) { writer.write(name, partitions, configs, owner) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(name: try reader.read(), partitions: try reader.read(), configs: try reader.read())
+        self.init(
+            name: try reader.read(), partitions: try reader.read(), configs: try reader.read(), owner: try reader.read()
+        )
     }
+}
+
+/// Call that proposes `TopicCommand.addSources`.
+struct AddSourcesCall: LeaderCall {
+    /// Log index at which the topic has the sources.
+    typealias Response = UInt64
+    static let id: CallID = 3
+
+    let topic: UInt32
+    let names: [ByteString]
+
+    init(topic: UInt32, names: [ByteString]) { (self.topic, self.names) = (topic, names) }
+    init(from reader: inout ByteReader) throws(DecodeError) { (topic, names) = (try reader.read(), try reader.read()) }
+    func encode(into writer: inout ByteWriter) { writer.write(topic, names) }
 }
 
 extension BinaryCodable {

@@ -56,6 +56,7 @@ extension KafkaSession {
         let ticket = reserve(holding: 0)
         let client = GroupClient(id: header.clientIdText ?? "", host: "/\(link.client.host)")
         let (name, member) = (request.groupId, request.memberId)
+        group.user = link.client.principal
         group.join(request, version: header.apiVersion, client: client, now: now) { [weak self] response in
             // The rules may have changed while the request has waited.
             let denial = self?.rights.refusal(.read, .group, name)
@@ -70,6 +71,7 @@ extension KafkaSession {
             return respond(header, SyncGroupResponse.failed(.unknownMemberId))
         }
         let ticket = reserve(holding: 0)
+        group.user = link.client.principal
         group.sync(request, now: now) { [weak self, name = request.groupId] response in
             let denial = self?.rights.refusal(.read, .group, name)
             self?.fill(ticket, header, denial.map(SyncGroupResponse.failed) ?? response)

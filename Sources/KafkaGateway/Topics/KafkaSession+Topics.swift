@@ -54,7 +54,8 @@ extension KafkaSession {
         scans.run(for: link, commands) { [self] command in
             // A preview may copy the table that the command changes.
             scans.charge(4 * Steps.command)
-            outcomes.append(.applied(gateway.broker.preview(command)))
+            let refusal = replica.ledger.refusal(of: command, by: link.client.principal)
+            outcomes.append(.applied(refusal.map { .refused($0) } ?? gateway.broker.preview(command)))
         } then: { isComplete in
             if isComplete { completion(outcomes) }
         }

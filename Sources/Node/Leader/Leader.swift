@@ -10,7 +10,7 @@ package enum AppendResult {
     case appended(index: UInt64)
     /// This node no longer leads, or transfers leadership. Retriable.
     case notLeading
-    /// The command is too large for an entry, needs a higher cluster level, or would exceed a memory limit.
+    /// The command is too large for an entry, needs a higher cluster level, or would exceed a limit of the `Ledger`.
     case refused(BrokerError)
 }
 
@@ -30,6 +30,8 @@ package final class Leader {
     let dedupClock: DedupClock
     private var waiters = WaiterQueue()
     private var proposals = PendingProposals()
+    /// Claims of the commands that are not applied yet, in log order.
+    private var reservations = Deque<(index: UInt64, claims: [Reservation])>()
     private var scheduler: WriteScheduler
     private var readBarriers = ReadBarriers()
     private var tasks: LeaderTasks?
@@ -40,14 +42,15 @@ package final class Leader {
     private let appender: LogAppender
     private let diskSpace: DiskSpaceMonitor
     private let clock: ClusterClock
+    private let ledger: Ledger
     private let startedAt: Instant
 
     init(
         _ context: ReplicaContext, _ consensus: Consensus, _ machine: StateMachine, _ appender: LogAppender,
-        _ diskSpace: DiskSpaceMonitor, _ clock: ClusterClock
+        _ diskSpace: DiskSpaceMonitor, _ clock: ClusterClock, _ ledger: Ledger
     ) {
         (self.context, self.consensus, self.machine) = (context, consensus, machine)
-        (self.appender, self.diskSpace, self.clock) = (appender, diskSpace, clock)
+        (self.appender, self.diskSpace, self.clock, self.ledger) = (appender, diskSpace, clock, ledger)
         (term, startedAt) = (consensus.raft.term, context.clock.now)
         admission = Admission(leading: machine.broker, term: term)
         scheduler = WriteScheduler(context.settings, term: term)
@@ -131,33 +134,30 @@ package final class Leader {
         guard index == expected else { fatalError("records of term \(term) sealed for \(expected), not appended") }
     }
 
-    /// Proposes one command as an entry of its own.
-    package func propose(_ command: Command, waiter: any CommitWaiter, ticket: UInt64) -> AppendResult {
+    /// Proposes one command as an entry of its own. `author` owns what the command makes. With `isReserved`, the caller
+    /// has the command's reservations in the `Ledger`.
+    package func propose(
+        _ command: Command, by author: Principal = .anonymous, isReserved: Bool = false, waiter: any CommitWaiter,
+        ticket: UInt64
+    ) -> AppendResult {
         guard isActive else { return .notLeading }
-        let (payload, settings) = (command.encode(), context.settings)
+        let (payload, settings) = (command.encode(by: author), context.settings)
         if payload.count > settings.maximumProposalBytes {
             return .refused(.messageTooLarge(size: payload.count, limit: settings.maximumProposalBytes))
         }
-        if let refusal = command.refusal(at: machine.broker.level)
-            ?? machine.broker.memoryLimitError(for: command, limit: settings.groupStateBytes)
-        {
-            return .refused(refusal)
-        }
+        if let refusal = command.refusal(at: machine.broker.level) { return .refused(refusal) }
+        let claims: [Reservation]
+        do { claims = isReserved ? [] : try ledger.reserve(for: command, by: author) } catch { return .refused(error) }
         queueService?.willPropose(command)
         return appendInOrder(waiter, ticket) { index in
             admission.onProposed(command, index: index)
+            if !claims.isEmpty { reservations.append((index, claims)) }
             return [payload]
         }
     }
 
     /// Proposes to commit or abort a transaction. The caller has checked that the producer may end it now.
     package func endTransaction(_ end: TransactionEnd, waiter: any CommitWaiter, ticket: UInt64) -> AppendResult {
-        let isReplaced = admission.ids.aborting.contains(end.producer.id)
-        abortReplacedTransactions()
-        return isReplaced ? .notLeading : appendEnd(end, waiter, ticket)
-    }
-
-    private func appendEnd(_ end: TransactionEnd, _ waiter: (any CommitWaiter)?, _ ticket: UInt64) -> AppendResult {
         appendInOrder(waiter, ticket) {
             admission.endTransaction(end, index: $0, broker: machine.broker, now: appender.nextTimestamp)
         }
@@ -168,7 +168,6 @@ package final class Leader {
         _ batches: [QueueBatch], _ steps: [QueueUpdate.Step], sessions: [SessionChange],
         subscriptions: [SubscriptionStep] = [], waiter: any CommitWaiter
     ) -> AppendResult {
-        abortReplacedTransactions()
         stampIDs()
         var stored: Set<UInt32> = []
         for batch in batches {
@@ -214,10 +213,7 @@ package final class Leader {
         guard acceptsProposals else { return nil }
         let (size, limit) = (max(batches.count, ids?.maximumBytes ?? 0), context.settings.maximumProposalBytes)
         if size > limit { return .rejected(.messageTooLarge(size: size, limit: limit)) }
-        if let ids {
-            abortReplacedTransactions()
-            if admission.ids.hasReserved(anyOf: ids) { queueService?.flush() }
-        }
+        if let ids, admission.ids.hasReserved(anyOf: ids) { queueService?.flush() }
         if admission.openBytes + size > context.settings.maximumEntryBytes { flushOpenEntry() }
         guard isActive else { return nil }
         var now = appender.nextTimestamp
@@ -227,14 +223,15 @@ package final class Leader {
             now = max(now, queues.arrivalTime)
         }
         let outcome = admission.admit(
-            batches, to: key, broker: machine.broker, now: now, earlier: earlier, mayJoin: mayJoin, ids: ids)
+            batches, to: key, broker: machine.broker, now: now, earlier: earlier, mayJoin: mayJoin, ids: ids,
+            limits: ledger.limits)
         guard case .rejected(.timestampOutOfRange) = outcome else { return outcome }
         // A wrong clock on the leader must not reject a record, so check again with the voters' clocks. If too few
         // clocks are known, the client has to retry.
         guard let time = clock.plausibleMilliseconds else { return nil }
         return admission.admit(
             batches, to: key, broker: machine.broker, now: now, time: time, earlier: earlier, mayJoin: mayJoin,
-            ids: ids)
+            ids: ids, limits: ledger.limits)
     }
 
     /// Commit status of a record, counting the entries that are not applied yet; nil if its partition does not exist.
@@ -268,15 +265,6 @@ package final class Leader {
 
     private func stampIDs() { if admission.ids.needsStamp { admission.ids.stamp = dedupClock.stamp } }
 
-    /// Aborts the open transactions from which `reserve` has taken an id.
-    private func abortReplacedTransactions() {
-        while acceptsProposals, let producer = admission.ids.aborting.popLast() {
-            guard let open = machine.broker.transaction(ofProducer: producer) else { continue }
-            context.metrics.replacedTransactions += 1
-            _ = appendEnd(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: .bump), nil, 0)
-        }
-    }
-
     // MARK: Waiting
 
     /// Calls `waiter` once the entry at `index` is applied or leadership is lost.
@@ -296,6 +284,9 @@ package final class Leader {
     }
 
     // MARK: Transactions
+
+    /// Whether any transaction is open, counting the entries that are not applied yet.
+    package var hasOpenTransactions: Bool { !machine.broker.ongoingTransactions.isEmpty || admission.opensTransactions }
 
     /// Whether the end of this producer's transaction is proposed, but not applied yet.
     package func isEndingTransaction(of producer: Int64) -> Bool { admission.isEnding(producer) }
@@ -349,6 +340,9 @@ package final class Leader {
             scheduler.onApplied(proposal, isSynced: entry.kind != .relaxedCommand, at: now)
         }
         if entry.term == term { proposals.onApplied(bytes: entry.payloadLength) }
+        while let first = reservations.first, first.index <= entry.index {
+            for claim in reservations.removeFirst().claims { claim.release() }
+        }
         while let waiter = waiters.next(through: entry.index) {
             waiter.target.onCommitOutcome(ticket: waiter.ticket, .applied(result ?? .produced(rejected: [])))
         }
@@ -364,6 +358,7 @@ package final class Leader {
     /// still commit their entries.
     func end(notifiesWaiters: Bool) {
         isActive = false
+        reservations = []
         readBarriers = ReadBarriers()
         tasks.take()?.stop()
         queueService.take()?.close(notifiesWaiters: notifiesWaiters)

@@ -41,7 +41,8 @@ final class GroupAdmin {
         try queue.run(request) { [unowned gateway] job throws(RocketMQError) in
             try job.responder.require(.read, group: group)
             job.rights.auditChange("create group", AclResourceType.group.label(group))
-            gateway.topics.create(RocketMQTopic(retriesOf: group), deadline: job.deadline) { job.end($0.error) }
+            let topic = RocketMQTopic(retriesOf: group)
+            gateway.topics.create(topic, by: job.rights, deadline: job.deadline) { job.end($0.error) }
         }
     }
 

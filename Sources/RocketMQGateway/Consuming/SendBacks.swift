@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRecords
 import HoldfastRocketMQWire
 
@@ -23,6 +24,7 @@ final class SendBacks {
         var mustDeadLetter = false
         /// The partition's readers, if the client commits past the message even after an error.
         var readers: Rewinds.Key?
+        var reservation: Reservation?
 
         init(_ header: SendBackRequest, _ locator: Locator, _ responder: Responder, release: @escaping () -> Void) {
             (self.header, self.locator, self.responder) = (header, locator, responder)
@@ -58,9 +60,13 @@ final class SendBacks {
         let group = try GroupName.parse(header.group)
         guard let locator = Locator(rawValue: header.locator) else { throw .missingOriginal }
         let readers = Rewinds.key(locator.key, group: group, of: request)
+        let user = request.rights.client.principal
         let responder: Responder
         do throws(RocketMQError) {
             try request.require(.read, group: group)
+            if let error = hub.replica.ledger.refusal(1, of: .sendBacks, for: user) {
+                throw RocketMQError(.refused(error))
+            }
             responder = try request.responder.holding(Self.requestBytes)
         } catch {
             onFailed(locator, group: group, readers, error)
@@ -69,6 +75,7 @@ final class SendBacks {
         count += 1
         let sendBack = SendBack(header, locator, responder, release: committer.hold(group: group))
         sendBack.readers = readers
+        sendBack.reservation = hub.replica.ledger.charge(1, of: .sendBacks, for: user)
         begin(sendBack)
     }
 
@@ -92,7 +99,11 @@ final class SendBacks {
 
     // MARK: Reading the original
 
+    /// Whether the quota of the consumer's user is used up. The consumer may have gone.
+    private func mustWait(_ sendBack: SendBack) -> Bool { hub.isUsedUp(.producerByteRate, of: sendBack.rights.client.user) }
+
     private func begin(_ sendBack: SendBack) {
+        if mustWait(sendBack) { return paused.append(sendBack) }
         reader.schedule(for: sendBack.responder.session.link, outlivesLink: true) { [unowned self] done in
             guard copyBytes < Self.maximumCopyBytes else {
                 paused.append(sendBack)
@@ -149,13 +160,26 @@ final class SendBacks {
             sendBack.mustDeadLetter || header.delayLevel < 0
             || retries >= Self.retries(header.maxReconsumeTimes)
         let target = isDead ? RocketMQTopic(deadLettersOf: header.group) : RocketMQTopic(retriesOf: header.group)
+        // A new source would lock out the group's consumers that may read only the earlier ones.
+        if sendBack.rights.mustRefuse(.read, .topic, target.storedName) {
+            return end(sendBack, RocketMQError(.noPermission, "the client may not read all sources of \(target.name)"))
+        }
         guard let key = gateway.topics.find(target)?.key(0) else {
             // The original is read again afterwards, so that waiting takes little memory.
-            return gateway.topics.create(target, deadline: .distantFuture) { [unowned self] result in
+            return gateway.topics.create(target, by: sendBack.rights, deadline: .distantFuture) {
+                [unowned self] result in
                 guard case .failure(let error) = result else { return paused.append(sendBack) }
                 onRefused(sendBack, isDead: isDead, error)
             }
         }
+        let sources = hub.broker.missingSources(of: key.topic, forCopyFrom: topic.storedName)
+        guard sources.isEmpty else {
+            return hub.proxy.addSources(sources, to: key.topic, deadline: .distantFuture) { [unowned self] error in
+                guard let error, error != .refused(.unknownTopic) else { return paused.append(sendBack) }
+                onRefused(sendBack, isDead: isDead, RocketMQError(error))
+            }
+        }
+        if mustWait(sendBack) { return paused.append(sendBack) }
         var copy = NewRecord(
             copying: original, of: topic, retryCount: min(retries, .max - 1) + 1, at: hub.proxy.leaderMilliseconds)
         let id = OffsetMessageID(host: sendBack.responder.session.storeHost, locator: sendBack.locator.rawValue)
@@ -207,6 +231,7 @@ final class SendBacks {
 
     private func end(_ sendBack: SendBack, _ error: RocketMQError?) {
         count -= 1
+        sendBack.reservation?.release()
         if let error {
             let (locator, group) = (sendBack.locator, sendBack.header.group)
             if let ceiling = onFailed(locator, group: group, sendBack.readers, error) {
