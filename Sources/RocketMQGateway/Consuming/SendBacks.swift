@@ -100,7 +100,9 @@ final class SendBacks {
     // MARK: Reading the original
 
     /// Whether the quota of the consumer's user is used up. The consumer may have gone.
-    private func mustWait(_ sendBack: SendBack) -> Bool { hub.isUsedUp(.producerByteRate, of: sendBack.rights.client.user) }
+    private func mustWait(_ sendBack: SendBack) -> Bool {
+        hub.isUsedUp(.producerByteRate, of: sendBack.rights.client.user)
+    }
 
     private func begin(_ sendBack: SendBack) {
         if mustWait(sendBack) { return paused.append(sendBack) }
