@@ -70,7 +70,7 @@ def lose_a_record(folder):
     path = folder / "round-0001.json.gz"
     saved = json.loads(gzip.decompress(path.read_bytes()))
     del saved["histories"]["records"]["found"][0][-1]
-    path.write_bytes(gzip.compress(json.dumps(saved).encode()))
+    path.write_bytes(gzip.compress(json.dumps(saved).encode(), compresslevel=1))
 
 
 def read_report(folder):
