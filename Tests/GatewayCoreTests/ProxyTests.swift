@@ -100,9 +100,10 @@ struct ProxyTests {
             try store(text)
             #expect(nodes.cluster.run(until: { hub.proxy.writers.all.isEmpty }))
         }
-        #expect(producers() == [ProducerIdentity(id: 0, epoch: .max), ProducerIdentity(id: 1, epoch: 0)])
+        let id = try #require(producers().first).id
+        #expect(producers() == [ProducerIdentity(id: id, epoch: .max), ProducerIdentity(id: id + 1, epoch: 0)])
         try store("d")
-        #expect(producers().last == ProducerIdentity(id: 1, epoch: 1))
+        #expect(producers().last == ProducerIdentity(id: id + 1, epoch: 1))
         nodes.hub(try nodes.leader()).propose([.producers(.expire(before: .max))]) { _ in }
         nodes.cluster.settle()
         #expect(producers().isEmpty)

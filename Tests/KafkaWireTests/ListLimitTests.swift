@@ -40,8 +40,8 @@ struct ListLimitTests {
     }
 
     @Test func innerListsShareOneLimit() throws {
-        let half = KafkaTopicIndexes(name: "t", partitions: Array(repeating: 0, count: 100_000))
-        #expect(try decode(OffsetDeleteRequest(groupId: "g", topics: [half, half])).itemCount == 200_002)
+        let half = KafkaTopicIndexes(name: "t", partitions: Array(repeating: 0, count: 25_000))
+        #expect(try decode(OffsetDeleteRequest(groupId: "g", topics: [half, half])).itemCount == 50_002)
         #expect(throws: KafkaRequestError.self) {
             try decode(OffsetDeleteRequest(groupId: "g", topics: [half, half, .init(name: "u", partitions: [0])]))
         }

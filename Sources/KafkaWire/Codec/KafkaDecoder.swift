@@ -91,7 +91,7 @@ package struct KafkaDecoder: KafkaCoder {
     /// Counts the elements of a list before they are read. Fails the message if they exceed its limit.
     private mutating func admit(_ count: Int) -> Bool {
         guard limits?.take(count, depth: depth) == false else { return true }
-        fail(.badValue("the number of items, which is above the limit of one request", Int64(count)))
+        fail(.badValue("the number of items in one request", Int64(count)))
         return false
     }
 

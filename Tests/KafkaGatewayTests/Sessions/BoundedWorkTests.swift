@@ -106,7 +106,7 @@ struct BoundedWorkTests {
     @Test func aCostlyPatternIsComparedInSeveralTurns() throws {
         let cluster = try Self.cluster(topics: 500)
         let member = try ConsumerClient(cluster, "a")
-        (member.topics, member.pattern) = ([], #"(?:(?=\X*+)){200}.*\.7"#)
+        (member.topics, member.pattern) = ([], #"(?:(?=\X*+)){200}.*\.[7x]"#)
         let before = cluster.gateways[0].hub.scans.exhaustedTurns
         #expect(try member.beat().errorCode == .none && member.owned.count == 1)
         #expect(cluster.gateways[0].hub.scans.exhaustedTurns >= before + 3)

@@ -128,7 +128,7 @@ struct QueueAmplificationTests {
     }
 
     @Test func groupsAndTransactionalIDsHaveALimitInBytes() throws {
-        let rig = try QueueRig(count: 1) { ($0.limits[.groups], $0.limits[.transactions]) = (10_000, 5_000) }
+        let rig = try QueueRig(count: 1) { ($0.limits[.groups], $0.limits[.transactions]) = (10_000, 6_000) }
         try rig.declare("q")
         let key = PartitionKey(queue: try #require(try rig.replica.broker.topicNumber(named: "q")))
         func commit(_ group: ByteString, bytes: Int) throws -> Bool {
