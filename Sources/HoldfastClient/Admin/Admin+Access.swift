@@ -114,7 +114,7 @@ extension Admin {
                 return entry.values.map {
                     Quota(owner: owner, name: $0.key.description, value: Double(bitPattern: $0.valueBits))
                 }
-            }.sorted { ($0.owner.order, $0.name) < ($1.owner.order, $1.name) }
+            }.sorted { ($0.owner.order, ByteString($0.name)) < ($1.owner.order, ByteString($1.name)) }
         }
     }
 

@@ -22,7 +22,8 @@ public struct Admin: Sendable {
     ) async throws(HoldfastError) {
         let topic = CreateTopicsRequest.Topic(
             name: ByteString(name), numPartitions: partitions ?? -1, replicationFactor: -1, assignments: [],
-            configs: configs.sorted(by: <).map { .init(name: ByteString($0.key), value: ByteString($0.value)) })
+            configs: configs.map { (ByteString($0.key), ByteString($0.value)) }.sorted { $0.0 < $1.0 }
+                .map { .init(name: $0.0, value: $0.1) })
         try await call("creating topic '\(name)'", CreateTopicsRequest(topics: [topic], timeoutMs: brokerTimeout)) {
             [engine = runtime.engine] (response: CreateTopicsResponse, loop) in
             engine.lastCreation = engine.now
@@ -111,10 +112,9 @@ public struct Admin: Sendable {
             let result = try response.results.first.required("topic '\(name)'")
             if engine.mayMissPartitions { try result.errorCode.check("topic '\(name)'", result.errorMessage) }
             try Self.check(result.errorCode, topic: name, result.errorMessage)
-            return result.configs.map {
+            return result.configs.sorted { $0.name < $1.name }.map {
                 TopicConfig(name: $0.name.description, value: $0.value?.description, isDefault: $0.configSource != 1)
             }
-            .sorted { $0.name < $1.name }
         }
     }
 
