@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastBytes
+import HoldfastRecords
 import HoldfastTestSupport
 import Testing
 
@@ -20,6 +21,14 @@ struct LedgerTests {
         #expect(fill(.anonymous) == 4)
         limits.areRulesEnforced = false
         #expect(fill(.anonymous) == 8 && usage.total == 64)
+    }
+
+    /// A row of Kafka's Metadata has the topic's name and about 80 more bytes. The response may have 64 MiB.
+    @Test(arguments: [1, 21, 22, 64, 255], ["a", " "])
+    func allQueuesFitIntoAMetadataResponse(length: Int, letter: String) {
+        let name = QueueName(host: "/", name: ByteString(String(repeating: letter, count: length)))
+        let queue = QueueDeclaration(name: name, isDurable: true, isAutoDelete: false, arguments: [:])
+        #expect(ResourceLimits()[.queues] / queue.memoryBytes * (name.topicName.count + 80) < 36 << 20)
     }
 
     /// A restored broker counts its tables anew.

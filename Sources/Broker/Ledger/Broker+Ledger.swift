@@ -57,7 +57,7 @@ extension Broker {
         // These two count by the numbers of owners.
         case .producerIDs, .producerStates: break
         case .groupMembers, .halfMessages, .locks, .waitingTakes, .transactionRoutes, .shareSessions, .heartbeats,
-            .producerGroups, .pulls, .takeMemory, .waitingOffsets, .sendBacks:
+            .producerGroups, .pulls, .takeMemory, .waitingOffsets, .sendBacks, .patternMatches, .renewals:
             break
         }
     }

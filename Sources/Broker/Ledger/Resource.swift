@@ -2,8 +2,8 @@
 package enum Resource: UInt8, CaseIterable, Sendable {
     case topics, groupTopics, partitions, groups, groupSettings, producerIDs, producerStates, transactions
     case subscriptions, subscribedPartitions, queues, routing, deduplication
-    case groupMembers, halfMessages, locks, waitingTakes, transactionRoutes
-    case shareSessions, heartbeats, producerGroups, pulls, takeMemory, waitingOffsets, sendBacks
+    case groupMembers, halfMessages, locks, waitingTakes, transactionRoutes, patternMatches
+    case shareSessions, heartbeats, producerGroups, pulls, takeMemory, waitingOffsets, sendBacks, renewals
 
     package enum Unit: String, Sendable {
         case count, bytes
@@ -63,6 +63,8 @@ package enum Resource: UInt8, CaseIterable, Sendable {
         case .waitingTakes: count("waiting-takes", .leader, 100_000, "consumers that wait at a subscription")
         case .transactionRoutes:
             memory("transaction-routes", .leader, mebibytes: 256, "routes of open AMQP transactions")
+        case .patternMatches:
+            memory("pattern-matches", .leader, mebibytes: 256, "patterns of consumers and their topics")
         case .shareSessions: count("share-sessions", .node, 500_000, "partitions in share sessions")
         case .heartbeats: memory("heartbeats", .node, mebibytes: 32, "heartbeats of RocketMQ clients")
         case .producerGroups: count("producer-groups", .node, 20_000, "RocketMQ producer groups")
@@ -70,6 +72,7 @@ package enum Resource: UInt8, CaseIterable, Sendable {
         case .takeMemory: memory("take-memory", .node, mebibytes: 32, "waiting POP and gRPC consumers")
         case .waitingOffsets: count("waiting-offsets", .node, 100_000, "RocketMQ offsets on their way to the leader")
         case .sendBacks: count("send-backs", .node, 80_000, "send-backs that are not stored yet")
+        case .renewals: count("renewals", .node, 400_000, "messages in unfinished batches of gRPC push consumers")
         }
     }
 }

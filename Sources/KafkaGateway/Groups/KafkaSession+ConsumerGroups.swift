@@ -68,7 +68,10 @@ extension KafkaSession {
             catalog.countPatternFailure()
         }
         let failure = { [own] in text == known ? nil : own?.failure }
-        let finish = { [own] in if let error = failure() { refuse(error) } else { completion(.success(own)) } }
+        let finish = { [own] () -> Void in
+            if let error = own?.refusal { return completion(.failure(ApiError(.groupMaxSizeReached, "\(error)"))) }
+            if let error = failure() { refuse(error) } else { completion(.success(own)) }
+        }
         var outdated = ((own.map { [$0] } ?? []) + (group?.uncheckedMatches ?? [])).filter { !$0.isCurrent }[...]
         if outdated.isEmpty { return finish() }
         scans.run(for: link) {

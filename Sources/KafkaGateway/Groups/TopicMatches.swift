@@ -7,11 +7,17 @@ import HoldfastNode
 /// Topics that match a pattern, and that one client may describe. `advance` compares one topic at a time. Each topic is
 /// compared once, unless the access rules change.
 final class TopicMatches {
+    /// Memory of a compiled pattern with its work space, and of each topic that matches, in bytes.
+    private static let baseBytes = 32 << 10
+    private static let topicBytes = 64
+
     let text: ByteString
     /// Sorted names of the topics at the end of the last walk; nil before that.
     private(set) var names: [ByteString]?
     /// First comparison that has exceeded the limit of steps. Such a topic does not match.
     private(set) var failure: NamePatternError?
+    /// Error if the user's share of memory was too small. Some topics may then be missing.
+    private(set) var refusal: BrokerError?
 
     private let pattern: NamePattern
     private let rights: Rights
@@ -21,6 +27,7 @@ final class TopicMatches {
     private var stamp: TopicCatalog.Stamp?
     /// Topics that the current walk has not reached yet; nil between walks.
     private var rest: AnyIterator<UInt32>?
+    private var memory: Reservation?
 
     init(_ text: ByteString, _ rights: Rights, _ catalog: TopicCatalog) throws(NamePatternError) {
         pattern = try NamePattern(text.description)
@@ -44,7 +51,8 @@ final class TopicMatches {
             rights.allow(.describe, .topic, name)
         else { return true }
         do {
-            if try pattern.matches(name, charging: catalog.gateway.hub.scans) { found.append((number, name)) }
+            let isMatch = try pattern.matches(name, charging: catalog.gateway.hub.scans)
+            if isMatch, reserve(topics: found.count + 1) { found.append((number, name)) }
         } catch {
             failure = failure ?? error
             catalog.countPatternFailure()
@@ -58,8 +66,22 @@ final class TopicMatches {
             rest = AnyIterator((stamp.directory.numbers..<now.directory.numbers).makeIterator())
         } else {
             (found, rest) = ([], AnyIterator(catalog.gateway.broker.topicNumbers.makeIterator()))
+            refusal = nil
         }
         stamp = now
+        reserve(topics: found.count)
+    }
+
+    /// Charges the pattern and its topics to the user. Returns false if they have no room.
+    @discardableResult private func reserve(topics count: Int) -> Bool {
+        let (ledger, bytes) = (catalog.gateway.hub.replica.ledger, Self.baseBytes + count * Self.topicBytes)
+        do {
+            memory = try ledger.reserve(bytes, of: .patternMatches, for: rights.client.principal, replacing: memory)
+            return true
+        } catch {
+            refusal = error
+            return false
+        }
     }
 }
 

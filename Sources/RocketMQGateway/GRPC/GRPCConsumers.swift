@@ -53,7 +53,7 @@ final class GRPCConsumers {
         let (group, topic) = (try message.group(1), try message.message(2).topic(1))
         let (number, renews, attempt) = (try open(topic, for: group, call), message.integer(6) != 0, message.bytes(8))
         guard message.integer(4) > 0 else { throw GRPCStatus(.badRequest, "the batch size must be at least 1") }
-        try requireRoom(call.session, renews: renews)
+        try requireRoom(call, renews: renews)
         guard call.session.base.heldBytes < Self.maximumWaitingBytes else {
             throw GRPCStatus(.tooManyRequests, "too many calls of this connection wait")
         }
@@ -87,7 +87,7 @@ final class GRPCConsumers {
                 if taken.isEmpty { return call.respond(GRPCStatus(.messageNotFound, "no new message")) { _ in } }
                 guard call.isOpen else { throw GRPCStatus(.unavailable, "the client has gone") }
                 _ = try open(topic, for: group, call)
-                try requireRoom(call.session, renews: renews)
+                try requireRoom(call, renews: renews)
                 try deliver(taken, of: topic, token: token, for: time, to: call)
                 if renews { renewals.add(receipts, group: group, topic: number, of: call) }
             } catch {
@@ -120,11 +120,11 @@ final class GRPCConsumers {
         }
     }
 
-    private func requireRoom(_ session: GRPCSession, renews: Bool) throws(GRPCStatus) {
-        guard session.base.unsentBytes <= (hub.responseBudget > 0 ? Self.maximumUnsentBytes : 64 << 10) else {
+    private func requireRoom(_ call: GRPCCall, renews: Bool) throws(GRPCStatus) {
+        guard call.session.base.unsentBytes <= (hub.responseBudget > 0 ? Self.maximumUnsentBytes : 64 << 10) else {
             throw GRPCStatus(.tooManyRequests, "the client has not read its earlier responses")
         }
-        guard !renews || renewals.hasRoom(for: session) else {
+        guard !renews || renewals.hasRoom(for: call) else {
             throw GRPCStatus(.tooManyRequests, "push consumers hold too many unacknowledged messages")
         }
     }

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastQueues
 
 /// Keeps the messages of this node's push consumers invisible while they work on them. The renewals of a message end
@@ -13,11 +14,13 @@ final class Renewals {
         let group: ByteString
         let topic: UInt32
         let end: Instant
+        /// Charge for all messages of the response. The set keeps their memory until the last one is decided.
+        let charge: Reservation
         var receipts: Set<TakeReceipt>
         var due: Instant
     }
 
-    /// Number of messages from which only connections with few get more.
+    /// Number of messages from which only connections with few get more, if the clients have no logins.
     private static let crowdedCount = 100_000
     /// Work of one tick. A message counts 1, and a call to the leader 8.
     private static let workPerTick = 8192
@@ -33,8 +36,11 @@ final class Renewals {
     init(_ gateway: RocketMQGateway) { (hub, settings) = (gateway.hub, gateway.settings.grpc) }
 
     /// Clients keep 1,024 messages by default.
-    func hasRoom(for session: GRPCSession) -> Bool {
-        count < 4 * Self.crowdedCount && session.renewalCount < (count < Self.crowdedCount ? 32_768 : 32)
+    func hasRoom(for call: GRPCCall) -> Bool {
+        let (ledger, user) = (hub.replica.ledger, call.responder.rights.client.principal)
+        let isCrowded = count >= Self.crowdedCount && !ledger.limits.hasShare(user)
+        return call.session.renewalCount < (isCrowded ? 32 : 32_768)
+            && ledger.refusal(1, of: .renewals, for: user) == nil
     }
 
     /// Adds the messages of one token, or replaces them.
@@ -44,6 +50,7 @@ final class Renewals {
         if let old = deliveries[token] { remove(Array(old.receipts), of: old.session) }
         let new = Delivery(
             session: session, rights: rights, group: group, topic: topic, end: hub.now + settings.maximumRenewalAge,
+            charge: hub.replica.ledger.charge(receipts.count, of: .renewals, for: rights.client.principal),
             receipts: Set(receipts), due: hub.now + settings.renewalInterval)
         deliveries[token] = new
         order.append((token, new.due))

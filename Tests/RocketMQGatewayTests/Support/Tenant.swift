@@ -72,6 +72,15 @@ final class Tenant {
             try post(RemotingCommand(.lockBatch, body: LockRequest(group: name, clientID: "c", queues: [queue]).body))
         case .waitingTakes, .takeMemory: try pop(group: "g")
         case .transactionRoutes: try stagePublish(to: name)
+        case .patternMatches:
+            try call(
+                ConsumerGroupHeartbeatRequest(
+                    groupId: name, memberId: name, memberEpoch: 0, rebalanceTimeoutMs: 60_000,
+                    subscribedTopicRegex: "t|\(name)", topicPartitions: []))
+        case .renewals:
+            let client = try cluster.connectGRPC(user: user)
+            connections.append(client)
+            for method in [GRPCMethod.sendMessage, .receiveMessage] { _ = try client.code(method) }
         case .shareSessions:
             var request = ShareFetchRequest(groupId: "s", memberId: name, shareSessionEpoch: 0)
             request.topics = [.init(topicId: KafkaUUID(high: 1, low: 1), partitions: [.init(index: 0)])]
