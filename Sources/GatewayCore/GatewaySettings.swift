@@ -37,6 +37,8 @@ package struct SessionTimeouts: Sendable {
     package var claims = Duration.seconds(3)
     /// Time after which the leader ends any other absent session. No client waits for that.
     package var publisher = Duration.seconds(60)
+    /// Time for which a message waits for an open Kafka transaction that has its id. Then the leader refuses it.
+    package var undecided = Duration.seconds(5)
 }
 
 /// Counters since the process began.

@@ -120,9 +120,10 @@ extension QueueManager {
 
     package func settle(_ receipt: Receipt, _ disposition: Disposition) { dispatcher.settle(receipt, disposition) }
 
-    /// Like `settle` for each receipt, but faster: neighbours in a queue are acknowledged together.
-    package func settle(_ receipts: [Receipt], _ disposition: Disposition) {
-        guard disposition == .ack else { return receipts.forEach { settle($0, disposition) } }
+    /// Like `settle` for each receipt, but faster: neighbours in a queue are acknowledged together. `payer` is
+    /// charged for the dead letters.
+    package func settle(_ receipts: [Receipt], _ disposition: Disposition, payer: ByteString? = nil) {
+        guard disposition == .ack else { return receipts.forEach { dispatcher.settle($0, disposition, payer: payer) } }
         var start = 0
         for end in receipts.indices {
             if end + 1 < receipts.count, receipts[end + 1].follows(receipts[end]) { continue }

@@ -157,8 +157,10 @@ extension QueueManager {
     }
 
     /// Carries out a transaction in one log entry, or throws and changes nothing. Rejected messages become dead letters
-    /// in a later entry, because they must be read first.
-    package func commit(_ publications: [Publication], _ dispositions: [(Receipt, Disposition)]) throws(QueueError) {
+    /// in a later entry, because they must be read first. `payer` is charged for them.
+    package func commit(
+        _ publications: [Publication], _ dispositions: [(Receipt, Disposition)], payer: ByteString? = nil
+    ) throws(QueueError) {
         guard isOpen else { throw .notLeading }
         var publications = publications
         let bytes = publications.reduce(dispositions.count * PendingQueueUpdate.settleBytes) { $0 + $1.byteCount }
@@ -182,6 +184,6 @@ extension QueueManager {
         log.ensureCapacity(for: bytes)
         for queue in repeats { log.addRepeat(in: UInt32(queue)) }
         for (publication, ids) in zip(publications, ids) { writer.store(publication, ids: ids) }
-        for (receipt, disposition) in dispositions { dispatcher.apply(disposition, to: receipt) }
+        for (receipt, disposition) in dispositions { dispatcher.apply(disposition, to: receipt, payer: payer) }
     }
 }

@@ -121,6 +121,23 @@ struct DeadLetterRightsTests {
         #expect(manager.totals.counters.published == 65)
     }
 
+    @Test func aDeadLetterWaitsForTheQuotaOfTheUserWhoRejects() throws {
+        let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
+        cluster.apply(.quotas(.set(QuotaEntity(user: .named("slow"), client: nil), changes: [change])))
+        try bank.declare("dead")
+        try bank.declare("q", [], ["x-dead-letter-exchange": .text(""), "x-dead-letter-routing-key": .text("dead")])
+        let body = String(repeating: "x", count: 6000)
+        try bank.call(.publish(body, body, body))
+        let client = try cluster.connect(user: "slow")
+        for tag in UInt64(1)...3 {
+            try client.call(.get)
+            try client.call(.methods(.reject(tag: tag, requeue: false)))
+        }
+        #expect(try bank.drain("dead").count == 2)
+        cluster.nodes.run(milliseconds: 10_000)
+        #expect(try bank.drain("dead").count == 1)
+    }
+
     @Test func eachCopyOfAMessageIsChargedToTheQuota() throws {
         let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
         cluster.apply(.quotas(.set(QuotaEntity(user: .named("slow"), client: nil), changes: [change])))

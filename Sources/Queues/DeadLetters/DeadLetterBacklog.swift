@@ -10,7 +10,7 @@ final class DeadLetterBacklog {
     /// Whether this backlog is for messages that have expired or exceeded a length limit. Such messages may wait for a
     /// long time, so a queue keeps all other dead letters in a second backlog.
     let isForLimits: Bool
-    private var runs = Deque<(offsets: Range<Int64>, reason: DeadLetterReason)>()
+    private var runs = Deque<(offsets: Range<Int64>, reason: DeadLetterReason, payer: ByteString?)>()
     /// Number of messages in the backlog.
     private(set) var count: Int64 = 0
     /// Total size of the messages' bodies, in bytes.
@@ -23,12 +23,14 @@ final class DeadLetterBacklog {
     init(isForLimits: Bool) { self.isForLimits = isForLimits }
 
     var first: (offset: Int64, reason: DeadLetterReason)? { runs.first.map { ($0.offsets.lowerBound, $0.reason) } }
+    /// User who has rejected the first message; nil if nobody has, or if that user has no quota.
+    var firstPayer: ByteString? { runs.first?.payer }
     var offsets: [Range<Int64>] { runs.map(\.offsets) }
 
-    func append(_ offset: Int64, bytes size: Int, _ reason: DeadLetterReason) {
+    func append(_ offset: Int64, bytes size: Int, _ reason: DeadLetterReason, payer: ByteString? = nil) {
         (count, bytes) = (count + 1, bytes + Int64(size))
-        guard let last = runs.last, last.reason == reason, last.offsets.upperBound == offset else {
-            return runs.append((offset..<offset + 1, reason))
+        guard let last = runs.last, last.reason == reason, last.payer == payer, last.offsets.upperBound == offset else {
+            return runs.append((offset..<offset + 1, reason, payer))
         }
         runs[runs.count - 1].offsets = last.offsets.lowerBound..<offset + 1
     }

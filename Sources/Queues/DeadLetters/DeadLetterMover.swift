@@ -52,7 +52,10 @@ final class DeadLetterMover {
 
     /// Queues a message for dead-lettering, which `moveBacklogs` then does. The message must be neither ready nor
     /// unacked. Without a dead-letter exchange, a rejected, expired or overflowing message is dropped instead.
-    func add(_ message: ReadyMessages.Summary, of queue: LeaderQueue, _ reason: DeadLetterReason) {
+    /// `payer` is charged for the dead letter, instead of the publisher.
+    func add(
+        _ message: ReadyMessages.Summary, of queue: LeaderQueue, _ reason: DeadLetterReason, payer: ByteString? = nil
+    ) {
         queue.alarm.onRemoved(message.offset..<message.offset + 1)
         let drop: DropReason? =
             switch reason {
@@ -62,7 +65,7 @@ final class DeadLetterMover {
             case .deliveryLimit, .undeliverable: nil
             }
         guard let drop, queue.settings.deadLetterExchange == nil else {
-            return queue.backlog(for: reason).append(message.offset, bytes: Int(message.size), reason)
+            return queue.backlog(for: reason).append(message.offset, bytes: Int(message.size), reason, payer: payer)
         }
         monitor.countDrop(drop, in: queue)
         log.settle(message.offset, in: queue)
@@ -86,7 +89,8 @@ final class DeadLetterMover {
         case .pending: return false
         case .gap: backlog.removeFirst(bytes: 0)
         case .message(let stored):
-            let letter = DeadLetter(stored.message, history: stored.history, format: context.environment.format)
+            var letter = DeadLetter(stored.message, history: stored.history, format: context.environment.format)
+            if let payer = backlog.firstPayer { letter.history.payer = payer }
             switch decide(letter, of: queue, reason, isConverted: !stored.isUnreadable) {
             case .wait(let unrouted):
                 backlog.backOff(for: unrouted, now: context.now)
@@ -224,8 +228,8 @@ final class DeadLetterMover {
         return publication
     }
 
-    /// Charges `bytes` to the publisher's quota, or else to the quota of the queue's user. Returns the throttle time,
-    /// in milliseconds.
+    /// Charges `bytes` to the quota of the user who has rejected or published the message, or else to that of the
+    /// queue's user. Returns the throttle time, in milliseconds.
     private func chargeQuota(bytes: Int, for letter: DeadLetter, of queue: LeaderQueue) -> Int {
         let user = letter.history.payer.isEmpty ? queue.user : letter.history.payer
         return user.isEmpty ? 0 : context.environment.policy?.chargeProduce(bytes, to: user) ?? 0

@@ -307,15 +307,15 @@ final class Dispatcher {
 
     // MARK: Settling
 
-    func settle(_ receipt: Receipt, _ disposition: Disposition) {
+    func settle(_ receipt: Receipt, _ disposition: Disposition, payer: ByteString? = nil) {
         if context.isBudgetSpent, disposition != .ack, let queue = registry.loaded[receipt.queue],
             disposition != .reject || registry.hasOldPolicy(queue), !queue.settings.isStream
         {
-            queue.unacked.pendingRequeues.append((receipt, disposition))
+            queue.unacked.pendingRequeues.append((receipt, disposition, payer))
             return scheduler.markDue(queue)
         }
         log.ensureCapacity(for: PendingQueueUpdate.settleBytes)
-        apply(disposition, to: receipt)
+        apply(disposition, to: receipt, payer: payer)
     }
 
     /// Acknowledges `count` messages that follow each other in their queue, and whose receipts are like `first`.
@@ -330,15 +330,15 @@ final class Dispatcher {
     /// Makes the messages in `pendingRequeues` ready. Returns false if some are left for a later turn of the event
     /// loop.
     private func finishRequeues(of queue: LeaderQueue) -> Bool {
-        while let (receipt, disposition) = queue.unacked.pendingRequeues.popFirst() {
-            apply(disposition, to: receipt)
+        while let (receipt, disposition, payer) = queue.unacked.pendingRequeues.popFirst() {
+            apply(disposition, to: receipt, payer: payer)
             if context.isBudgetSpent { break }
         }
         return queue.unacked.pendingRequeues.isEmpty
     }
 
     /// Applies a client's ack, reject or requeue now. Any change for the log goes into the pending entry.
-    func apply(_ disposition: Disposition, to receipt: Receipt) {
+    func apply(_ disposition: Disposition, to receipt: Receipt, payer: ByteString?) {
         if disposition == .ack { return acknowledge(1, from: receipt) }
         guard let queue = registry.loaded[receipt.queue] else { return }
         registry.updatePolicy(of: queue)
@@ -346,11 +346,11 @@ final class Dispatcher {
         if queue.settings.isStream { return }
         var attempts = receipt.attempts
         switch disposition {
-        case .reject: return deadLetters.add(receipt.message, of: queue, .rejected)
+        case .reject: return deadLetters.add(receipt.message, of: queue, .rejected, payer: payer)
         case .ack, .requeue: break
         case .fail:
             if attempts.failures >= queue.settings.deliveryLimit ?? .max {
-                return deadLetters.add(receipt.message, of: queue, .deliveryLimit)
+                return deadLetters.add(receipt.message, of: queue, .deliveryLimit, payer: payer)
             }
             if attempts.failures < .max { attempts.failures += 1 }
             log.save(failures: attempts.failures, of: receipt.offset, in: queue)

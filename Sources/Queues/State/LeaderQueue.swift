@@ -206,7 +206,7 @@ struct AssignedMessages {
 struct UnackedMessages {
     var count = 0
     /// Requeues that were postponed because the work budget was spent. They are part of `count` until they are ready.
-    var pendingRequeues = Deque<(receipt: Receipt, disposition: Disposition)>()
+    var pendingRequeues = Deque<(receipt: Receipt, disposition: Disposition, payer: ByteString?)>()
 }
 
 /// Clients that wait for one queue.

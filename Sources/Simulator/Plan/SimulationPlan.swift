@@ -274,6 +274,8 @@ package struct SimulationPlan: Sendable {
         // So few that some consumers get no fetch session.
         kafka.maximumSessionPartitions = 8
         gateways.sessionTimeouts = sessions.timeouts
+        // The mixed history takes each nack for a full queue, so its publishes outwait all Kafka transactions.
+        if mixed.has(.deduplication) { gateways.sessionTimeouts.undecided = .hours(1) }
         // A node holds the frames that came during a transfer until it stops waiting for a leader. As with the real
         // timeouts, that must come before it nacks and blocks.
         let block = Int(sessions.timeouts.block.wholeMilliseconds)

@@ -94,7 +94,7 @@ final class LeaderChannel {
             release(delivery)
             receipts.append(delivery.receipt)
         }
-        manager.settle(receipts, disposition)
+        manager.settle(receipts, disposition, payer: disposition == .ack ? nil : session.publisher.currentPayer())
     }
 
     func limitConsumers(to count: UInt16) {
@@ -161,7 +161,9 @@ final class LeaderChannel {
             unacked.remove(settlement.tags) { settled.append(($0, settlement.disposition)) }
         }
         do {
-            try manager.commit(publications.compactMap { $0 }, settled.map { ($0.receipt, $1) })
+            try manager.commit(
+                publications.compactMap { $0 }, settled.map { ($0.receipt, $1) },
+                payer: session.publisher.currentPayer())
         } catch {
             unacked.restore(settled.map(\.delivery))
             throw error

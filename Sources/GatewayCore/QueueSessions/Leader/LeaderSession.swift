@@ -45,8 +45,10 @@ final class LeaderSession {
     var isListed = false
     /// Whether the next publish waits for disk space. Settlements pass it then, because they free space.
     private var isBlocked = false
-    /// Message of the next operation whose id was last seen in an open Kafka transaction.
-    private var undecided: Publication?
+    /// Message of the next operation whose id was last seen in an open Kafka transaction, and the end of its wait.
+    private var undecided: (message: Publication, deadline: Instant)?
+    /// Time until which no such message waits, because one has waited in vain. Otherwise their waits would add up.
+    private var refusesUndecidedUntil = Instant.zero
     /// Time at which the connection's end has arrived; nil while the connection is open.
     private(set) var closingSince: Instant?
     /// Last operation that is carried out, if no report covers it yet.
@@ -170,8 +172,10 @@ final class LeaderSession {
             do {
                 if !channel.hasFailed {
                     if channel.hasStagedMessages, try mustWait(toStore: channel.stagedBytes) { return .stalled }
-                    undecided = channel.undecidedMessage
-                    if undecided != nil { return .stalled }
+                    // A spool has confirmed its messages already, so it waits as long as necessary.
+                    if let message = channel.undecidedMessage, beginWait(for: message) || isFromSpool {
+                        return .stalled
+                    }
                     record(entry.number, try channel.commit(settlements, isFromSpool: isFromSpool))
                 }
             } catch {
@@ -214,8 +218,15 @@ final class LeaderSession {
                 do { next = try batch.next() } catch { throw .broker(.unreadableRecords) }
                 let routed = Result { () throws(QueueError) in try publisher.route(next.message, next.options) }
                 if let unread, case .success(let publication) = routed, manager.awaitsTransaction(publication) {
-                    (batch, undecided) = (unread, publication)
-                    return .stalled
+                    if beginWait(for: publication) {
+                        batch = unread
+                        return .stalled
+                    }
+                    // Without a confirm, only the channel's end tells the publisher of the refusal.
+                    guard next.options.contains(.confirmed) else {
+                        batch = unread
+                        throw .broker(.originalInTransaction)
+                    }
                 }
                 (unreported, isReportUrgent) = (number, true)
                 number += 1
@@ -260,12 +271,27 @@ final class LeaderSession {
     private func mustWait(toStore bytes: Int?) throws(QueueError) -> Bool {
         let replica = publisher.replica
         if bytes != nil { setBlocked(replica.diskSpace.areWritesBlocked) }
-        if let undecided, !manager.awaitsTransaction(undecided) { self.undecided = nil }
+        if let undecided { endWaitIfDue(for: undecided.message, deadline: undecided.deadline) }
         guard bytes != nil && (isBlocked || replica.isCongested) || publisher.isThrottled || undecided != nil else {
             return bytes.map { replica.leader?.mayWrite($0, flow) == false } ?? false
         }
         if let closingSince, isBlocked || server.hub.now - closingSince >= Self.lingerTime { throw .disconnected }
         return true
+    }
+
+    /// Lets a message wait for the Kafka transaction that has its id. Returns false if it must be refused instead.
+    private func beginWait(for message: Publication) -> Bool {
+        guard server.hub.now >= refusesUndecidedUntil else { return false }
+        undecided = (message, server.hub.now + server.hub.settings.sessionTimeouts.undecided)
+        return true
+    }
+
+    private func endWaitIfDue(for message: Publication, deadline: Instant) {
+        if manager.awaitsTransaction(message) {
+            guard server.hub.now >= deadline else { return }
+            refusesUndecidedUntil = server.hub.now + server.hub.settings.sessionTimeouts.undecided
+        }
+        undecided = nil
     }
 
     private func record(_ number: UInt64, _ outcome: OperationOutcome.Kind?) {

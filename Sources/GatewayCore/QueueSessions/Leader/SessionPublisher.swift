@@ -76,6 +76,12 @@ final class SessionPublisher: Publisher {
 
     var payer: ByteString? { quota == nil ? nil : ByteString(rights.client.user) }
 
+    /// Like `payer`, for a session that may not have published since the last change of quotas.
+    func currentPayer() -> ByteString? {
+        refreshQuota()
+        return payer
+    }
+
     func mayWrite(to queue: QueueName) -> Bool {
         if rights.allowForwarding(to: queue) { return true }
         rights.auditRefusal("write", queue.label())

@@ -17,6 +17,7 @@ final class DedupQueueClient: AMQPClient {
     /// Attempts that wait for their confirm.
     private var unconfirmed: [(tag: UInt64, attempt: Int)] = []
     private var lastTag: UInt64 = 0
+    private var usesTransactions = false
 
     init(_ workload: DedupWorkload, _ random: SimulationRandom, _ role: Role) {
         (self.workload, self.role) = (workload, role)
@@ -28,7 +29,7 @@ final class DedupQueueClient: AMQPClient {
     override func channelOpened() {
         guard role == .publisher else { return declare() }
         (unconfirmed, lastTag) = ([], 0)
-        let usesTransactions = random.chance(perMille: 300)
+        usesTransactions = random.chance(perMille: 300)
         call(usesTransactions ? .txSelect : .confirmSelect(noWait: false))
         publishLater(inTransaction: usesTransactions)
     }
@@ -99,8 +100,12 @@ final class DedupQueueClient: AMQPClient {
         }
     }
 
-    /// A request may arrive after the audit has deleted its queue.
-    override func tolerates(_ code: UInt16) -> Bool { !isOpen && code == ReplyCode.notFound.rawValue }
+    /// A request may arrive after the audit has deleted its queue. A commit fails if a Kafka transaction with one of
+    /// its ids stays open for long.
+    override func tolerates(_ code: UInt16) -> Bool {
+        !isOpen && code == ReplyCode.notFound.rawValue
+            || usesTransactions && code == ReplyCode.preconditionFailed.rawValue
+    }
 
     override func received(_ method: AMQPMethod, _ properties: MessageProperties, _ body: ByteSlice) {
         guard isOpen else { return }
