@@ -209,7 +209,8 @@ final class ShareCall {
 
     private func add(_ taken: TakenMessages, topic id: KafkaUUID, for group: ByteString) {
         let (topic, partition) = place(id, Int32(taken.key.partition))
-        if hasNewRules,
+        // A dead-letter topic may have got a new source during the wait, without any change of the rules.
+        if !connection.rights.areUnlimited,
             let refusal = connection.rights.error(.read, .group, group)
                 ?? connection.shareRefusal(ofTopic: taken.key.topic)
         {

@@ -195,6 +195,31 @@ struct AccessTests {
         #expect(answer.partitions.map(\.errorCode) == [.topicAuthorizationFailed])
     }
 
+    @Test(arguments: [false, true]) func aNewSourceReachesAWaitingShareFetch(mayReadSource: Bool) throws {
+        let cluster = try Self.cluster()
+        let (root, eve) = (try cluster.connect(user: "root"), try cluster.connect(user: "eve"))
+        try root.create(".DLQ.payroll")
+        try add(Self.acl("eve", .read, .group, "*"), by: root)
+        if mayReadSource { try add(Self.acl("eve", .read, .topic, "salaries"), by: root) }
+        var partition = SharePartitionAcknowledgements()
+        partition.index = 0
+        try eve.send(
+            ShareFetchRequest(
+                groupId: "eve", memberId: "m", maxWaitMs: 10_000, minBytes: 1, maxRecords: 10,
+                topics: [ShareTopic(topicId: try root.topicID(".DLQ.payroll"), partitions: [partition])]))
+        cluster.run(milliseconds: 500)
+        let hub = cluster.gateways[0].hub
+        let number = try #require(hub.broker.topicNumber(named: ".DLQ.payroll"))
+        hub.propose([.topics(.addSources(topic: number, names: ["salaries"]))]) { _ in }
+        cluster.run(milliseconds: 500)
+        #expect(eve.connection.isSilent)
+        #expect(try root.produce(.batch(["secret"]), to: ".DLQ.payroll").errorCode == .none)
+        cluster.run(milliseconds: 500)
+        let answer = try #require(try eve.receive(ShareFetchResponse.self).topics.first?.partitions.first)
+        #expect(answer.errorCode == (mayReadSource ? KafkaErrorCode.none : .topicAuthorizationFailed))
+        #expect(answer.records.isEmpty == !mayReadSource)
+    }
+
     @Test func aNewDenialReachesAWaitingJoin() throws {
         let cluster = try Self.cluster()
         let (root, alice) = (try cluster.connect(user: "root"), try cluster.connect(user: "alice"))
