@@ -40,6 +40,20 @@ struct LedgerTests {
         }
     }
 
+    @Test func aResetClaimsThePartitionsThatItsTopicHasGot() throws {
+        var leader = Leader()
+        let topic = try leader.createTopic()
+        let reset = Command.subscriptions(.start(group: "g", topic: topic, .kafka, offsets: [0], resets: true))
+        try leader.run(reset)
+        #expect(leader.broker.claims(of: reset, by: .anonymous).isEmpty)
+        try leader.run(.topics(.addPartitions(topic: topic, total: 10)))
+        let claims = leader.broker.claims(of: reset, by: .user("other"))
+        #expect(claims.map(\.resource) == [.subscribedPartitions])
+        #expect(claims.map(\.amount) == [9] && claims.map(\.owner) == [.anonymous])
+        try leader.run(reset)
+        #expect(leader.broker.usage(of: .subscribedPartitions)[.anonymous] == 10)
+    }
+
     @Test func theHandbookListsEveryResource() throws {
         let root = #filePath.split(separator: "/").dropLast(3).reduce("") { $0 + "/" + $1 }
         let page = try String(contentsOfFile: root + "/Sources/Handbook/Run/Configuration.md", encoding: .utf8)

@@ -77,10 +77,16 @@ extension Broker {
         case .configuration(.set(.group(let name), let changes, _)):
             let isNew = configs[.group(name)].isEmpty && changes.contains { $0.value != nil }
             return isNew ? [Claim(1, of: .groupSettings, for: author)] : []
-        case .subscriptions(.start(let group, let topic, _, _, _))
-        where subscriptions.id(group: group, topic: topic) == nil:
+        case .subscriptions(.start(let group, let topic, _, _, let resets)):
             let count = partitionCount(ofTopic: topic) ?? 0
-            return [Claim(1, of: .subscriptions, for: author), Claim(count, of: .subscribedPartitions, for: author)]
+            guard let old = subscriptions.find(group: group, topic: topic) else {
+                return [
+                    Claim(1, of: .subscriptions, for: author), Claim(count, of: .subscribedPartitions, for: author),
+                ]
+            }
+            // A reset gives a position to each partition that the topic has got meanwhile.
+            let added = resets ? count - old.positions.count : 0
+            return added > 0 ? [Claim(added, of: .subscribedPartitions, for: old.owner)] : []
         default: return []
         }
     }
