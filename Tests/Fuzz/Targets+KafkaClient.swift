@@ -91,7 +91,8 @@ private enum KafkaApplication: UInt8, CaseIterable {
             if !exchange(&isWaiting, with: true) {
                 consumer.next(hasRecords: false) { step in
                     if case .success(.records(let batches)) = step { cursor.add(batches) }
-                    isWaiting = accepted { while try cursor.nextBatch() != nil { cursor.finishCurrent() } } == nil
+                    let end: Void? = accepted { while try cursor.nextBatch() != nil { cursor.finishCurrent() } }
+                    isWaiting = end == nil
                 }
             }
             network.run(engine, for: .milliseconds(200))

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Idempotent producers of one partition, sorted by id. New ones have the highest ids, so they are added at the end.
+/// Idempotent producers of one partition, sorted by id.
 package struct ProducerTable: Sendable {
     package private(set) var states: [ProducerState] = []
 

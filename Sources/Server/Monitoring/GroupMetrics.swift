@@ -8,6 +8,9 @@ import HoldfastQueues
 struct GroupMetrics: Sendable {
     fileprivate typealias PartitionLag = (topic: ByteString, partition: UInt32, lag: GroupLag)
 
+    /// Maximum number of series for single partitions. Above it, large groups have only the sums of their topics.
+    private static let maximumPartitions = 50_000
+
     /// Measured groups. In `lags`, the partitions of a topic are adjacent.
     fileprivate var groups: [(name: ByteString, members: Int, report: GroupReport?, lags: [PartitionLag])] = []
 
@@ -25,14 +28,22 @@ struct GroupMetrics: Sendable {
                 "holdfast_group_dead_letters", "dead letters that were not redriven", report.deadLetters,
                 labels: labels)
         }
+        let total = groups.reduce(0) { $0 + $1.lags.count }
+        let share = total <= Self.maximumPartitions ? total : Self.maximumPartitions / groups.count
         var sums: [(labels: String, lag: GroupLag)] = []
         for (group, labels) in zip(groups, labels) {
+            var last: ByteString?
             for (topic, partition, lag) in group.lags {
-                let labels = "\(labels),topic=\"\(topic)\""
+                if topic == last {
+                    sums[sums.count - 1].lag = sums[sums.count - 1].lag + lag
+                } else {
+                    sums.append(("\(labels),topic=\"\(topic)\"", lag))
+                }
+                last = topic
+                guard group.lags.count <= share else { continue }
                 page.gauge(
                     "holdfast_group_lag", "records of a partition that a group has not yet committed", lag.records,
-                    labels: "\(labels),partition=\"\(partition)\"")
-                sums.append((labels, sums.last?.labels == labels ? sums.removeLast().lag + lag : lag))
+                    labels: "\(sums[sums.count - 1].labels),partition=\"\(partition)\"")
             }
         }
         for (labels, lag) in sums {
@@ -62,7 +73,7 @@ extension GroupLagReader {
     func measureGroups(_ completion: @escaping (GroupMetrics) -> Void) {
         guard replica.isLeader else { return completion(GroupMetrics()) }
         sortGroupNames { [self] all in
-            // Skip groups with long names: a name can have 32 KiB, and the metrics repeat it for each partition.
+            // Skip groups with long names: a name can have 4 KiB, and the metrics repeat it for each partition.
             let names = all.lazy.filter { $0.count <= 255 }.prefix(context.configuration.groupsInMetrics)
             var metrics = GroupMetrics()
             metrics.groups = Array(names).compactMap(group(named:)).map {

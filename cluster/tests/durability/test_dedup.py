@@ -142,8 +142,8 @@ def test_a_publish_waits_for_the_transaction_of_the_original(cluster, commits):
             unconfirmed.basic_publish("", name, body, pika.BasicProperties(message_id=message_id))
         client.publish(name, "other", message_id="c")
         (producer.commit_transaction if commits else producer.abort_transaction)(SECONDS)
-        client.wait_ready(name, 3)
-        found = bodies(client.drain(name))
+        found = []
+        wait_until(lambda: found.extend(bodies(client.drain(name))) or b"last" in found, SECONDS, "the last message")
     assert found == ([b"original", b"other", b"last"] if commits else [b"other", b"repeat", b"last"])
 
 

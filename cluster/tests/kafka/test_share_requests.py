@@ -94,7 +94,7 @@ def test_wrong_requests_change_nothing(member):
     assert [row[1] for _, rows in found for row in rows] == [UNKNOWN_TOPIC_OR_PARTITION] * 2 + [UNKNOWN_TOPIC_ID]
     for name in ("", "x" * 256):
         assert refusal(member(name).share_fetch) == refusal(member(name).heartbeat) == INVALID_REQUEST
-    assert refusal(a.checked, HEARTBEAT, a.group, "a", 0, None, ["t"] * 1001) == INVALID_REQUEST
+    assert refusal(a.checked, HEARTBEAT, a.group, "a", 0, None, [f"t{n}" for n in range(1001)]) == INVALID_REQUEST
     assert refusal(a.configure, isolation_level="none") == INVALID_CONFIG
     assert refusal(a.configure, session_timeout_ms=100) == INVALID_CONFIG
     assert a.offsets()[0] == (0, 10)
