@@ -29,7 +29,7 @@ struct ListLimitTests {
             writer.bytes(Self.zeros.slice(0, 40 * (limit + 1)))
             let frame = writer.finish()
             let error = #expect(throws: KafkaRequestError.self) { try KafkaRequest.decode(frame: frame) }
-            #expect(error?.description.contains("above the limit") == true, "\(type) version \(version), \(list)")
+            #expect(error?.description.contains("number of items") == true, "\(type) version \(version), \(list)")
         }
     }
 

@@ -37,7 +37,7 @@ struct BoundedWorkTests {
         let client = try cluster.connect()
         try client.send(DescribeGroupsRequest(groups: Array(repeating: "g", count: 100_001)))
         cluster.settle()
-        #expect(client.connection.closeReason?.contains("above the limit") == true)
+        #expect(client.connection.closeReason?.contains("number of items") == true)
     }
 
     @Test func manyRefusalsAreBuiltInStepsAndLoggedOnce() throws {
