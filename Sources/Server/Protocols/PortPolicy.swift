@@ -34,7 +34,7 @@ struct PortPolicy: Sendable {
         needsLogin(given: listener.needsLogin ?? given, checksCertificates: listener.tlsFiles?.clientAuthorities != nil)
     }
 
-    /// What a caller without a login or a token may read at the admin port.
+    /// Reads at the admin port that are open to a caller without a login or a token.
     func anonymousReads(_ values: SettingValues, _ access: AccessSettings) throws(ConfigurationError) -> AnonymousReads
     {
         if let isOpen = try values.givenBoolean("admin-open-reads") { return isOpen ? .everything : .nothing }

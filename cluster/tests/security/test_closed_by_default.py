@@ -1,4 +1,4 @@
-"""What a cluster shows and allows without a login, and to other accounts of its machine."""
+"""Access to a cluster without a login, and by other accounts of its machine."""
 
 import json
 import os
