@@ -41,6 +41,8 @@ let package = Package(
         .target(
             name: "Queues",
             dependencies: ["Bytes", "Ports", "Records", "NamePatterns", "Compression", "Broker", "Node"]),
+        .target(
+            name: "Access", dependencies: ["Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node"]),
         .target(name: "KafkaWire", dependencies: ["Bytes", "Records"]),
         .target(name: "AMQPWire", dependencies: ["Bytes", "Records"]),
         .target(name: "RocketMQWire", dependencies: ["Bytes"]),
@@ -48,6 +50,7 @@ let package = Package(
             name: "GatewayCore",
             dependencies: [
                 "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Compression", "Broker", "Node", "Queues",
+                "Access",
             ]),
         .target(
             name: "KafkaGateway",

@@ -52,6 +52,7 @@ extension BrokerError: CustomStringConvertible {
         case .tooMany(let things, let limit): "the cluster's limit of \(limit) \(things) is reached"
         case .topicIsQueue: "the topic is a queue: it has one partition, and only holdfast.dedup.* can be set"
         case .unknownExchange: "there is no such exchange"
+        case .notAllowed(let type): "the access rules do not allow this operation on the \(type)"
         case .virtualHostDeleted: "the virtual host is being deleted"
         case .exchangeInUse: "the exchange has bindings"
         case .levelTooLow(let needed, let current):

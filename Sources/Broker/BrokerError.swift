@@ -64,6 +64,8 @@ package enum BrokerError: Error, Equatable, Sendable {
     case unknownExchange
     case exchangeInUse
     case virtualHostDeleted
+    /// The client lacks a right on a resource of this type, or has lost it while its request waited.
+    case notAllowed(AclResourceType)
     case levelTooLow(needed: ClusterLevel, current: ClusterLevel)
     /// The log entry that the leader is filling has no space for the batches, or the request has too many compressed
     /// records to check. The client should try again.

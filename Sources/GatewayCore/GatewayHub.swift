@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -9,6 +10,7 @@ import HoldfastQueues
 package final class GatewayHub {
     package let node: Node
     package let settings: GatewaySettings
+    package let authorizer: Authorizer
     package internal(set) var metrics = GatewayMetrics()
     package private(set) var gateways: [any Gateway] = []
 
@@ -43,7 +45,6 @@ package final class GatewayHub {
     package private(set) lazy var longPolls = LongPolls(self)
     package private(set) lazy var proxy = LeaderProxy(self)
     private(set) lazy var relay = Relay(self)
-    private(set) lazy var quotas = ClientQuotas(self)
     package private(set) lazy var users = UserOperations(self)
     /// Queue of the jobs of `ClientLink.hold(_:during:_:)`. Several jobs may be outstanding, so that the worker thread
     /// stays busy during a long turn of the event loop.
@@ -55,6 +56,8 @@ package final class GatewayHub {
     package init(node: Node, settings: GatewaySettings) {
         self.node = node
         self.settings = settings
+        authorizer = Authorizer(node, settings: settings.access)
+        authorizer.ownerOfTopic = { [unowned self] name in gateways.lazy.compactMap { $0.owner(ofTopic: name) }.first }
         node.relay = relay
         node.replica.queueEnvironment.policy = self
         node.replica.ledger.limits.areRulesEnforced = settings.access.isEnforced
@@ -64,6 +67,7 @@ package final class GatewayHub {
 
     package var replica: Replica { node.replica }
     package var broker: Broker { replica.broker }
+    package var quotas: ClientQuotas { authorizer.quotas }
     package var now: Instant { node.clock.now }
     package var connectionCount: Int { links.count }
     /// Number of bytes by which `unreadBytes` may still grow; negative above the limit. Gateways shrink their responses
@@ -241,22 +245,25 @@ package final class GatewayHub {
 
     // MARK: Commands
 
-    /// Proposes commands on the leader. `author` owns what they make. `completion` gets one outcome per command, in
-    /// order.
-    package func propose(
-        _ commands: [Command], by author: Principal = .anonymous, deadline: Instant? = nil,
+    /// Proposes on the leader those commands that `rights` allow now. `completion` gets one outcome per command, in
+    /// order. The client owns what the commands make. With the node's own rights, `author` owns it, if there is one.
+    package func submit(
+        _ commands: [Command], for rights: Rights, by author: Principal? = nil, deadline: Instant? = nil,
         completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
         let batch = CommandBatch(count: commands.count, deadline: deadline ?? defaultDeadline, completion: completion)
-        batch.propose(commands, by: author, to: replica)
-        users.onProposed(commands)
+        let owner = rights.isNode ? author ?? .anonymous : rights.client.principal
+        batch.propose(commands, for: rights, by: owner, to: replica)
+        if rights.isNode { users.onProposed(commands) }
         acknowledgements.add(batch)
     }
 
-    package func propose(_ end: TransactionEnd, completion: @escaping (CommandBatch.Outcome) -> Void) {
-        let batch = CommandBatch(count: 1, deadline: defaultDeadline) { completion($0[0]) }
-        batch.propose(end, to: replica)
-        acknowledgements.add(batch)
+    /// Proposes commands with the node's own rights.
+    func propose(
+        _ commands: [Command], by author: Principal = .anonymous, deadline: Instant? = nil,
+        completion: @escaping ([CommandBatch.Outcome]) -> Void
+    ) {
+        submit(commands, for: authorizer.nodeRights, by: author, deadline: deadline, completion: completion)
     }
 
     var defaultDeadline: Instant { now + .milliseconds(settings.commandTimeoutMilliseconds) }

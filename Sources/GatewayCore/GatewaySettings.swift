@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBytes
 
 /// Settings that hold for the clients of all protocols.
@@ -53,8 +54,6 @@ package struct GatewayMetrics: Sendable {
     package internal(set) var closedBeforeLogin: UInt64 = 0
     /// Sessions of queue clients that this leader has ended, because their node was silent or has restarted.
     package internal(set) var expiredSessions: UInt64 = 0
-    /// Operations that access rules did not allow.
-    package internal(set) var refusedForRights: UInt64 = 0
     /// Requests that exceeded a quota.
     package internal(set) var throttledRequests: UInt64 = 0
     /// Total time for which quotas paused connections, in milliseconds.

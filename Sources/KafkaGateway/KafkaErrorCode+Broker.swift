@@ -47,6 +47,10 @@ extension KafkaErrorCode {
         case .unknownGroup: self = .groupIdNotFound
         case .groupNotEmpty: self = .nonEmptyGroup
         case .tooMany, .topicIsQueue, .unknownExchange, .exchangeInUse, .virtualHostDeleted: self = .policyViolation
+        case .notAllowed(.topic): self = .topicAuthorizationFailed
+        case .notAllowed(.group): self = .groupAuthorizationFailed
+        case .notAllowed(.transactionalID): self = .transactionalIdAuthorizationFailed
+        case .notAllowed: self = .clusterAuthorizationFailed
         case .levelTooLow: self = .unsupportedVersion
         // Kafka, too, uses this code to make producers of all versions wait for a transaction's end (KIP-890).
         case .originalInTransaction: self = .notEnoughReplicas

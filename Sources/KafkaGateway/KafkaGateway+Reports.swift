@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -80,7 +81,7 @@ extension KafkaGateway {
                 metrics.notEnoughReplicasAfterAppend
             ),
             ("refused_logins", "logins refused", hub.metrics.refusedLogins),
-            ("unauthorized", "operations refused by ACLs", hub.metrics.refusedForRights),
+            ("unauthorized", "operations refused by ACLs", hub.authorizer.refusalCount),
             ("throttled_requests", "requests that exceeded a quota", hub.metrics.throttledRequests),
             ("throttle_milliseconds", "time for which quotas throttled clients", hub.metrics.throttleMilliseconds),
             ("fetched_bytes", "record bytes sent to consumers", metrics.fetchedBytes),

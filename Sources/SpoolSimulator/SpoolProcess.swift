@@ -1,4 +1,5 @@
 import HoldfastAMQPGateway
+import HoldfastAccess
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway

@@ -96,7 +96,7 @@ struct RightsTests {
 
     @Test func aNewConnectionDoesNotPassTheQuotaOfConsumers() throws {
         limit(.consumerByteRate)
-        cluster.gateway.hub.charge(.consumerByteRate, bytes: 13_000, to: "ann")
+        cluster.gateway.hub.quotas.charge(.consumerByteRate, bytes: 13_000, to: "ann")
         let client = cluster.dial(user: "ann")
         #expect(try client.call(.login(), .opening(), .get).allSatisfy { $0.body.isEmpty })
         cluster.nodes.run(milliseconds: 6000)

@@ -6,7 +6,7 @@ enum Layers {
     private static let codecs: Set<String> = ["KafkaWire", "AMQPWire", "RocketMQWire"]
     private static let gateways: Set<String> = ["KafkaGateway", "AMQPGateway", "RocketMQGateway"]
     private static let cores: Set<String> = [
-        "Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node", "Queues", "Founding",
+        "Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node", "Queues", "Access", "Founding",
     ]
 
     /// Our own modules that each module may import, by the names of their folders.
@@ -28,24 +28,26 @@ enum Layers {
         "Node": ["Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore"],
         "Founding": ["Bytes", "Ports", "Raft", "LogStore", "Node"],
         "Queues": ["Bytes", "Ports", "Records", "NamePatterns", "Compression", "Broker", "Node"],
+        "Access": ["Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node"],
         "KafkaWire": ["Bytes", "Records"],
         "AMQPWire": ["Bytes", "Records"],
         "RocketMQWire": ["Bytes", "Records"],
         "GatewayCore": [
             "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Compression", "Broker", "Node", "Queues",
+            "Access",
         ],
         "KafkaGateway": [
             "KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node",
-            "Queues",
+            "Queues", "Access",
         ],
-        "AMQPGateway": ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node", "Queues"],
+        "AMQPGateway": ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node", "Queues", "Access"],
         "RocketMQGateway": [
             "RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node",
-            "Queues",
+            "Queues", "Access",
         ],
         "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
         "HTTP2": ["CNghttp2", "RocketMQWire", "Bytes"],
-        "ClientSockets": ["HTTP2", "SystemIO", "GatewayCore", "Node", "Ports", "Bytes"],
+        "ClientSockets": ["HTTP2", "SystemIO", "GatewayCore", "Access", "Node", "Ports", "Bytes"],
         "Server": cores.union(codecs).union(gateways).union([
             "GatewayCore", "SystemIO", "Digests", "Compression", "CPageAccess", "NamePatterns", "ClientSockets",
         ]),

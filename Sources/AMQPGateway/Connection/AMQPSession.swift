@@ -1,4 +1,5 @@
 import HoldfastAMQPWire
+import HoldfastAccess
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -6,14 +7,10 @@ import HoldfastQueues
 /// Rights and quotas for dead-lettering. The leader moves dead letters on behalf of a user, who need not be connected,
 /// and applies that user's rights and quota.
 extension GatewayHub: QueuePolicy {
-    func allows(_ verdict: AclTable.Decision) -> Bool {
-        verdict == .allowed || verdict == .withoutACL && settings.access.allowsWithoutACL
-    }
-
     package func mayWrite(_ user: ByteString, to queue: QueueName) -> Bool {
         guard settings.access.isEnforced else { return true }
         let principal = Principal.user(user)
-        return settings.access.superUsers.contains(principal) || allows(decision(onWriting: queue, by: user))
+        return settings.access.superUsers.contains(principal) || authorizer.allows(decision(onWriting: queue, by: user))
     }
 
     package func isDenied(_ user: ByteString, exchange: QueueName) -> Bool {
@@ -34,6 +31,6 @@ extension GatewayHub: QueuePolicy {
     }
 
     package func chargeProduce(_ bytes: Int, to user: ByteString) -> Int {
-        charge(.producerByteRate, bytes: bytes, to: user)
+        quotas.charge(.producerByteRate, bytes: bytes, to: user)
     }
 }

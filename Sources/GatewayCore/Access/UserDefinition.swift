@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastDigests
+import HoldfastNamePatterns
 
 package enum UserError: Error, Equatable, Sendable {
     case invalid(String)
@@ -60,5 +61,15 @@ extension PasswordHash {
     /// Whether this is the hash of `password`. As in RabbitMQ, an empty password never fits.
     func matches(_ password: ByteSlice) -> Bool {
         !password.isEmpty && Self(mechanism, of: password, salt: bytes).bytes.isEqualInConstantTime(to: bytes)
+    }
+}
+
+extension Permission {
+    package func validate() throws(UserError) {
+        for (name, pattern) in [("configure", configure), ("write", write), ("read", read)] where !pattern.isEmpty {
+            do { _ = try SearchPattern(pattern.description) } catch {
+                throw .invalid("wrong pattern for '\(name)': \(error)")
+            }
+        }
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastDigests
@@ -21,20 +22,17 @@ package final class UserOperations {
     /// be wrong, and clients do not retry after it.
     package var areStale = false
     private unowned let hub: GatewayHub
-    let matcher = PermissionMatcher()
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
     private let passwords = FairQueue()
     /// Users whose first SCRAM credentials are on their way to the leader.
     private var completing: Set<ByteString> = []
     /// Log index of each user's last proposed tag `administrator`.
     private var promotions: [ByteString: UInt64] = [:]
-    /// Receiver of the audit trail.
-    package var onAudit: ((AuditEvent) -> Void)?
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
     package func rights(of user: ByteString, at host: ByteString, listener: ClientListener) -> Rights {
-        Rights(hub, of: ClientIdentity(principal: Principal.user(user), host: host, listener: listener))
+        hub.authorizer.rights(of: ClientIdentity(principal: Principal.user(user), host: host, listener: listener))
     }
 
     // MARK: Passwords

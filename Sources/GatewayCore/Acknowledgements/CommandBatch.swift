@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -28,15 +29,20 @@ package final class CommandBatch: CommitWaiter {
 
     var isComplete: Bool { completion == nil }
 
-    func propose(_ commands: [Command], by author: Principal, to replica: Replica) {
+    func propose(_ commands: [Command], for rights: Rights, by author: Principal, to replica: Replica) {
         if commands.isEmpty { return finish() }
         for (position, command) in commands.enumerated() {
-            onProposed(position, replica.leader?.propose(command, by: author, waiter: self, ticket: UInt64(position)))
+            do { try rights.require(command) } catch {
+                complete(position, .applied(.refused(error)))
+                continue
+            }
+            let ticket = UInt64(position)
+            if case .transactions(.end(let end)) = command {
+                onProposed(position, replica.leader?.endTransaction(end, waiter: self, ticket: ticket))
+            } else {
+                onProposed(position, replica.leader?.propose(command, by: author, waiter: self, ticket: ticket))
+            }
         }
-    }
-
-    func propose(_ end: TransactionEnd, to replica: Replica) {
-        onProposed(0, replica.leader?.endTransaction(end, waiter: self, ticket: 0))
     }
 
     private func onProposed(_ position: Int, _ outcome: AppendResult?) {

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -13,7 +14,7 @@ package final class ClientLink {
     /// Whether the link serves a single request that another node has forwarded.
     package let isForwarded: Bool
     package private(set) var client: ClientIdentity
-    package private(set) var rights: Rights
+    package private(set) lazy var rights = makeRights()
     /// State of the login; nil if the client has logged in or need not log in.
     var login: Login?
     var usage = QuotaUsage()
@@ -63,7 +64,6 @@ package final class ClientLink {
         self.connection = connection
         self.client = client
         self.isForwarded = isForwarded
-        rights = Rights(hub, of: client)
     }
 
     package var replica: Replica { hub.node.replica }
@@ -75,13 +75,19 @@ package final class ClientLink {
 
     func begin(_ session: any ClientSession) { self.session = session }
 
+    private func makeRights() -> Rights { hub.authorizer.rights(of: client, connection: isClosed ? nil : self) }
+
+    package func auditRefusedLogin(of name: ByteString?, reason: String) {
+        hub.authorizer.auditRefusedLogin(of: name, host: client.host, listener: client.listener.name, reason: reason)
+    }
+
     /// Called when the client has proven that it is `user`.
     func setUser(_ user: ByteString, by credential: (ScramMechanism, ScramCredential)?) {
         self.credential = credential
         login = nil
         hub.awaitingLogin.remove(number)
-        client.principal = Principal.user(user)
-        rights = Rights(hub, of: client)
+        client = ClientIdentity(principal: .user(user), host: client.host, listener: client.listener)
+        rights = makeRights()
         usage = QuotaUsage()
         connection?.loginSucceeded()
     }
@@ -90,7 +96,7 @@ package final class ClientLink {
         isClosed = true
         held = []
         offloadedBytes = 0
-        connection = nil
+        (connection, rights.connection) = (nil, nil)
         session?.onEnd()
         session = nil
         count(unread: 0)

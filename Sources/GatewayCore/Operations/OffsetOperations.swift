@@ -1,8 +1,10 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// Commits, fetches and deletes the offsets of consumer groups, on the leader. The caller checks the client's rights.
+/// Commits, fetches and deletes the offsets of consumer groups, on the leader. For `rights` and `user`, see
+/// `GatewayHub.submit`.
 package struct OffsetOperations {
     let hub: GatewayHub
 
@@ -10,7 +12,7 @@ package struct OffsetOperations {
     /// `completion` gets the partitions that do not exist; the offsets of all others are committed. An offset that
     /// never expires stays so, unless the new one has metadata of its own.
     package func commit(
-        _ offsets: [CommittedOffset], group: ByteString, by user: Principal = .anonymous,
+        _ offsets: [CommittedOffset], group: ByteString, for rights: Rights, by user: Principal? = nil,
         completion: @escaping (Result<[PartitionKey], OperationError>) -> Void
     ) {
         if group.isEmpty { return completion(.failure(.emptyGroupName)) }
@@ -20,7 +22,7 @@ package struct OffsetOperations {
             guard new.metadata.isEmpty, stored.offset(of: new.key)?.metadata == permanent else { return new }
             return CommittedOffset(key: new.key, offset: new.offset, leaderEpoch: new.leaderEpoch, metadata: permanent)
         }
-        hub.propose([.offsets(.commit(group: group, offsets: offsets))], by: user) { outcomes in
+        hub.submit([.offsets(.commit(group: group, offsets: offsets))], for: rights, by: user) { outcomes in
             if case .applied(.offsetsCommitted(let unknown)) = outcomes[0] { return completion(.success(unknown)) }
             completion(OperationError(outcomes[0]).map { .failure($0) } ?? .success([]))
         }
@@ -28,11 +30,11 @@ package struct OffsetOperations {
 
     /// Commits offsets for an operator. The group must have no members, because they would overwrite the offsets.
     package func reset(
-        _ offsets: [CommittedOffset], group: ByteString, by user: Principal = .anonymous,
+        _ offsets: [CommittedOffset], group: ByteString, for rights: Rights, by user: Principal? = nil,
         completion: @escaping (OperationError?) -> Void
     ) {
         if hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
-        commit(offsets, group: group, by: user) { result in
+        commit(offsets, group: group, for: rights, by: user) { result in
             switch result {
             case .success(let unknown): completion(unknown.isEmpty ? nil : .refused(.unknownPartition))
             case .failure(let error): completion(error)
@@ -43,24 +45,24 @@ package struct OffsetOperations {
     /// Fetches the offsets of each group, sorted by partition. Leadership is confirmed first, because a deposed leader
     /// may lack the newest commits.
     package func fetch(
-        groups: [ByteString], completion: @escaping (Result<[[CommittedOffset]], OperationError>) -> Void
+        groups: [ByteString], for rights: Rights, completion: @escaping (Result<[[CommittedOffset]], OperationError>) -> Void
     ) {
-        hub.replica.readBarrier { [unowned hub] isCurrent in
-            completion(isCurrent ? .success(groups.map { hub.broker.offsets(ofGroup: $0) }) : .failure(.notLeader))
+        hub.replica.readBarrier { isCurrent in
+            completion(isCurrent ? .success(groups.map { rights.view.offsets(ofGroup: $0) }) : .failure(.notLeader))
         }
     }
 
     package func delete(
-        _ partitions: [PartitionKey], group: ByteString, deadline: Instant? = nil,
+        _ partitions: [PartitionKey], group: ByteString, for rights: Rights, deadline: Instant? = nil,
         completion: @escaping (OperationError?) -> Void
     ) {
-        hub.propose([.offsets(.delete(group: group, keys: partitions))], deadline: deadline) {
+        hub.submit([.offsets(.delete(group: group, keys: partitions))], for: rights, deadline: deadline) {
             completion(OperationError($0[0]))
         }
     }
 
     /// Deletes a group without members, and all its offsets.
-    package func deleteGroup(_ group: ByteString, completion: @escaping (OperationError?) -> Void) {
+    package func deleteGroup(_ group: ByteString, for rights: Rights, completion: @escaping (OperationError?) -> Void) {
         hub.replica.readBarrier { isCurrent in
             guard isCurrent else { return completion(.notLeader) }
             if group.isEmpty { return completion(.emptyGroupName) }
@@ -68,15 +70,15 @@ package struct OffsetOperations {
             guard hub.broker.group(named: group) != nil || hub.broker.subscriptions.has(group: group) else {
                 return completion(.refused(.unknownGroup))
             }
-            deleteEmptyGroups([group]) { completion($0[0]) }
+            deleteEmptyGroups([group], for: rights) { completion($0[0]) }
         }
     }
 
     /// Deletes groups that the caller has found empty. `completion` gets one element for each: its error, or nil.
     package func deleteEmptyGroups(
-        _ groups: [ByteString], deadline: Instant? = nil, completion: @escaping ([OperationError?]) -> Void
+        _ groups: [ByteString], for rights: Rights, deadline: Instant? = nil, completion: @escaping ([OperationError?]) -> Void
     ) {
-        hub.propose(groups.map { .groups(.delete($0)) }, deadline: deadline) { [unowned hub] outcomes in
+        hub.submit(groups.map { .groups(.delete($0)) }, for: rights, deadline: deadline) { [unowned hub] outcomes in
             let errors = outcomes.map { OperationError($0) }
             for (group, error) in zip(groups, errors) where error == nil {
                 for gateway in hub.gateways { gateway.onGroupDeleted(group) }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastNode
 
@@ -40,13 +41,13 @@ extension GatewayHub {
     /// Confirms leadership, then makes a command and proposes it. The order matters: a deposed leader could refuse a
     /// valid request because its state is stale. `completion` gets nil if the command was applied.
     func execute(
-        _ makeCommand: @escaping () throws(OperationError) -> Command, by author: Principal = .anonymous,
+        _ makeCommand: @escaping () throws(OperationError) -> Command, for rights: Rights, by author: Principal? = nil,
         completion: @escaping (OperationError?) -> Void
     ) {
         replica.readBarrier { [unowned self] isCurrent in
             guard isCurrent else { return completion(.notLeader) }
             do throws(OperationError) {
-                propose([try makeCommand()], by: author) { completion(OperationError($0[0])) }
+                submit([try makeCommand()], for: rights, by: author) { completion(OperationError($0[0])) }
             } catch {
                 completion(error)
             }

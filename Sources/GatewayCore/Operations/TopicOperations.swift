@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -15,7 +16,7 @@ package struct TopicPlan {
     }
 }
 
-/// Creates, changes and deletes topics, on the leader. The caller checks the client's rights.
+/// Creates, changes and deletes topics, on the leader. Each change goes through `GatewayHub.submit`.
 ///
 /// A protocol with many topics in one request uses the `plan` functions, and proposes all commands together.
 package struct TopicOperations {
@@ -25,27 +26,27 @@ package struct TopicOperations {
 
     /// Creates a topic. In `configs`, a nil value stands for the default. `completion` gets nil on success.
     package func create(
-        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], by owner: Principal = .anonymous,
+        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], for rights: Rights, by owner: Principal? = nil,
         completion: @escaping (OperationError?) -> Void
     ) {
         hub.execute(
             { () throws(OperationError) in try planCreation(name, partitions: partitions, configs: configs).command },
-            by: owner, completion: completion)
+            for: rights, by: owner, completion: completion)
     }
 
-    package func addPartitions(to name: ByteString, total: Int, completion: @escaping (OperationError?) -> Void) {
-        hub.execute({ () throws(OperationError) in try planPartitions(of: name, total: total) }, completion: completion)
+    package func addPartitions(to name: ByteString, total: Int, for rights: Rights, completion: @escaping (OperationError?) -> Void) {
+        hub.execute({ () throws(OperationError) in try planPartitions(of: name, total: total) }, for: rights, completion: completion)
     }
 
     /// Changes a topic's settings. In `changes`, a nil value restores the default. `completion` gets nil on success.
     package func configure(
-        _ name: ByteString, _ changes: [ConfigChange], completion: @escaping (OperationError?) -> Void
+        _ name: ByteString, _ changes: [ConfigChange], for rights: Rights, completion: @escaping (OperationError?) -> Void
     ) {
-        hub.execute({ () throws(OperationError) in try planConfigs(of: name, changes) }, completion: completion)
+        hub.execute({ () throws(OperationError) in try planConfigs(of: name, changes) }, for: rights, completion: completion)
     }
 
-    package func delete(_ name: ByteString, completion: @escaping (OperationError?) -> Void) {
-        hub.execute({ () throws(OperationError) in .topics(.delete(try find(name).number)) }, completion: completion)
+    package func delete(_ name: ByteString, for rights: Rights, completion: @escaping (OperationError?) -> Void) {
+        hub.execute({ () throws(OperationError) in .topics(.delete(try find(name).number)) }, for: rights, completion: completion)
     }
 
     // MARK: Validation

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -189,7 +190,7 @@ package final class LeaderProxy {
             }
         }
         serve(CreateTopicCall.self) { [unowned hub] call, _, respond in
-            hub.topics.create(call.name, partitions: Int(call.partitions), configs: call.configs, by: call.owner) {
+            hub.topics.create(call.name, partitions: Int(call.partitions), configs: call.configs, for: hub.authorizer.nodeRights, by: call.owner) {
                 error in
                 if let error, error != .refused(.topicExists(name: call.name)) { return respond(.failure(error)) }
                 respond(.success(hub.replica.appliedIndex))

@@ -45,6 +45,7 @@ extension OperationError: BinaryCodable {
         case .levelTooLow(let needed, let current): (19, [], [Int64(needed.rawValue), Int64(current.rawValue)])
         case .offsetMismatch(let expected, let found): (20, [], [expected, found])
         case .tooManyIDs(let limit): (70, [], [Int64(limit)])
+        case .notAllowed(let type): (80, [], [Int64(type.rawValue)])
         // Only `invalidBatch` is left. The nodes build the batches themselves, so its details help no client.
         default: Self.refused(.unreadableRecords).parts
         }
@@ -96,6 +97,7 @@ extension OperationError: BinaryCodable {
                 current: ClusterLevel(rawValue: .init(clamping: second)))
         case 20: .offsetMismatch(expected: numbers[0], found: numbers[1])
         case 70: .tooManyIDs(limit: first)
+        case 80: AclResourceType(rawValue: UInt8(clamping: first)).map(BrokerError.notAllowed)
         default: nil
         }
     }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -117,7 +118,7 @@ final class Redrives {
                     $0 + $1.name.count + ($1.value?.count ?? 0)
                 }
             }
-            hub.charge(.producerByteRate, bytes: bytes, to: redrive.payer)
+            hub.quotas.charge(.producerByteRate, bytes: bytes, to: redrive.payer)
         }
         var (next, open, failure) = (redrive, originals.count + 1, OperationError?.none)
         next.moved += letters.count - kept.count

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -101,7 +102,7 @@ final class SendBacks {
 
     /// Whether the quota of the consumer's user is used up. The consumer may have gone.
     private func mustWait(_ sendBack: SendBack) -> Bool {
-        hub.isUsedUp(.producerByteRate, of: sendBack.rights.client.user)
+        hub.quotas.isUsedUp(.producerByteRate, of: sendBack.rights.client.user)
     }
 
     private func begin(_ sendBack: SendBack) {

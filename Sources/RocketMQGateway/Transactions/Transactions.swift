@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -106,7 +107,7 @@ final class Transactions {
             let session = sessions[(first + step) % sessions.count]
             guard let rights = producers.rights(of: session, in: check.producerGroup) else { continue }
             let user = rights.client.user
-            if rights.allow(.write, .topic, topic.storedName), !hub.isUsedUp(.consumerByteRate, of: user),
+            if rights.allow(.write, .topic, topic.storedName), !hub.quotas.isUsedUp(.consumerByteRate, of: user),
                 let bytes = send(check, of: topic, to: session)
             {
                 return session.link.charge(.consumerByteRate, bytes: bytes, to: user)

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -45,7 +46,7 @@ final class AdminContext {
         scans = ScanScheduler(loop)
         started = (loop.now, loop.wallMilliseconds)
         audit = AuditLog(logger)
-        hub.users.onAudit = { [audit] in audit.record($0) }
+        hub.authorizer.onAudit = { [audit] in audit.record($0) }
     }
 }
 
@@ -79,7 +80,7 @@ extension AdminHandler {
 
     /// Throws if the user's quota is used up. An empty name stands for a caller that is no user, and has no quota.
     func requireQuota(_ kind: QuotaKind, of user: ByteString) throws(AdminError) {
-        guard !user.isEmpty, hub.isUsedUp(kind, of: user) else { return }
+        guard !user.isEmpty, hub.quotas.isUsedUp(kind, of: user) else { return }
         let use = kind == .producerByteRate ? "producing" : "consuming"
         throw AdminError(503, "busy", "the user's quota for \(use) is used up; ask again")
     }

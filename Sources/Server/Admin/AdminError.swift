@@ -78,6 +78,7 @@ struct AdminError: Error {
         case .refused(.groupNotEmpty): self.init(409, "conflict", "the group has members; stop them first")
         case .refused(let error):
             switch error {
+            case .notAllowed: self.init(403, "missing-right", error.description)
             case .topicExists: self.init(409, "conflict", error.description)
             case .offsetsExhausted, .offsetMismatch, .staleReplacement, .originalInTransaction:
                 self.init(503, "refused", error.description)

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastClientSockets
@@ -149,7 +150,7 @@ final class ClientListeners {
             reason = error.description
         }
         if listener.needsLogin { return nil }
-        hub.auditRefusedLogin(
+        hub.authorizer.auditRefusedLogin(
             of: nil, host: ByteString(withoutPort(arrival.peer)), listener: listener.name,
             reason: "certificate '\(subject)': \(reason); see ssl-principal-mapping-rules")
         return nil

@@ -124,11 +124,11 @@ struct AccessTests {
             for one in resources { try add(Self.acl("eve", .all, one.type, one.name, permission: 2), by: root) }
         }
         for (request, stranger) in zip(Self.requests, strangers) {
-            let before = (cluster.gateways[0].hub.metrics.refusedForRights, replica.raft.lastPosition.index)
+            let before = (cluster.gateways[0].hub.authorizer.refusalCount, replica.raft.lastPosition.index)
             try stranger.send(request)
             cluster.settle()
             #expect(stranger.connection.frameCount == 1, "\(request)")
-            #expect(cluster.gateways[0].hub.metrics.refusedForRights > before.0, "\(request)")
+            #expect(cluster.gateways[0].hub.authorizer.refusalCount > before.0, "\(request)")
             #expect(replica.raft.lastPosition.index == before.1, "\(request)")
             stranger.disconnect()
         }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -22,7 +23,7 @@ final class SessionPublisher: Publisher {
 
     init(_ identity: Attachment, _ manager: QueueManager, _ hub: GatewayHub) {
         (self.hub, self.manager, replica) = (hub, manager, hub.replica)
-        (rights, host, outbox) = (Rights(hub, of: identity.client), identity.host, identity.outbox)
+        (rights, host, outbox) = (hub.authorizer.rights(of: identity.client), identity.host, identity.outbox)
     }
 
     func refreshQuota() {

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastQueues
@@ -235,16 +236,5 @@ extension Attachment.Consumer: BinaryCodable {
         queue = try reader.read()
         wasActive = try reader.read()
         isLeaving = try reader.read()
-    }
-}
-
-extension ClientIdentity: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.write(principal, host, listener.name, listener.usesTLS, listener.needsLogin)
-    }
-
-    package init(from reader: inout ByteReader) throws(DecodeError) {
-        (principal, host) = (try reader.read(), try reader.read())
-        listener = ClientListener(name: try reader.read(), usesTLS: try reader.read(), needsLogin: try reader.read())
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -37,7 +38,7 @@ final class AdminLogins: AdminHandler {
     func check(_ request: HTTPRequest, _ reply: HTTPReply, _ completion: @escaping (AdminCaller?) -> Void) {
         let host = reply.clientHost
         func refuse(_ user: ByteString?, _ reason: String) {
-            hub.auditRefusedLogin(of: user, host: host, listener: AdminCaller.listener.name, reason: reason)
+            hub.authorizer.auditRefusedLogin(of: user, host: host, listener: AdminCaller.listener.name, reason: reason)
             completion(nil)
         }
         guard let login = BasicLogin(request) else {

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastDigests
@@ -38,7 +39,7 @@ final class MessageResource: AdminHandler {
         let target = PartitionKey(topic: topic.number, partition: UInt32(partition))
         let bytes = batch.finish()
         try requireQuota(.producerByteRate, of: parameters.caller.owner)
-        if parameters.caller.isUser { hub.charge(.producerByteRate, bytes: bytes.count, to: parameters.caller.owner) }
+        if parameters.caller.isUser { hub.quotas.charge(.producerByteRate, bytes: bytes.count, to: parameters.caller.owner) }
         hub.partitions.append(bytes, to: target, level: .quorum) { [context] result in
             switch result {
             case .success(let records):
@@ -107,7 +108,7 @@ final class MessageResource: AdminHandler {
         guard caller.isUser else { return respond }
         try requireQuota(.consumerByteRate, of: caller.owner)
         return { [hub] response in
-            hub.charge(.consumerByteRate, bytes: response.body.count, to: caller.owner)
+            hub.quotas.charge(.consumerByteRate, bytes: response.body.count, to: caller.owner)
             respond(response)
         }
     }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -84,7 +85,7 @@ final class ManagementPort: AdminHandler {
     }
 
     private func refuse(_ reply: HTTPReply, _ reason: String) {
-        hub.auditRefusedLogin(of: nil, host: reply.clientHost, listener: Self.listenerName, reason: reason)
+        hub.authorizer.auditRefusedLogin(of: nil, host: reply.clientHost, listener: Self.listenerName, reason: reason)
         send(AdminError.notAuthorised(reason).managementResponse, reply)
     }
 

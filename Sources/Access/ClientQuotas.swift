@@ -1,8 +1,10 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
 
 /// Counts the bytes and the request time that each client uses. Quotas are per node, as in Kafka (KIP-13, KIP-124).
-final class ClientQuotas {
+package final class ClientQuotas {
     /// Number of buckets above which idle ones are removed. Clients that keep changing their ids would fill the memory.
     private static let maximumBuckets = 10_000
 
@@ -13,16 +15,16 @@ final class ClientQuotas {
         let client: ByteString?
     }
 
-    private unowned let hub: GatewayHub
+    private let node: Node
     private var buckets: [Owner: QuotaBucket] = [:]
     /// Log index of the last quota change when `buckets` was filled. After a newer change, `buckets` is emptied.
     private var changedAt: UInt64 = 0
 
-    init(_ hub: GatewayHub) { self.hub = hub }
+    init(_ node: Node) { self.node = node }
 
     /// The bucket that limits a client; nil if no quota applies. Only the most specific quota counts (KIP-55).
-    func bucket(_ kind: QuotaKind, user name: ByteString, client: ByteString) -> QuotaBucket? {
-        let table = hub.broker.quotas
+    package func bucket(_ kind: QuotaKind, user name: ByteString, client: ByteString) -> QuotaBucket? {
+        let table = node.replica.broker.quotas
         if changedAt != table.changedAt {
             buckets = [:]
             changedAt = table.changedAt
@@ -46,12 +48,21 @@ final class ClientQuotas {
         return nil
     }
 
+    /// Charges the `bytes` of messages to a user without a connection or a client id. Returns the milliseconds that the
+    /// user should wait.
+    @discardableResult package func charge(_ kind: QuotaKind, bytes: Int, to user: ByteString) -> Int {
+        guard node.replica.broker.quotas.changedAt > 0 else { return 0 }
+        return Int(bucket(kind, user: user, client: "")?.charge(Double(bytes), now: node.clock.now) ?? 0)
+    }
+
+    package func isUsedUp(_ kind: QuotaKind, of user: ByteString) -> Bool { charge(kind, bytes: 0, to: user) > 0 }
+
     /// Converts the value of a quota to an amount per second: bytes, or nanoseconds of the event loop's time.
     private static func rate(_ kind: QuotaKind, _ value: Double) -> Double {
         kind == .requestPercentage ? value * (Duration.seconds(1) / 100).fractional(.nanoseconds) : value
     }
 
-    func removeIdle(now: Instant) {
+    package func removeIdle(now: Instant) {
         guard buckets.count > Self.maximumBuckets else { return }
         buckets = buckets.filter { !$0.value.isIdle(at: now) }
     }

@@ -21,20 +21,35 @@ package struct ClientListener: Hashable, Sendable {
 
 /// User, host and listener of a client. Access rules and quotas depend on them.
 package struct ClientIdentity: Equatable, Sendable {
-    package internal(set) var principal: Principal
+    package let principal: Principal
     package let host: ByteString
     /// Listener that the client uses. The client is told the addresses of other nodes' listeners with the same name.
     package let listener: ClientListener
+
+    package init(principal: Principal, host: ByteString, listener: ClientListener) {
+        (self.principal, self.host, self.listener) = (principal, host, listener)
+    }
 
     package var isAnonymous: Bool { principal == .anonymous }
 
     package var isOnLoopback: Bool { Self.isLoopback(host) }
 
-    static func isLoopback(_ host: ByteString) -> Bool { host.hasPrefix("127.") || host == "::1" }
+    package static func isLoopback(_ host: ByteString) -> Bool { host.hasPrefix("127.") || host == "::1" }
 
     /// Whether the client is anonymous on a port with TLS or login. Such a client is never a super user.
     var isAnonymousOnSecuredPort: Bool { isAnonymous && !listener.isPlain }
 
     /// Name of the user. Quotas are set for this name.
     package var user: ByteString { principal.name }
+}
+
+extension ClientIdentity: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(principal, host, listener.name, listener.usesTLS, listener.needsLogin)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (principal, host) = (try reader.read(), try reader.read())
+        listener = ClientListener(name: try reader.read(), usesTLS: try reader.read(), needsLogin: try reader.read())
+    }
 }

@@ -29,23 +29,6 @@ package struct AuditEvent {
     }
 }
 
-extension GatewayHub {
-    /// Logs a refused login. An unknown name is not logged: it may be a password in the wrong field.
-    package func auditRefusedLogin(of name: ByteString?, host: ByteString, listener: String, reason: String) {
-        let user = name.flatMap { broker.users.contains($0) ? $0 : nil } ?? "(unknown)"
-        users.onAudit?(
-            AuditEvent(
-                .refusedLogin, user: user, host: host, listener: listener, action: "log in", resource: "the cluster",
-                details: reason))
-    }
-}
-
-extension ClientLink {
-    package func auditRefusedLogin(of name: ByteString?, reason: String) {
-        hub.auditRefusedLogin(of: name, host: client.host, listener: client.listener.name, reason: reason)
-    }
-}
-
 extension Rights {
     /// Logs a change that the client has the right to make.
     package func auditChange(_ action: String, _ resource: String, _ details: String = "") {
@@ -57,14 +40,14 @@ extension Rights {
 
     /// Counts a refusal, and logs it unless the request has logged one already.
     package func auditRefusal(_ right: @autoclosure () -> String, _ resource: @autoclosure () -> String) {
-        hub.metrics.refusedForRights += 1
+        authorizer.refusalCount += 1
         if hasLoggedRefusal == true { return }
         if hasLoggedRefusal == false { hasLoggedRefusal = true }
         audit(.refusedRight, right(), resource(), "")
     }
 
     private func audit(_ kind: AuditEvent.Kind, _ action: String, _ resource: String, _ details: String) {
-        hub.users.onAudit?(
+        authorizer.onAudit?(
             AuditEvent(
                 kind, user: client.user, host: client.host, listener: client.listener.name, action: action,
                 resource: resource, details: details))

@@ -13,35 +13,40 @@ package final class Rights {
     /// Maximum number of decisions in `cache`.
     private static let maximumCached = 10_000
 
-    unowned let hub: GatewayHub
+    unowned let authorizer: Authorizer
+    /// Connection that a quota throttles; nil if there is none, or once it has ended.
+    package var connection: (any Throttled)?
     package let client: ClientIdentity
     package let areUnlimited: Bool
     private var cache: [Query: Bool] = [:]
     /// Log index of the last rule change when `cache` was filled. After a newer change, `cache` is emptied.
     private var changedAt: UInt64 = 0
     /// Whether the current request has logged a refusal; nil if each operation is a request of its own.
-    var hasLoggedRefusal: Bool?
+    package var hasLoggedRefusal: Bool?
 
-    init(_ hub: GatewayHub, of client: ClientIdentity) {
-        self.hub = hub
-        self.client = client
-        let settings = hub.settings.access
+    init(_ authorizer: Authorizer, of client: ClientIdentity, connection: (any Throttled)?) {
+        (self.authorizer, self.client, self.connection) = (authorizer, client, connection)
+        let settings = authorizer.settings
         areUnlimited =
-            !settings.isEnforced
+            !settings.isEnforced || client.principal == .cluster
             || settings.superUsers.contains(client.principal) && !client.isAnonymousOnSecuredPort
     }
+
+    var broker: Broker { authorizer.broker }
+    /// Whether these are `Authorizer.nodeRights`, on this node or on the one that has sent a call.
+    package var isNode: Bool { client.principal == .cluster }
 
     package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
         if areUnlimited { return true }
         let isAllowed = decide(Query(operation: operation, type: type, name: name, isAboutDenial: false)) {
-            hub.allows($0.authorize($1, by: client.principal, at: client.host))
+            authorizer.allows($0.authorize($1, by: client.principal, at: client.host))
         }
         guard isAllowed, type == .topic, operation == .read || operation == .write, TopicName.isOfGroup(name),
             owner(ofTopic: name) != nil
         else { return isAllowed }
         // Consumers trust the headers that name a copy's source. So only the nodes write copies, after a check.
         return (operation == .read || isAdministrator)
-            && hub.broker.sources(ofTopic: name).allSatisfy { allow(.read, .topic, $0) }
+            && broker.sources(ofTopic: name).allSatisfy { allow(.read, .topic, $0) }
     }
 
     /// Whether the client may alter the cluster. It can then grant itself any right.
@@ -61,10 +66,10 @@ package final class Rights {
     private func decide(_ query: Query, _ evaluate: (AclTable.Rules, AclOperation) -> Bool) -> Bool {
         // Do not cache decisions about `dlq.<queue>`, which also depend on the queues that exist. Do not cache long
         // names either: they would fill the memory.
-        if query.name.count > 256 || query.type == .topic && hub.broker.mayBeDeadLetterQueue(query.name) {
-            return evaluate(hub.broker.rules(for: query.type, query.name), query.operation)
+        if query.name.count > 256 || query.type == .topic && broker.mayBeDeadLetterQueue(query.name) {
+            return evaluate(broker.rules(for: query.type, query.name), query.operation)
         }
-        let table = hub.broker.acls
+        let table = broker.acls
         if table.changedAt != changedAt || cache.count >= Self.maximumCached {
             cache = [:]
             changedAt = table.changedAt
@@ -72,17 +77,29 @@ package final class Rights {
         if let decision = cache[query] { return decision }
         let decision =
             if query.type == .topic, let owner = owner(ofTopic: query.name) {
-                evaluate(hub.broker.rules(for: owner.type, owner.name), Self.operation(for: query.operation, on: owner))
+                evaluate(broker.rules(for: owner.type, owner.name), Self.operation(for: query.operation, on: owner))
             } else {
-                evaluate(hub.broker.rules(for: query.type, query.name), query.operation)
+                evaluate(broker.rules(for: query.type, query.name), query.operation)
             }
         cache[query] = decision
         return decision
     }
 
+    /// Whether the rights on a topic stay the same until the access rules change.
+    func dependOnlyOnRules(forTopic name: ByteString) -> Bool {
+        !TopicName.isOfGroup(name) && !broker.mayBeDeadLetterQueue(name)
+    }
+
+    /// Charges the `bytes` of messages to the client's quota. The connection may have ended since the request.
+    package func charge(_ kind: QuotaKind, bytes: Int) {
+        guard broker.quotas.changedAt > 0, !isNode else { return }
+        if let connection { return connection.charge(kind, bytes: bytes, to: client.user) }
+        authorizer.quotas.charge(kind, bytes: bytes, to: client.user)
+    }
+
     func owner(ofTopic name: ByteString) -> AclResource? {
         if let group = Subscription.group(ofDeadLetterTopic: name) { return AclResource(type: .group, name: group) }
-        return hub.gateways.lazy.compactMap { $0.owner(ofTopic: name) }.first
+        return authorizer.ownerOfTopic(name)
     }
 
     /// The right on `owner` that stands for `operation` on one of its topics. Such a topic has copies of other topics'
@@ -119,8 +136,8 @@ package final class Rights {
 
     /// Whether the access rules let the client write to at least one topic. The topic need not exist.
     package var allowWritingSomewhere: Bool {
-        if areUnlimited || hub.settings.access.allowsWithoutACL { return true }
-        return hub.broker.acls.allowsAnyResource(.write, on: .topic, by: client.principal, at: client.host)
+        if areUnlimited || authorizer.settings.allowsWithoutACL { return true }
+        return broker.acls.allowsAnyResource(.write, on: .topic, by: client.principal, at: client.host)
     }
 }
 

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 
@@ -18,7 +19,7 @@ struct QuotaUsage {
 }
 
 /// Throttling as in KIP-219: a response tells the client how long to wait; meanwhile the link does not read.
-extension ClientLink {
+extension ClientLink: Throttled {
     /// Looks up the client's quotas and starts timing a request. Call this before the request is handled. `clientID` is
     /// the name that the client gives itself in the request.
     package func beginQuotas(clientID: ByteSlice?) {
@@ -122,15 +123,4 @@ extension ClientLink {
         }
         resume()
     }
-}
-
-extension GatewayHub {
-    /// Charges the `bytes` of messages to a user without a connection or a client id. Returns the milliseconds that the
-    /// user should wait.
-    @discardableResult package func charge(_ kind: QuotaKind, bytes: Int, to user: ByteString) -> Int {
-        guard broker.quotas.changedAt > 0 else { return 0 }
-        return Int(quotas.bucket(kind, user: user, client: "")?.charge(Double(bytes), now: now) ?? 0)
-    }
-
-    package func isUsedUp(_ kind: QuotaKind, of user: ByteString) -> Bool { charge(kind, bytes: 0, to: user) > 0 }
 }

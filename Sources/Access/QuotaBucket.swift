@@ -3,13 +3,13 @@ import HoldfastBytes
 /// Token bucket that limits the bytes or the request time that clients use per second. Unused capacity of the last ten
 /// seconds is available as a burst. As in Kafka, the throttle time is the amount used, divided by the rate, minus ten
 /// seconds.
-final class QuotaBucket {
+package final class QuotaBucket {
     private static let window = Duration.seconds(10).fractional(.nanoseconds)
     private static let second = Duration.seconds(1).fractional(.nanoseconds)
     private static let millisecond = Duration.milliseconds(1).fractional(.nanoseconds)
 
     /// Allowed amount per second: bytes, or nanoseconds of the event loop's time.
-    let perSecond: Double
+    package let perSecond: Double
     /// Time until which the client must wait, in monotonic nanoseconds; in the past if it is below its quota.
     /// The type is not `Instant`, because a byte can cost a fraction of a nanosecond.
     private var throttledUntil = -Double.infinity
@@ -17,7 +17,7 @@ final class QuotaBucket {
     init(perSecond: Double) { self.perSecond = perSecond }
 
     /// Adds a used amount. Returns the milliseconds that the client must wait to keep the rate; 0 if it need not wait.
-    func charge(_ amount: Double, now: Instant) -> Int32 {
+    package func charge(_ amount: Double, now: Instant) -> Int32 {
         let time = now.sinceStart.fractional(.nanoseconds)
         throttledUntil = max(throttledUntil, time - Self.window) + amount / perSecond * Self.second
         let wait = ((throttledUntil - time) / Self.millisecond).rounded(.up)

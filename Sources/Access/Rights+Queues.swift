@@ -23,9 +23,9 @@ package enum QueueAction {
 extension Rights {
     /// Whether the client may open a virtual host. A user without an account may: access rules decide each request.
     package func allowOpening(_ host: ByteString) -> Bool {
-        areUnlimited || hub.settings.access.allowsWithoutACL || hub.broker.accounts[client.user] == nil
+        areUnlimited || authorizer.settings.allowsWithoutACL || broker.accounts[client.user] == nil
             || permission(in: host) != nil
-            || hub.broker.acls.allowsAnything(in: host, by: client.principal, at: client.host)
+            || broker.acls.allowsAnything(in: host, by: client.principal, at: client.host)
     }
 
     /// Whether an access rule or a permission allows the action. A deny rule takes precedence over both.
@@ -36,8 +36,8 @@ extension Rights {
         let topic = name.topicName
         if allow(action.operation, .topic, topic) || action == .inspect && allow(.create, .topic, topic) { return true }
         guard let permission = permission(in: name.host), !deny(action.operation, .topic, topic) else { return false }
-        let matcher = hub.users.matcher
-        let subject = isExchange ? name.name : hub.broker.nameForPermissions(ofQueue: name)
+        let matcher = authorizer.matcher
+        let subject = isExchange ? name.name : broker.nameForPermissions(ofQueue: name)
         return switch action {
         case .inspect: true
         // A new queue can replace an empty topic of its name, but a permission gives no right on topics.
@@ -68,15 +68,15 @@ extension Rights {
     /// queue there, so it would defeat a deny rule.
     package func allowPolicies(in host: ByteString) -> Bool {
         areUnlimited
-            || permission(in: host) != nil && !hub.broker.acls.deniesAnyTopic(to: client.principal, at: client.host)
+            || permission(in: host) != nil && !broker.acls.deniesAnyTopic(to: client.principal, at: client.host)
     }
 
     /// Whether the queue has this dead-letter target already, and the client may name it again without further rights.
     /// RabbitMQ checks permissions for the target only when it creates a queue.
     package func allowRepeating(deadLetterArguments new: FieldTable, of queue: QueueName) -> Bool {
         let (exchange, key): (ByteString, ByteString) = ("x-dead-letter-exchange", "x-dead-letter-routing-key")
-        guard permission(in: queue.host) != nil, let number = hub.broker.number(ofQueue: queue),
-            let old = hub.broker.queue(ofTopic: number)?.declaration.arguments, let target = old[exchange]?.text,
+        guard permission(in: queue.host) != nil, let number = broker.number(ofQueue: queue),
+            let old = broker.queue(ofTopic: number)?.declaration.arguments, let target = old[exchange]?.text,
             new[exchange] == old[exchange], new[key] == old[key]
         else { return false }
         return !deny(passingFrom: queue, to: target.isEmpty ? old[key]?.text ?? "" : target)
@@ -84,7 +84,7 @@ extension Rights {
 
     /// Like `allowRepeating(deadLetterArguments:of:)`, for the alternate exchange of an exchange.
     package func allowRepeating(alternate: ByteString, of exchange: QueueName) -> Bool {
-        permission(in: exchange.host) != nil && hub.broker.routing[exchange]?.alternate == alternate
+        permission(in: exchange.host) != nil && broker.routing[exchange]?.alternate == alternate
             && !deny(passingFrom: exchange, to: alternate)
     }
 
@@ -94,11 +94,11 @@ extension Rights {
     }
 
     private func permission(in host: ByteString) -> Permission? {
-        hub.broker.accounts.permission(of: client.user, in: host)
+        broker.accounts.permission(of: client.user, in: host)
     }
 
     private func isTopic(_ name: ByteString) -> Bool {
-        hub.broker.topicNumber(named: name).flatMap(hub.broker.isQueue) == false || owner(ofTopic: name) != nil
+        broker.topicNumber(named: name).flatMap(broker.isQueue) == false || owner(ofTopic: name) != nil
     }
 }
 
@@ -130,15 +130,5 @@ final class PermissionMatcher {
         let isMatch = searcher.search(for: pattern, in: name.bytes, budget: &budget) == true
         results[query] = isMatch
         return isMatch
-    }
-}
-
-extension Permission {
-    package func validate() throws(UserError) {
-        for (name, pattern) in [("configure", configure), ("write", write), ("read", read)] where !pattern.isEmpty {
-            do { _ = try SearchPattern(pattern.description) } catch {
-                throw .invalid("wrong pattern for '\(name)': \(error)")
-            }
-        }
     }
 }

@@ -1,0 +1,53 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+
+/// Makes the `Rights` of a node's clients, and has what they share: the rules, the quotas and the audit trail.
+package final class Authorizer {
+    let node: Node
+    package let settings: AccessSettings
+    package let quotas: ClientQuotas
+    let matcher = PermissionMatcher()
+    /// Group or cluster whose rules hold for a topic that a protocol reserves; nil if the topic has its own rules.
+    package var ownerOfTopic: (ByteString) -> AclResource? = { _ in nil }
+    /// Receiver of the audit trail.
+    package var onAudit: ((AuditEvent) -> Void)?
+    /// Number of operations that the access rules have refused since the process began.
+    package internal(set) var refusalCount: UInt64 = 0
+
+    package init(_ node: Node, settings: AccessSettings) {
+        (self.node, self.settings, quotas) = (node, settings, ClientQuotas(node))
+    }
+
+    var broker: Broker { node.replica.broker }
+
+    /// Rights of a client. `connection` is throttled when the client exceeds a quota.
+    package func rights(of client: ClientIdentity, connection: (any Throttled)? = nil) -> Rights {
+        Rights(self, of: client, connection: connection)
+    }
+
+    /// Rights for work that no client has requested, such as the end of a timeout. No rule and no quota limits them.
+    package private(set) lazy var nodeRights = Rights(
+        self, of: ClientIdentity(principal: .cluster, host: "", listener: ClientListener(name: "node")), connection: nil)
+
+    /// Whether the rules' verdict permits an operation, with this node's settings.
+    package func allows(_ verdict: AclTable.Decision) -> Bool {
+        verdict == .allowed || verdict == .withoutACL && settings.allowsWithoutACL
+    }
+
+    /// Logs a refused login. An unknown name is not logged: it may be a password in the wrong field.
+    package func auditRefusedLogin(of name: ByteString?, host: ByteString, listener: String, reason: String) {
+        let user = name.flatMap { broker.users.contains($0) ? $0 : nil } ?? "(unknown)"
+        onAudit?(
+            AuditEvent(
+                .refusedLogin, user: user, host: host, listener: listener, action: "log in", resource: "the cluster",
+                details: reason))
+    }
+}
+
+/// A connection that stops reading while its client exceeds a quota.
+package protocol Throttled: AnyObject {
+    /// Charges the `bytes` of messages to `user`.
+    func charge(_ kind: QuotaKind, bytes: Int, to user: ByteString)
+}

@@ -1,0 +1,67 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Proof that a client may perform one operation on one resource. Only `Rights` makes a grant. The operations that
+/// append, read and settle messages require one, and check it again after each wait.
+package struct Grant {
+    package let rights: Rights
+    package let operation: AclOperation
+    package let type: AclResourceType
+    package let name: ByteString
+    /// Number that the topic had when the grant was made; nil if it did not exist, or if the resource is no topic.
+    package let topic: UInt32?
+    /// Log index of the last rule change when the grant was made; nil if the decision depends on more than the rules.
+    private let rulesVersion: UInt64?
+
+    fileprivate init(_ rights: Rights, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString, topic: UInt32?) {
+        (self.rights, self.operation, self.type, self.name, self.topic) = (rights, operation, type, name, topic)
+        let isByRules = !rights.areUnlimited && (type != .topic || rights.dependOnlyOnRules(forTopic: name))
+        rulesVersion = isByRules ? rights.broker.acls.changedAt : nil
+    }
+
+    /// Whether the client still has the right. If it has not, this counts and logs a refusal.
+    package var isValid: Bool {
+        rights.areUnlimited || rulesVersion == rights.broker.acls.changedAt || !rights.mustRefuse(operation, type, name)
+    }
+
+    /// Error unless this is a valid grant for `operation` on the topic with this number.
+    package func refusal(_ operation: AclOperation, onTopic number: UInt32) -> BrokerError? {
+        guard self.operation == operation, type == .topic else { return .notAllowed(.topic) }
+        if number != topic {
+            // The topic may have been created after the grant was made.
+            guard let found = rights.broker.name(ofTopic: number) else { return .unknownPartition }
+            guard found == name else { return .notAllowed(.topic) }
+        }
+        return isValid ? nil : .notAllowed(.topic)
+    }
+
+    /// Error unless this is a valid grant for `operation` on the group.
+    package func refusal(_ operation: AclOperation, onGroup group: ByteString) -> BrokerError? {
+        self.operation == operation && type == .group && name == group && isValid ? nil : .notAllowed(.group)
+    }
+
+    /// State of a partition of `topic`; nil if there is no such partition. This needs no further check of the rules.
+    package func partition(_ index: UInt32) -> PartitionState? {
+        topic.flatMap { rights.broker.partition(PartitionKey(topic: $0, partition: index)) }
+    }
+
+    /// Charges the `bytes` of messages to the client's quota: that of producers if this is a grant to write, otherwise
+    /// that of consumers.
+    package func charge(bytes: Int) {
+        rights.charge(operation == .write ? .producerByteRate : .consumerByteRate, bytes: bytes)
+    }
+}
+
+extension Rights {
+    /// Returns nil if the access rules forbid the operation, and then counts and logs a refusal.
+    package func grant(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Grant? {
+        if mustRefuse(operation, type, name) { return nil }
+        return Grant(self, operation, type, name, topic: type == .topic ? broker.topicNumber(named: name) : nil)
+    }
+
+    /// Like `grant(_:_:_:)`, for the topic with this number. Also nil if there is no such topic.
+    package func grant(_ operation: AclOperation, onTopic number: UInt32) -> Grant? {
+        guard let name = broker.name(ofTopic: number), !mustRefuse(operation, .topic, name) else { return nil }
+        return Grant(self, operation, .topic, name, topic: number)
+    }
+}
