@@ -210,6 +210,43 @@ struct WaitingSendTests {
         #expect(try client.code(.send("m", ["DELAY": "2"])) == .success)
     }
 
+    private func requireAllNodes(_ cluster: RocketMQCluster) throws {
+        let change = ConfigChange(name: "min.insync.replicas", value: "3")
+        try cluster.apply(.topics(.configure(topic: try cluster.key().topic, changes: [change], replacesAll: false)))
+    }
+
+    @Test func theCommitOfAHalfMessageNeedsTheCopiesThatItsTopicWants() throws {
+        let cluster = try Self.cluster()
+        let client = try cluster.connect()
+        let offsets = try ["a", "b", "c"].map { try prepare($0, client, immunity: "60") }
+        try requireAllNodes(cluster)
+        #expect(try client.code(end("a", offsets[0], .commit)) == .success)
+        cluster.isolate(cluster.followers[1])
+        #expect(try client.code(end("b", offsets[1], .commit)) == .serviceNotAvailable)
+        #expect(try client.code(end("c", offsets[2], .rollback)) == .success)
+        #expect(try cluster.bodies() == ["a", "b"])
+    }
+
+    /// A repeated commit finds no message. Before the first check, gRPC reports that as success.
+    @Test func aRepeatedGRPCCommitNeedsTheCopiesToo() throws {
+        let cluster = try Self.cluster()
+        let client = try cluster.connect()
+        let offset = try prepare("a", client)
+        try #require(try client.code(end("a", offset, .commit)) == .success)
+        try requireAllNodes(cluster)
+        let commit = ProtobufWriter.encode { request in
+            request.message(1) { $0.text(2, "t") }
+            request.text(2, "a")
+            request.text(3, "\(offset):\(Int64.max)")
+            request.integer(4, 1)
+        }
+        #expect(try cluster.connectGRPC().code(.endTransaction, message: commit) == .ok)
+        cluster.isolate(cluster.followers[1])
+        cluster.run(milliseconds: 1000)
+        let code = try #require(try cluster.connectGRPC().code(.endTransaction, message: commit))
+        #expect(code != .ok && code != .invalidTransactionID)
+    }
+
     @Test(arguments: [true, false]) func aQueueReplacesNoTopicWithAnAcknowledgedWaitingMessage(isRace: Bool) throws {
         let cluster = try Self.cluster()
         let (client, hub) = (try cluster.connect(), try cluster.hub)

@@ -3,6 +3,12 @@ extension TopicDirectory {
         slot(key.topic).map { Int(key.partition) < topics[$0].partitions.count } ?? false
     }
 
+    /// Whether a partition has records of the producer's open transaction.
+    func hasOpenRecords(of producer: Int64, in key: PartitionKey) -> Bool {
+        guard let slot = slot(key.topic), Int(key.partition) < topics[slot].partitions.count else { return false }
+        return topics[slot].partitions[Int(key.partition)].transactions.open.contains { $0.producer == producer }
+    }
+
     /// Changes a partition. Returns the result of `change`; nil if there is no such partition.
     mutating func update<Result>(_ key: PartitionKey, _ change: (inout PartitionState) -> Result) -> Result? {
         let partition = Int(key.partition)

@@ -81,6 +81,10 @@ extension BrokerState {
         if case .initialize(_, let expected) = end.next, let refusal = transactions[slot].validateEpochBump(expected) {
             return .refused(refusal)
         }
+        if end.commits {
+            let topics = countedTopics(of: transactions[slot])
+            transactions.update(slot) { $0.committedTopics = topics }
+        }
         for marker in end.table.items {
             changes.insert(marker.key)
             directory.appendMarker(
@@ -99,5 +103,16 @@ extension BrokerState {
             renew(slot, timeoutMilliseconds: timeout, expected: expected)
         }
         return .producer(transactions[slot].producer)
+    }
+
+    /// Topics in which an open transaction has records, sorted. A topic that has refused its records must not hold up
+    /// the commit. A transaction without any record counts all its topics: that is how a spool asks for their copies.
+    private func countedTopics(of transaction: Transaction) -> [UInt32] {
+        let written = transaction.partitions.filter { directory.hasOpenRecords(of: transaction.producer.id, in: $0) }
+        var topics: [UInt32] = []
+        for key in written.isEmpty ? transaction.partitions : written where key.topic != topics.last {
+            topics.append(key.topic)
+        }
+        return topics
     }
 }

@@ -21,6 +21,7 @@ extension Transaction: BinaryCodable {
         writer.write(
             name, owner, producer, previous, timeoutMilliseconds, phase, partitions, groups, startIndex,
             startedAt, updatedAt)
+        writer.write(committedTopics)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -35,6 +36,7 @@ extension Transaction: BinaryCodable {
         startIndex = try reader.read()
         startedAt = try reader.read()
         updatedAt = try reader.read()
+        committedTopics = try reader.read()
         if !partitions.isAscending(<) || !groups.isAscending({ $0.group < $1.group }) {
             throw .badValue("order in a transaction", 0)
         }

@@ -43,6 +43,9 @@ package struct Transaction: Equatable, Sendable {
     package internal(set) var partitions: [PartitionKey] = []
     /// Pending offsets of consumer groups, sorted by group name.
     package internal(set) var groups: [GroupOffsets] = []
+    /// Topics whose `min.insync.replicas` counts for the last commit, sorted. They stay until the next commit, because
+    /// the producer may repeat its request at another leader.
+    package internal(set) var committedTopics: [UInt32] = []
     /// Log index of the entry that began the newest transaction. It identifies the transaction.
     package internal(set) var startIndex: UInt64 = 0
     /// Time (`Broker.clock`) when the newest transaction began, in milliseconds since 1970; -1 if there was none yet.
@@ -54,7 +57,9 @@ package struct Transaction: Equatable, Sendable {
 
     /// Memory charged for the transactional id and its transaction, in bytes.
     var memoryBytes: Int {
-        let contents = groups.reduce(MemoryLayout<PartitionKey>.stride * partitions.count) { sum, part in
+        let lists =
+            MemoryLayout<PartitionKey>.stride * partitions.count + MemoryLayout<UInt32>.stride * committedTopics.count
+        let contents = groups.reduce(lists) { sum, part in
             part.offsets.reduce(sum + 64 + part.group.count) { $0 + 64 + $1.metadata.count }
         }
         return Self.baseBytes + name.count + max(contents - Self.includedBytes, 0)

@@ -11,6 +11,7 @@ import HoldfastQueues
 /// | commands | `CommandBatch` | they are committed and applied |
 /// | changes of queues | `whenAcknowledged` | they are committed and applied, and no spool holds them back |
 /// | `min.insync.replicas` of queues and waiting messages | `whenCopied` | enough nodes have them |
+/// | commits of transactions and half messages | `whenCommitIsCopied` | enough nodes have them |
 /// | ends of transactions | `whenReleased` | they are applied, and no spool holds them back |
 package final class Acknowledgements {
     private unowned let hub: GatewayHub
@@ -61,6 +62,20 @@ package final class Acknowledgements {
     func whenCopied(_ wait: CopyWait, _ completion: @escaping (Int?) -> Void) {
         copyWaiters.append((wait, completion))
         hub.requestTurn?()
+    }
+
+    /// Calls `completion` with nil when as many nodes have an applied commit as the strictest of its `topics` requires.
+    /// Otherwise it gets `notEnoughReplicasAfterAppend` or `notLeader`. The commit stands in either case.
+    package func whenCommitIsCopied(topics: [UInt32], _ completion: @escaping (OperationError?) -> Void) {
+        let needed = topics.reduce(0) { max($0, hub.replica.neededCopies(ofCommitTo: $1)) }
+        if needed == 0 { return completion(nil) }
+        let wait = CopyWait(copies: needed, hub)
+        let finish: (Int?) -> Void = { copies in
+            guard let copies else { return completion(.notLeader) }
+            completion(copies < needed ? .notEnoughReplicasAfterAppend : nil)
+        }
+        if case .ended(let copies) = wait.state(hub.replica, now: hub.now) { return finish(copies) }
+        whenCopied(wait, finish)
     }
 
     func add(_ batch: CommandBatch) {

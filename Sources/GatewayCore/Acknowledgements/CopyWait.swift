@@ -46,6 +46,16 @@ extension Replica {
         membership.copiesBeyondMajority(minimumCopies(ofTopic: number, settings))
     }
 
+    /// Number of nodes that must have a commit for a topic; 0 if a majority is enough. A new leader learns the queues'
+    /// policies a little after it takes commits. Until then, the strictest policy counts.
+    func neededCopies(ofCommitTo number: UInt32) -> Int {
+        let settings = broker.settings(ofTopic: number)
+        let copies = neededCopies(ofTopic: number, settings)
+        guard settings.isQueue, leader?.queues == nil else { return copies }
+        let strictest = broker.virtualHosts.all.flatMap { $0.policies.compactMap(\.minimumCopies) }.max() ?? 1
+        return max(copies, membership.copiesBeyondMajority(strictest))
+    }
+
     /// The settings that a topic has for itself. For a queue, they include a `min.insync.replicas` from its policy.
     package func ownSettings(of topic: Topic) -> [ConfigEntry] {
         let minimum = minimumCopies(ofTopic: topic.number, topic.settings)

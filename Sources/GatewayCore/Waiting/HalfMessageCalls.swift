@@ -21,7 +21,7 @@ struct EndHalfMessageCall: LeaderCall {
 extension EndHalfMessageCall {
     func encode(into writer: inout ByteWriter) {
         writer.write(end.offset, end.decision, end.isParked, end.producerGroup, end.transactionID, end.allowedTopics)
-        writer.write(end.owner)
+        writer.write(end.owner, end.topic)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -31,6 +31,7 @@ extension EndHalfMessageCall {
         end.transactionID = try reader.read()
         end.allowedTopics = try reader.read()
         end.owner = try reader.read()
+        end.topic = try reader.read()
         self.end = end
     }
 }

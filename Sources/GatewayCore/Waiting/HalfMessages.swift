@@ -51,13 +51,15 @@ package final class HalfMessages {
     /// Commits or rolls back the open message at `offset`. The first end of a message wins. A nil `transactionID` is
     /// not compared. `rights` must be those of the sender or an administrator, and must allow writing to the message's
     /// topic; nil allows everything.
+    ///
+    /// A commit also waits for the `min.insync.replicas` of the message's topic. If it finds no message, it waits for
+    /// that of `topic`. So a caller that reports `notFound` as the success of an earlier try must give the topic.
     package func end(
         offset: Int64, producerGroup: ByteString, transactionID: ByteString?, _ decision: HalfMessageDecision,
-        rights: Rights?,
-        deadline: Instant, completion: @escaping EndCompletion
+        topic: ByteString? = nil, rights: Rights?, deadline: Instant, completion: @escaping EndCompletion
     ) {
         var end = HalfMessageEnd(offset: offset, decision)
-        (end.producerGroup, end.transactionID) = (producerGroup, transactionID)
+        (end.producerGroup, end.transactionID, end.topic) = (producerGroup, transactionID, topic)
         if rights?.areUnlimited == false { end.allowedTopics = [] }
         if let rights, !rights.isAdministrator { end.owner = rights.client.principal }
         call(end, rights, deadline: deadline, completion)
@@ -166,10 +168,19 @@ package final class HalfMessages {
     ) {
         guard let store = hub.replica.leader?.queues?.halfMessages else { return respond(.failure(.notLeader)) }
         store.end(end) { [unowned hub] result in
-            let response = result.map { outcome, topic in
-                EndHalfMessageCall.Response(outcome: outcome, topic: topic, name: topic.flatMap(hub.broker.name))
+            switch result {
+            case .failure(let error): respond(.failure(Self.translate(error)))
+            case .success(let (outcome, topic)):
+                let denied = outcome == .denied ? topic : nil
+                let response = EndHalfMessageCall.Response(
+                    outcome: outcome, topic: denied, name: denied.flatMap(hub.broker.name))
+                guard end.decision == .commit, outcome == .ended || outcome == .notFound,
+                    let target = topic ?? end.topic.flatMap({ hub.broker.topicNumber(named: $0) })
+                else { return respond(.success(response)) }
+                hub.acknowledgements.whenCommitIsCopied(topics: [target]) { error in
+                    respond(error.map { .failure($0) } ?? .success(response))
+                }
             }
-            respond(response.mapError(Self.translate))
         }
     }
 

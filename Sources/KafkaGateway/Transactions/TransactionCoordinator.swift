@@ -54,6 +54,7 @@ final class TransactionCoordinator {
         _ name: ByteString, _ producer: ProducerIdentity, commits: Bool, bumps: Bool,
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
+        let completion = commits ? awaitingCopies(of: name, completion) : completion
         let endIfOpen = { [unowned self] () -> Bool in
             guard let found = gateway.broker.transaction(named: name), found.producer == producer,
                 isOpen(found) || bumps && !commits && gateway.replica.leader != nil
@@ -74,6 +75,21 @@ final class TransactionCoordinator {
                 return completion(.applied(.producer(found.producer)))
             }
             completion(.applied(.refused(found.refusal(of: producer) ?? .invalidTransactionState)))
+        }
+    }
+
+    /// Holds back the success of a commit until its topics have their `min.insync.replicas`. Without the copies, the
+    /// outcome is `timedOut`: clients then repeat the request, and do not assume an abort.
+    private func awaitingCopies(
+        of name: ByteString, _ completion: @escaping (CommandBatch.Outcome) -> Void
+    ) -> (CommandBatch.Outcome) -> Void {
+        { [unowned gateway] outcome in
+            guard case .applied(.producer) = outcome else { return completion(outcome) }
+            let topics = gateway.broker.transaction(named: name)?.committedTopics ?? []
+            gateway.hub.acknowledgements.whenCommitIsCopied(topics: topics) { error in
+                guard let error else { return completion(outcome) }
+                completion(error == .notLeader ? .notLeading : .timedOut)
+            }
         }
     }
 

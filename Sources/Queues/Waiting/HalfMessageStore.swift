@@ -8,7 +8,7 @@ import HoldfastRecords
 /// An end takes its message out of `InternalQueue.ready` at once, so a second end at this leader finds nothing. The
 /// entry that stores the message also settles it, so a second end at a later leader finds nothing either.
 package final class HalfMessageStore {
-    /// Result of an end, and the message's topic if the outcome is `denied`.
+    /// Result of an end, and the message's topic if the outcome is `ended` or `denied`.
     package typealias EndResult = (outcome: HalfMessageOutcome, topic: UInt32?)
 
     private struct Request {
@@ -172,7 +172,7 @@ package final class HalfMessageStore {
             if mover.release(message, of: queue) == .waiting { return nil }
             context.environment.waitingEvents.committed += 1
         }
-        return .success((.ended, nil))
+        return .success((.ended, target.topic))
     }
 
     /// Notes that `node` has found no producer for the last check of an open message. That check does not count.

@@ -76,6 +76,8 @@ package struct HalfMessageEnd: Sendable {
     package var owner: Principal?
     /// Numbers of the topics that the client is known to have the right for; nil for all topics.
     package var allowedTopics: [UInt32]?
+    /// Name of the message's topic, if the client gives it. A repeated commit finds no message to tell the topic.
+    package var topic: ByteString?
 
     package init(offset: Int64, _ decision: HalfMessageDecision) { (self.offset, self.decision) = (offset, decision) }
 }

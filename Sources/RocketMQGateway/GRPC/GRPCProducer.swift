@@ -91,7 +91,7 @@ struct GRPCProducer {
         default: return call.responder.respond()
         }
         try call.hold(message)
-        call.gateway.transactions.end(header, for: call.responder) { result in
+        call.gateway.transactions.end(header, topic: topic.storedName, for: call.responder) { result in
             switch result {
             // Before the first check, only this producer can have ended the message: the call is a repeat.
             case .success(.notFound) where call.gateway.hub.proxy.leaderMilliseconds < checkTime:

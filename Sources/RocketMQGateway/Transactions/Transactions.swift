@@ -59,7 +59,11 @@ final class Transactions {
         end(header, for: responder) { Self.respond($0, to: responder) }
     }
 
-    func end(_ header: EndTransactionRequest, for responder: Responder, _ then: @escaping HalfMessages.EndCompletion) {
+    /// Passes an end to the leader. For `topic`, see `HalfMessages.end`.
+    func end(
+        _ header: EndTransactionRequest, topic: ByteString? = nil, for responder: Responder,
+        _ then: @escaping HalfMessages.EndCompletion
+    ) {
         let deadline = hub.now + Self.endTimeout
         ends.add(responder.session.link, outlivesLink: true) { [unowned hub] done in
             let finish: HalfMessages.EndCompletion = {
@@ -69,8 +73,8 @@ final class Transactions {
             guard hub.now < deadline else { return finish(.failure(.timedOut)) }
             hub.halfMessages.end(
                 offset: header.offset, producerGroup: header.producerGroup, transactionID: header.messageID,
-                header.outcome == .commit ? .commit : .rollback, rights: responder.rights, deadline: deadline,
-                completion: finish)
+                header.outcome == .commit ? .commit : .rollback, topic: topic, rights: responder.rights,
+                deadline: deadline, completion: finish)
         }
     }
 

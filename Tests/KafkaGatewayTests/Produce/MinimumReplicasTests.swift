@@ -197,4 +197,62 @@ struct MinimumReplicasTests {
         let answer: ProduceResponse = try client.receive()
         #expect(answer.partitions[0].errorCode == .notLeaderOrFollower)
     }
+
+    // MARK: Transactions
+
+    /// Begins a transaction with a record in the topic "t".
+    private func openTransaction(_ cluster: TestCluster, usesVersion2: Bool = false) throws -> TransactionClient {
+        let producer = try TransactionClient(cluster)
+        producer.usesVersion2 = usesVersion2
+        try producer.initialize()
+        if !usesVersion2 { try #require(try producer.add("t", [0]) == [.none]) }
+        try #require(try producer.produce(["a"], to: "t") == .none)
+        return producer
+    }
+
+    @Test func aCommitIsAcknowledgedWhenAllNodesHaveIt() throws {
+        let (cluster, leader, _) = try begin()
+        let producer = try openTransaction(cluster)
+        try producer.client.send(producer.endRequest, version: 3)
+        settle(cluster, withoutDiskOf: (leader + 1) % 3)
+        #expect(end(cluster, leader) == 2 && producer.client.connection.isSilent)
+        cluster.settle()
+        #expect(try producer.client.receive(EndTxnResponse.self).errorCode == .none)
+    }
+
+    @Test(arguments: [false, true]) func noLeaderAcknowledgesACommitWithoutItsCopies(usesVersion2: Bool) throws {
+        let (cluster, leader, _) = try begin()
+        let (producer, lost) = (try openTransaction(cluster, usesVersion2: usesVersion2), (leader + 2) % 3)
+        cluster.isolate(lost)
+        for _ in 0..<2 { #expect(try producer.end(commits: true) == .coordinatorNotAvailable) }
+        #expect(try producer.state == "CompleteCommit")
+        producer.client = try cluster.connect(to: cluster.handOver())
+        #expect(try producer.end(commits: true) == .coordinatorNotAvailable)
+        cluster.isolate(lost, false)
+        cluster.run(milliseconds: 1000)
+        #expect(try producer.end(commits: true) == .none && producer.offsets("t") == [2, 2])
+    }
+
+    @Test func aLowerSettingEndsTheWaitOfACommit() throws {
+        let (cluster, leader, _) = try begin()
+        let (producer, hub) = (try openTransaction(cluster), cluster.gateways[leader].hub)
+        cluster.isolate((leader + 1) % 3)
+        #expect(try producer.end(commits: true) == .coordinatorNotAvailable)
+        let topic = try #require(hub.broker.topicNumber(named: "t"))
+        hub.propose([.topics(.configure(topic: topic, changes: [], replacesAll: true))]) { _ in }
+        cluster.settle()
+        #expect(try producer.end(commits: true) == .none)
+    }
+
+    @Test func onlyTopicsWithRecordsCountForACommitUnlessItHasNone() throws {
+        let (cluster, leader, _) = try begin()
+        let producer = try openTransaction(cluster)
+        cluster.isolate((leader + 1) % 3)
+        #expect(try producer.end(commits: false) == .none, "an abort needs only a majority")
+        try producer.initialize()
+        #expect(try producer.add("t", [0]) + producer.add("plain", [0]) == [.none, .none])
+        #expect(try producer.produce(["b"], to: "t") == .notEnoughReplicas)
+        #expect(try producer.produce(["b"], to: "plain") == .none && producer.end(commits: true) == .none)
+        #expect(try producer.add("t", [0]) == [.none] && producer.end(commits: true) == .coordinatorNotAvailable)
+    }
 }

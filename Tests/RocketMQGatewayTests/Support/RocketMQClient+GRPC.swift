@@ -20,11 +20,12 @@ extension RocketMQCluster {
 }
 
 extension RocketMQClient {
-    /// Makes the sample call, and returns the code in its first response.
-    func code(_ method: GRPCMethod, headers: CallHeaders = CallHeaders()) throws -> GRPCCode? {
+    /// Makes a call, by default the sample, and returns the code in its first response.
+    func code(_ method: GRPCMethod, headers: CallHeaders = CallHeaders(), message: ByteSlice? = nil) throws -> GRPCCode?
+    {
         var headers = headers
         (headers[.path], headers[.clientID]) = (method.path, "c")
-        deliver(CallInput(.begin, stream: 1, headers: headers, message: method.sample).frame)
+        deliver(CallInput(.begin, stream: 1, headers: headers, message: message ?? method.sample).frame)
         cluster.run(milliseconds: 500)
         return GRPCCode(rawValue: try takeMessages().first?.message(1).integer(1) ?? 0)
     }

@@ -101,7 +101,10 @@ final class MixedRemotingProducer: RemotingClient {
             $0.outcome = commits(number) ? .commit : .rollback
         }
         if commits(number) { workload.willCommit([number]) }
-        call(RemotingCommand(.endTransaction, isOneway: language == .java, fields: header.fields), at: machine)
+        let request = RemotingCommand(.endTransaction, isOneway: language == .java, fields: header.fields)
+        call(request, at: machine) { [unowned self] response in
+            if response?.responseCode == .success { workload.check(workload.checkCommit(of: number), by: name) }
+        }
     }
 }
 

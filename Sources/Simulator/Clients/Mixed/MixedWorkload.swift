@@ -32,6 +32,8 @@ package final class MixedWorkload {
     var strictStores: [MixedStore] = []
     /// Committed log index at the send of each message whose confirm needs `minimumCopies`, by message number.
     private var strictMessages: [Int: UInt64] = [:]
+    /// Lowest log index that the commit of each such message can have, by message number.
+    private var strictCommits: [Int: UInt64] = [:]
 
     init(simulation: Simulation, plan: MixedPlan) {
         self.simulation = simulation
@@ -207,6 +209,13 @@ package final class MixedWorkload {
         return copies >= minimumCopies ? nil : "M8: message \(number) is confirmed with \(copies) copies at most"
     }
 
+    /// Checks that enough nodes have reached the part of the log in which an acknowledged commit must be.
+    func checkCommit(of number: Int) -> String? {
+        guard let index = strictCommits[number], let minimumCopies, !strictStores.isEmpty else { return nil }
+        let copies = simulation.observer.machineCount(thatHaveFlushed: index)
+        return copies >= minimumCopies ? nil : "M8: the commit of message \(number) has \(copies) copies at most"
+    }
+
     // MARK: Receiving
 
     /// Returns the number of the message with this body; nil if no message has it.
@@ -318,12 +327,23 @@ extension MixedWorkload: BatchSource {
         return sent.number
     }
 
-    func willCommit(_ numbers: [Int]) { history.willCommit(numbers) }
+    func willCommit(_ numbers: [Int]) {
+        history.willCommit(numbers)
+        for number in numbers where strictMessages[number] != nil && strictCommits[number] == nil {
+            strictCommits[number] = simulation.observer.committedIndex + 1
+        }
+    }
 
     package func onAcknowledged(_ numbers: [Int]) {
         simulation.logEvent("mixed producer", "has a confirm", "mixed messages \(numbers)")
         history.confirm(numbers)
-        for number in numbers { check(checkCopies(of: number), by: "mixed producer") }
+        for number in numbers {
+            check(checkCopies(of: number), by: "mixed producer")
+            // A repeat is no record of its transaction, so its topic does not count for the commit.
+            if history.messages[number].features.contains(.kafkaTransaction), !plan.has(.deduplication) {
+                check(checkCommit(of: number), by: "mixed producer")
+            }
+        }
         simulation.nemesis.onCrashPoint(.confirmed, in: simulation)
     }
 }
