@@ -174,7 +174,10 @@ let package = Package(
             ], exclude: ["Plans"]),
         .testTarget(
             name: "SpoolTests",
-            dependencies: ["SpoolSimulator", "Simulator", "HoldfastClient", "Broker", "CPosix", "Bytes"]),
+            dependencies: [
+                "SpoolSimulator", "Simulator", "Spool", "HoldfastClient", "KafkaGateway", "GatewayCore", "Node",
+                "Broker", "Records", "CPosix", "Bytes",
+            ]),
         .testTarget(name: "ServerTests", dependencies: ["Server", "SystemIO", "Ports", "KafkaGateway"]),
         .testTarget(name: "TidyTests"),
     ],

@@ -31,7 +31,7 @@ package final class SpoolRun: BlockingClient {
     private lazy var sendPerMille = random.pick([10, 30, 200])
     private var isProducing = false
     private var machine: SimulatedCluster?
-    private var process: SpoolProcess?
+    private(set) var process: SpoolProcess?
     private var producers: SpoolProducers?
     /// Counts of the crashes and broken connections that have hit the spool.
     private(set) var faults = (crashes: 0, breaks: 0)
@@ -115,7 +115,7 @@ package final class SpoolRun: BlockingClient {
     // MARK: The spool
 
     /// Starts the spool if it is down, and gives each forwarder its turn.
-    private func step() {
+    func step() {
         _ = simulation.wait(microseconds: process == nil ? random.between(1_000...200_000) : 1_000) { false }
         if process == nil, let machine {
             checking {
@@ -143,7 +143,7 @@ package final class SpoolRun: BlockingClient {
         simulation.after(random.between(0...3_000)) { [weak self] in if self?.isProducing == true { self?.crash() } }
     }
 
-    private func crash() {
+    func crash() {
         guard let ended = process.take() else { return }
         checking { try producers?.receive() }
         let losesPower = random.chance(perMille: 500)
@@ -169,7 +169,7 @@ package final class SpoolRun: BlockingClient {
     }
 
     /// Repeats `body` until it succeeds, for at most `drainMicroseconds`. The spool must be running.
-    private func retrying<Value>(_ body: (SimulatedHost) throws -> Value) throws -> Value {
+    func retrying<Value>(_ body: (SimulatedHost) throws -> Value) throws -> Value {
         guard let process else { throw SpoolError("the spool has ended") }
         let (host, end) = (SimulatedHost(process, in: self), simulation.now + Self.drainMicroseconds)
         while true {
@@ -189,7 +189,7 @@ package final class SpoolRun: BlockingClient {
     }
 
     /// Returns the bodies of the committed messages in a partition or a queue.
-    private func read(_ destination: SpoolHistory.Destination, _ connection: LeaderConnection) throws -> [ByteSlice] {
+    func read(_ destination: SpoolHistory.Destination, _ connection: LeaderConnection) throws -> [ByteSlice] {
         try connection.open()
         var (bodies, offset) = ([ByteSlice](), Int64(0))
         while true {

@@ -9,8 +9,8 @@ import HoldfastRecords
 /// the spool. The next cycle begins only when that deletion is on disk. So after a crash, only the newest progress
 /// record is needed to skip the records that were already delivered.
 ///
-/// If a queue needs more copies than the cluster can make now, its messages are delivered but not deleted. They and all
-/// later ones stay in the spool until the copies exist.
+/// If a commit has fewer copies than `min.insync.replicas` requires, its records are delivered but not deleted. They
+/// stay in the spool until the copies exist, and each progress record names them again.
 package final class Forwarder {
     /// Bounds for `budget`, in bytes.
     private static let budgetRange = (16 << 10)...(32 << 20)
@@ -34,6 +34,14 @@ package final class Forwarder {
         var window: Int
     }
 
+    /// Records of a partition that the spool keeps while `Sender.lacksCopies`.
+    private struct KeptRecords {
+        /// Offset after the records that are delivered or stored as dead letters.
+        let end: Int64
+        /// End of the partition's last checkpoint. The records from here to `end` are dead letters.
+        let committedEnd: Int64?
+    }
+
     private let route: Route
     private let host: any ForwarderHost
     private let store: LocalStore
@@ -46,8 +54,7 @@ package final class Forwarder {
     private var isolations: [PartitionKey: RecordIsolation] = [:]
     /// Partitions that the cluster refuses for now. They are tried again at `due`.
     private var postponed: [PartitionKey: (due: Instant, reason: String)] = [:]
-    /// Offset after the delivered records of each partition, while the spool keeps them for `Sender.neededCopies`.
-    private var keptEnds: [PartitionKey: Int64] = [:]
+    private var kept: [PartitionKey: KeptRecords] = [:]
     /// Last reported reason for a postponed partition.
     private var delayReason: String?
     private var last: PartitionKey?
@@ -84,7 +91,6 @@ package final class Forwarder {
 
     private func open(_ sender: any Sender) throws {
         let name = try file.name(of: route) ?? file.rename(route, random: host.random)
-        defer { if keptEnds.isEmpty { sender.neededCopies = 0 } }
         if try skipDelivered(try sender.open(as: name), by: sender) { return }
         logger.error(
             "the data directory is a copy, and another one has delivered under its name; all waiting records are "
@@ -94,38 +100,42 @@ package final class Forwarder {
 
     private func serve(_ sender: any Sender) throws {
         var work = try store.awaitWork(after: last)
-        let hasRecords = !work.partitions.isEmpty
+        let lastOffered = work.partitions.last?.key
         work.partitions = work.partitions.compactMap(withoutKeptRecords)
         try sender.prepare(for: work)
-        if sender.neededCopies == 0, !keptEnds.isEmpty {
-            try settle(keptEnds.sorted { $0.key < $1.key }.map { DeliveryResult(key: $0, end: $1) }, by: sender)
-        }
+        let copied = kept.filter { !sender.lacksCopies(of: $0.key) }.sorted { $0.key < $1.key }
+        if !copied.isEmpty { try settle(copied.map { DeliveryResult(key: $0, end: $1.end) }, by: sender) }
         // After a failure, report success only after a complete cycle, which shows that the cause is gone.
         if failures == 0 { recordSuccess() }
         let now = host.now
         let partitions = work.partitions.filter { postponed[$0.key]?.due ?? .zero <= now }
-        if partitions.isEmpty { last = work.partitions.last?.key ?? last }
+        if partitions.isEmpty { last = lastOffered ?? last }
         let bytes = partitions.isEmpty ? 0 : try deliver(partitions, by: sender)
         recordSuccess()
         reportDelay(now: now)
         let skipsLinger = settings.isWriteThrough || !isolations.isEmpty || bytes >= min(Self.lingerBytes, budget / 2)
-        if hasRecords, partitions.isEmpty || !skipsLinger { host.pause(for: Self.lingerTime) }
+        if lastOffered != nil, partitions.isEmpty || !skipsLinger { host.pause(for: Self.lingerTime) }
     }
 
     /// Returns the part of `source` that is not delivered yet; nil if there is none.
     private func withoutKeptRecords(_ source: SpoolPartition) -> SpoolPartition? {
         var rest = source
-        rest.start = max(source.start, keptEnds[source.key] ?? 0)
+        rest.start = max(source.start, kept[source.key]?.end ?? 0)
         return rest.start < rest.end ? rest : nil
     }
 
     /// Stores the dead letters. Deletes the delivered records, unless the cluster has too few copies of them.
     private func settle(_ results: [DeliveryResult], by sender: any Sender) throws {
-        let keeps = sender.neededCopies > 0
         var settled = results
-        if keeps { for position in settled.indices { settled[position].end = 0 } }
+        for position in settled.indices where sender.lacksCopies(of: settled[position].key) {
+            settled[position].end = 0
+        }
         try store.settle(settled)
-        for result in results { keptEnds[result.key] = keeps ? result.end : nil }
+        for result in results {
+            let records = KeptRecords(
+                end: result.end, committedEnd: result.committedEnd ?? kept[result.key]?.committedEnd)
+            kept[result.key] = sender.lacksCopies(of: result.key) ? records : nil
+        }
     }
 
     private func recordSuccess() { if failures.take() != nil { store.report(nil) } }
@@ -133,7 +143,7 @@ package final class Forwarder {
     private func reportDelay(now: Instant) {
         // Forget partitions that were not retried for a long time: they have been deleted or emptied in the spool.
         postponed = postponed.filter { $0.value.due + Self.postponeTime * 10 > now }
-        let reason = keptEnds.isEmpty ? postponed.values.map(\.reason).min() : Self.tooFewCopies
+        let reason = kept.isEmpty ? postponed.values.map(\.reason).min() : Self.tooFewCopies
         if reason != delayReason { store.report(delayReason: reason) }
         delayReason = reason
     }
@@ -148,9 +158,10 @@ package final class Forwarder {
     /// Deletes the records that `progress` marks as delivered, in case the spool crashed between commit and deletion.
     /// Returns false, and deletes nothing, if `progress` does not match this spool's records.
     private func skipDelivered(_ progress: Progress, by sender: any Sender) throws -> Bool {
-        let settledEnds = exchange(&keptEnds, with: [:])
+        let settled = exchange(&kept, with: [:])
         guard let checkpoints = Checkpoint.decode(progress.checkpoints) else { return false }
         var results: [DeliveryResult] = []
+        var undeleted: [KeptCheckpoint] = []
         for checkpoint in checkpoints {
             let source: SpoolPartition? = try store.call { backlog, completion in
                 let number = backlog.broker.topicNumber(id: checkpoint.topicID)
@@ -161,12 +172,16 @@ package final class Forwarder {
             guard stored?.offsets.contains(checkpoint.end - 1) == true, stored?.checksum == checkpoint.checksum else {
                 return false
             }
-            var result = DeliveryResult(key: source.key, end: checkpoint.end)
-            if let isUnrouted = progress.isUnrouted, settledEnds[source.key] ?? 0 < checkpoint.end {
+            var result = DeliveryResult(key: source.key, end: checkpoint.end, committedEnd: checkpoint.end)
+            // The dead letters after this checkpoint are stored already. An older checkpoint means a lost commit.
+            if let known = settled[source.key], known.committedEnd == checkpoint.end { result.end = known.end }
+            if let isUnrouted = progress.isUnrouted, settled[source.key]?.end ?? 0 < checkpoint.end {
                 result.deadLetters = try returns(of: source, in: checkpoint, by: isUnrouted)
             }
             results.append(result)
+            undeleted.append((source, checkpoint))
         }
+        sender.resume(keeping: undeleted)
         try settle(results, by: sender)
         return true
     }
@@ -186,10 +201,10 @@ package final class Forwarder {
             offset = stored.end ?? end
         }
         let isKnown = messages.count == isUnrouted.count
-        let kept = messages.indices.filter { messages[$0].kind == .mandatory && (!isKnown || isUnrouted[$0]) }
+        let returned = messages.indices.filter { messages[$0].kind == .mandatory && (!isKnown || isUnrouted[$0]) }
         let reason = isKnown ? Self.unrouted : "the cluster has got the mandatory message, but may not have routed it"
         var letters = DeadLetters()
-        if !kept.isEmpty { try letters.add(kept.map { messages[$0] }, of: source, reason: reason) }
+        if !returned.isEmpty { try letters.add(returned.map { messages[$0] }, of: source, reason: reason) }
         return letters
     }
 
@@ -255,6 +270,7 @@ package final class Forwarder {
         let (accepted, rest) = (batch.chunks[..<batch.acceptedCount], batch.chunks[batch.acceptedCount...])
         var result = DeliveryResult(
             key: source.key, end: max(rest.first?.offsets.lowerBound ?? batch.end, source.start))
+        result.committedEnd = accepted.last?.offsets.upperBound
         result.deliveredRecords = accepted.reduce(0) { $0 + $1.offsets.count } - batch.returned.count
         result.deliveredBytes = accepted.reduce(0) { $0 + $1.bytes.count }
         if !batch.returned.isEmpty {

@@ -28,7 +28,8 @@ final class OutboxSender: Sender {
     private var nextCheck = Instant.zero
     /// Position in the last progress message.
     private var checkpoints: [Checkpoint] = []
-    var neededCopies = 0
+    /// Number of nodes that must have the committed messages, if fewer may have them so far; otherwise 0.
+    private var neededCopies = 0
 
     init(_ virtualHost: ByteString, _ host: any ForwarderHost, _ settings: SpoolSettings, _ file: SpoolFile) throws {
         var client = settings.client
@@ -40,6 +41,10 @@ final class OutboxSender: Sender {
     }
 
     var transactionBytes: Int { Self.limit.bytes }
+
+    func lacksCopies(of key: PartitionKey) -> Bool { neededCopies > 0 }
+
+    func resume(keeping undeleted: [KeptCheckpoint]) { if undeleted.isEmpty { neededCopies = 0 } }
 
     /// Opens a session, and returns the stored progress. An exclusive queue serves as a lock: the cluster grants it
     /// only after the previous session has ended.

@@ -73,6 +73,9 @@ struct Checkpoint {
     }
 }
 
+/// A checkpoint whose records the spool still has, and their partition.
+typealias KeptCheckpoint = (source: SpoolPartition, checkpoint: Checkpoint)
+
 /// The last transaction that a route has committed, as the cluster has stored it.
 struct Progress {
     /// Text of the progress record (`Checkpoint.encode`); empty if there was no transaction.
@@ -86,12 +89,14 @@ struct Progress {
 protocol Sender: AnyObject {
     /// Size in bytes at which a transaction is full. The forwarder reads no more for one cycle.
     var transactionBytes: Int { get }
-    /// Number of nodes that must have the committed records, if fewer may have them so far; otherwise 0. The spool
-    /// keeps those records meanwhile.
-    var neededCopies: Int { get set }
+    /// Whether the last commit for a partition may be on fewer nodes than `min.insync.replicas` requires. The spool
+    /// keeps the delivered records meanwhile.
+    func lacksCopies(of key: PartitionKey) -> Bool
     /// Connects, and fences all earlier sessions with this name, so that their transactions can no longer commit.
     /// Returns the progress record of the last committed transaction.
     func open(as name: String) throws -> Progress
+    /// Takes the checkpoints of that progress record whose records the spool still has. Called after `open`.
+    func resume(keeping undeleted: [KeptCheckpoint])
     /// Does periodic work, such as checking the connection. Called before each cycle, and every 250 ms when idle.
     func prepare(for work: Work) throws
     /// Commits one transaction with some chunks of the batches and with their progress record. Stores the result in

@@ -8,8 +8,9 @@ extension TopicSender {
     private static let copyInterval = Duration.seconds(30)
 
     /// Copies topic definitions from the cluster: at once those that clients wait for, and periodically all, so that
-    /// they exist during the next outage. When idle, also checks the connection.
+    /// they exist during the next outage. Checks for missing copies, and when idle also the connection.
     func prepare(for work: Work) throws {
+        try checkCopiesIfDue()
         let now = host.now
         if !work.requestedTopics.isEmpty {
             try copy(Set(work.requestedTopics.joined()).sorted(), for: work.requestedTopics.count)
@@ -35,7 +36,7 @@ extension TopicSender {
         try store.call { $0.copy(topics, for: requests, $1) }
     }
 
-    private func describe(_ names: [ByteString]?) throws -> [MetadataResponse.Topic] {
+    func describe(_ names: [ByteString]?) throws -> [MetadataResponse.Topic] {
         let request = MetadataRequest(topics: names?.map { .init(name: $0) }, allowAutoTopicCreation: false)
         return try cluster.exchange(request, MetadataResponse.self).topics
     }

@@ -5,6 +5,9 @@ import HoldfastRecords
 
 /// Delivers Kafka topics as a transactional producer (KIP-98). Stored batches are sent unchanged, except for a new
 /// producer id and sequence number. The progress record goes to a compacted topic named after the transactional id.
+///
+/// The cluster acknowledges a commit only when it has its `min.insync.replicas`. A commit that a new session finds in
+/// the progress record may lack them. The spool keeps its records until a later commit for their topic succeeds.
 final class TopicSender: Sender {
     struct Destination: Hashable {
         let topic: ByteString
@@ -16,6 +19,7 @@ final class TopicSender: Sender {
     static let requestMilliseconds: Int32 = 8_000
     /// Maximum number of requests in flight.
     private static let window = 2_000
+    private static let copyCheckInterval = Duration.seconds(1)
     /// Errors which mean that a batch will never be accepted.
     private static let finalErrors: [KafkaErrorCode] = [
         .messageTooLarge, .invalidRecord, .invalidTimestamp, .corruptMessage, .invalidTopicException,
@@ -27,8 +31,9 @@ final class TopicSender: Sender {
     let host: any ForwarderHost
     let logger: any SpoolLog
     let transactionBytes = Int.max
-    /// Always 0: a batch without its copies gets an error, and is not committed.
-    var neededCopies = 0
+    /// Checkpoints whose commit may lack copies. Each progress record repeats them, because their records stay.
+    private var unconfirmed: [KeptCheckpoint] = []
+    private var nextCopyCheck = Instant.zero
     private let file: SpoolFile
     private(set) var name: ByteString = ""
     private var producer: (id: Int64, epoch: Int16) = (-1, -1)
@@ -53,7 +58,7 @@ final class TopicSender: Sender {
     private var progressDestination: Destination { Destination(topic: name, partition: 0) }
 
     func open(as id: String) throws -> Progress {
-        (name, sequences, partitionCounts) = (ByteString(id), [:], [:])
+        (name, sequences, partitionCounts, unconfirmed) = (ByteString(id), [:], [:], [])
         try cluster.open()
         let metadata = try cluster.exchange(MetadataRequest(topics: []), MetadataResponse.self)
         if metadata.brokers.contains(where: { $0.rack == SpoolSettings.rack }) {
@@ -127,6 +132,27 @@ final class TopicSender: Sender {
         return found
     }
 
+    // MARK: Copies
+
+    func lacksCopies(of key: PartitionKey) -> Bool { unconfirmed.contains { $0.source.key == key } }
+
+    func resume(keeping undeleted: [KeptCheckpoint]) { (unconfirmed, nextCopyCheck) = (undeleted, .zero) }
+
+    /// Commits a transaction without records for the topics of `unconfirmed`. The cluster acknowledges it when they
+    /// have their copies, and a node that has this commit has all earlier ones, too. A topic that is deleted or
+    /// forbidden by now cannot be checked, and is left out.
+    func checkCopiesIfDue() throws {
+        guard !unconfirmed.isEmpty, host.now >= nextCopyCheck else { return }
+        var destinations = try describe(Set(unconfirmed.map(\.source.topic)).sorted())
+            .filter { $0.errorCode != .unknownTopicOrPartition }.map { Destination(topic: $0.name ?? "", partition: 0) }
+        while let forbidden = try begin(destinations) { destinations.removeAll { forbidden.contains($0.topic) } }
+        let code = try commit()
+        nextCopyCheck = host.now + Self.copyCheckInterval
+        if code == .coordinatorNotAvailable { return }
+        try code.require("checking the copies of delivered records")
+        unconfirmed = []
+    }
+
     // MARK: One transaction
 
     func send(_ batches: inout [DeliveryBatch]) throws {
@@ -153,14 +179,22 @@ final class TopicSender: Sender {
             }
         }
         try receiveResponses(&inFlight, &batches)
+        let remaining = unconfirmed.filter { kept in
+            !batches.contains { $0.acceptedCount > 0 && $0.source.key == kept.source.key }
+        }
+        let checkpoints = Checkpoint.list(batches) + remaining.map(\.checkpoint)
         var progress = RecordBatchBuilder()
-        progress.append(
-            key: ByteSlice(utf8: "progress"), value: Checkpoint.encode(Checkpoint.list(batches)), timestamp: -1)
+        progress.append(key: ByteSlice(utf8: "progress"), value: Checkpoint.encode(checkpoints), timestamp: -1)
         try produce(progress.finish(), count: 1, to: progressDestination)
         try receiveResponse().errorCode.require("writing to topic '\(name)'")
-        let commit = EndTxnRequest(
+        try commit().require("committing a transaction")
+        unconfirmed = remaining
+    }
+
+    private func commit() throws -> KafkaErrorCode {
+        let request = EndTxnRequest(
             transactionalId: name, producerId: producer.id, producerEpoch: producer.epoch, committed: true)
-        try cluster.exchange(commit, EndTxnResponse.self).errorCode.require("committing a transaction")
+        return try cluster.exchange(request, EndTxnResponse.self).errorCode
     }
 
     /// Adds the partitions to a new transaction, and returns nil. If the spool lacks write permission for some topics,

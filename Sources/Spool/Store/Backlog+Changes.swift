@@ -10,6 +10,8 @@ struct DeliveryResult: Sendable {
     let key: PartitionKey
     /// All records before this offset are delivered, or are among `deadLetters`.
     var end: Int64
+    /// End of the partition's new checkpoint; nil if the cycle has committed none of its records.
+    var committedEnd: Int64?
     var deliveredRecords = 0
     var deliveredBytes = 0
     var deadLetters = DeadLetters()

@@ -1,0 +1,129 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
+import HoldfastNode
+import HoldfastRecords
+import Testing
+
+@testable import HoldfastSimulator
+@testable import HoldfastSpool
+@testable import HoldfastSpoolSimulator
+
+/// A spool keeps delivered records while their commit may lack its `min.insync.replicas`.
+struct KeptRecordTests {
+    /// A spool beside three nodes without faults. It has the topics "spooled" and "narrow".
+    private final class Rig: BlockingClient {
+        let run = SpoolRun(plan: SimulationPlan(seed: 1, fixing: SimulationPlan.quiet))
+        private let body: (Rig) throws -> Void
+
+        private init(_ body: @escaping (Rig) throws -> Void) { self.body = body }
+
+        static func run(_ body: @escaping (Rig) throws -> Void) {
+            let rig = Rig(body)
+            rig.run.simulation.blockingClient = rig
+            withExtendedLifetime(rig) { _ = rig.run.simulation.run() }
+            rig.run.crash()
+        }
+
+        func prepare() {
+            run.prepare()
+            work()
+            #expect(throws: Never.self) { try body(self) }
+            #expect(run.simulation.violation == nil)
+            run.simulation.fail("the test ends before the faults")
+        }
+
+        func work(until end: UInt64) {}
+        func finish() {}
+
+        /// Runs the spool for 3 s of simulated time.
+        func work() {
+            let end = run.simulation.now + 3_000_000
+            while run.simulation.now < end, run.simulation.violation == nil { run.step() }
+        }
+
+        private var cluster: GatewayHub? { run.simulation.machines.first { $0.isLeader }?.gateways }
+        private var spool: GatewayHub? { run.process?.kafka.hub }
+
+        func write(to topic: ByteString, bytes: Int = 1) throws {
+            var batch = RecordBatchBuilder()
+            batch.append(key: nil, value: ByteSlice([UInt8](repeating: 0, count: bytes)), timestamp: -1)
+            let number = try #require(spool?.broker.topicNumber(named: topic))
+            _ = spool?.replica.leader?.admit(batch.finish(), to: PartitionKey(topic: number, partition: 0))
+        }
+
+        /// Number of records that the spool has in a topic.
+        func count(_ topic: ByteString) -> Int64? {
+            spool?.broker.topic(named: topic).map { $0.partitions[0].endOffset - $0.partitions[0].logStartOffset }
+        }
+
+        /// Number of committed records in a topic of the cluster.
+        func delivered(_ topic: ByteString) throws -> Int {
+            try run.retrying { try run.read(.init(topic: topic), $0.clusterConnection()) }.count
+        }
+
+        func setMinimum(_ minimum: Int) {
+            guard let cluster, let topic = cluster.broker.topicNumber(named: "spooled") else { return }
+            let change = ConfigChange(name: "min.insync.replicas", value: "\(minimum)")
+            cluster.propose([.topics(.configure(topic: topic, changes: [change], replacesAll: false))]) { _ in }
+        }
+
+        /// Breaks each connection of the spool once, at its first use for which `isDue` returns true.
+        func breakConnections(when isDue: @escaping () -> Bool) {
+            for network in run.process?.networks ?? [] {
+                var isDone = false
+                network.shouldBreak = {
+                    guard !isDone, isDue() else { return false }
+                    isDone = true
+                    return true
+                }
+            }
+        }
+
+        /// Commits a record for each topic. The spool misses the response, and "spooled" then needs four nodes.
+        func commitWithoutCopies() throws {
+            try write(to: "spooled")
+            work()
+            try #require(count("spooled") == 0)
+            breakConnections { [unowned self] in
+                guard cluster?.broker.topic(named: "spooled")?.partitions[0].lastStableOffset == 4 else { return false }
+                setMinimum(4)
+                return true
+            }
+            for topic in ["spooled", "narrow"] as [ByteString] { try write(to: topic) }
+            work()
+        }
+    }
+
+    @Test func recordsStayUntilTheirCommitHasItsCopiesWhileOtherTopicsGoOn() {
+        Rig.run { rig in
+            try rig.commitWithoutCopies()
+            #expect(rig.count("spooled") == 1 && rig.count("narrow") == 1)
+            try rig.write(to: "narrow")
+            rig.work()
+            #expect(rig.count("spooled") == 1 && rig.count("narrow") == 0)
+            rig.run.crash()
+            rig.work()
+            #expect(rig.count("spooled") == 1)
+            rig.setMinimum(3)
+            rig.work()
+            #expect(rig.count("spooled") == 0)
+            #expect(try rig.delivered("spooled") == 2, "the kept record is not delivered again")
+        }
+    }
+
+    @Test func aNewSessionStoresNoDeadLetterAgain() {
+        Rig.run { rig in
+            try rig.commitWithoutCopies()
+            try rig.write(to: "narrow", bytes: 2 * SpoolProducers.narrowBytes)
+            rig.work()
+            #expect(rig.count("narrow") == 2 && rig.count(Backlog.deadLetterTopic) == 1)
+            rig.breakConnections { true }
+            rig.work()
+            rig.setMinimum(3)
+            rig.work()
+            #expect(rig.count("narrow") == 0 && rig.count(Backlog.deadLetterTopic) == 1)
+        }
+    }
+}
