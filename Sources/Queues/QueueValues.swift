@@ -103,6 +103,8 @@ package protocol QueuePolicy: AnyObject {
     func mayWrite(_ user: ByteString, to queue: QueueName) -> Bool
     /// Whether a deny rule forbids the user to write to the exchange. The lack of an allow rule does not count.
     func isDenied(_ user: ByteString, exchange: QueueName) -> Bool
+    /// Reason why `user` may not add `names` to the `Topic.sources` of a group's topic; nil if the user may.
+    func objection(toSources names: [ByteString], of topic: UInt32, group: ByteString, by user: Principal) -> String?
     /// Charges bytes to the user's `producer_byte_rate`. Returns the milliseconds that the user must wait.
     func chargeProduce(_ bytes: Int, to user: ByteString) -> Int
 }

@@ -52,7 +52,8 @@ struct LedgerTests {
     @Test func aResetClaimsThePartitionsThatItsTopicHasGot() throws {
         var leader = Leader()
         let topic = try leader.createTopic()
-        let reset = Command.subscriptions(.start(group: "g", topic: topic, .kafka, offsets: [0], resets: true))
+        let offsets = [Int64?](repeating: 0, count: 10)
+        let reset = Command.subscriptions(.start(group: "g", topic: topic, .kafka, offsets: offsets, resets: true))
         try leader.run(reset)
         #expect(leader.broker.claims(of: reset, by: .anonymous).isEmpty)
         try leader.run(.topics(.addPartitions(topic: topic, total: 10)))
@@ -61,6 +62,16 @@ struct LedgerTests {
         #expect(claims.map(\.amount) == [9] && claims.map(\.owner) == [.anonymous])
         try leader.run(reset)
         #expect(leader.broker.usage(of: .subscribedPartitions)[.anonymous] == 10)
+    }
+
+    @Test func aSubscriptionGetsNoPositionsThatItHasNotClaimed() throws {
+        var leader = Leader()
+        let topic = try leader.createTopic()
+        let start = Command.subscriptions(.start(group: "g", topic: topic, .kafka, offsets: [0], resets: false))
+        #expect(leader.broker.claims(of: start, by: .anonymous).map(\.amount) == [1, 1])
+        try leader.run(.topics(.addPartitions(topic: topic, total: 10)))
+        try leader.run(start)
+        #expect(leader.broker.usage(of: .subscribedPartitions).total == 1)
     }
 
     @Test func theHandbookListsEveryResource() throws {

@@ -30,7 +30,8 @@ struct ShareOfLimitsTests {
         return (try Setup { $0.limits[resource] = limit }, limit, use.own)
     }
 
-    @Test(arguments: Resource.allCases) func oneUserLeavesRoomForOthers(_ resource: Resource) throws {
+    @Test(arguments: Resource.allCases.filter { $0 != .queueGaps })
+    func oneUserLeavesRoomForOthers(_ resource: Resource) throws {
         let (setup, limit, piece) = try setUp(resource)
         let tenants = ["eve", "ann", "bob"].map { Tenant($0, in: setup.cluster) }
         for _ in 0..<18 { try tenants[0].take(resource, locator: setup.locator) }

@@ -42,6 +42,7 @@ extension Broker {
         case .topics: body(directory.topicUsage)
         case .groupTopics: body(directory.groupTopicUsage)
         case .partitions: body(directory.partitionUsage)
+        case .deletedTopics: body(directory.deletionUsage)
         case .groups:
             body(state.offsets.usage)
             body(state.groups.usage)
@@ -52,12 +53,14 @@ extension Broker {
         case .subscriptions: body(state.subscriptions.usage)
         case .subscribedPartitions: body(state.subscriptions.positionUsage)
         case .queues: body(directory.queueUsage)
+        case .queueGaps: body(directory.gapUsage)
         case .routing: body(state.routing.bindings.usage)
         case .deduplication: body(state.dedup.usage)
         // These two count by the numbers of owners.
         case .producerIDs, .producerStates: break
         case .groupMembers, .halfMessages, .locks, .waitingTakes, .transactionRoutes, .shareSessions, .heartbeats,
-            .producerGroups, .pulls, .takeMemory, .waitingOffsets, .sendBacks, .patternMatches, .renewals:
+            .producerGroups, .pulls, .takeMemory, .waitingOffsets, .sendBacks, .patternMatches, .renewals,
+            .offsetWaiters:
             break
         }
     }
@@ -77,15 +80,15 @@ extension Broker {
         case .configuration(.set(.group(let name), let changes, _)):
             let isNew = configs[.group(name)].isEmpty && changes.contains { $0.value != nil }
             return isNew ? [Claim(1, of: .groupSettings, for: author)] : []
-        case .subscriptions(.start(let group, let topic, _, _, let resets)):
-            let count = partitionCount(ofTopic: topic) ?? 0
+        case .subscriptions(.start(let group, let topic, _, let offsets, let resets)):
+            let count = min(offsets.count, partitionCount(ofTopic: topic) ?? 0)
             guard let old = subscriptions.find(group: group, topic: topic) else {
                 return [
                     Claim(1, of: .subscriptions, for: author), Claim(count, of: .subscribedPartitions, for: author),
                 ]
             }
             // A reset gives a position to each partition that the topic has got meanwhile.
-            let added = resets ? count - old.positions.count : 0
+            let added = resets ? count - old.positions.lowerBound { $0.partition < count } : 0
             return added > 0 ? [Claim(added, of: .subscribedPartitions, for: old.owner)] : []
         default: return []
         }
@@ -95,14 +98,17 @@ extension Broker {
         if case .refused = directory.preview(command) { return [] }
         switch command {
         case .create(let name, _, let count, _, _):
-            let claims = [Claim(1, of: .topics, for: author), Claim(Int(count), of: .partitions, for: author)]
+            // A deletion is never refused, so the creation needs the room for it.
+            let claims = [
+                Claim(1, of: .topics, for: author), Claim(Int(count), of: .partitions, for: author),
+                Claim(1, of: .deletedTopics, for: author),
+            ]
             return TopicName.isOfGroup(name) ? claims + [Claim(1, of: .groupTopics, for: author)] : claims
         case .addPartitions(let number, let total):
             guard let topic = storedTopic(number: number) else { return [] }
             return [Claim(Int(total) - topic.partitions.count, of: .partitions, for: topic.owner)]
-        case .addSources(let number, let names):
-            guard let topic = storedTopic(number: number) else { return [] }
-            return [Claim(Topic.memoryBytes(ofSources: names), of: .groups, for: topic.owner)]
+        case .addSources(_, let names):
+            return [Claim(names.reduce(0) { $0 + Topic.memoryBytes(ofSource: $1) }, of: .groups, for: author)]
         case .delete, .configure: return []
         }
     }

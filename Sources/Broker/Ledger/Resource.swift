@@ -2,8 +2,10 @@
 package enum Resource: UInt8, CaseIterable, Sendable {
     case topics, groupTopics, partitions, groups, groupSettings, producerIDs, producerStates, transactions
     case subscriptions, subscribedPartitions, queues, routing, deduplication
+    case deletedTopics, queueGaps
     case groupMembers, halfMessages, locks, waitingTakes, transactionRoutes, patternMatches
-    case shareSessions, heartbeats, producerGroups, pulls, takeMemory, waitingOffsets, sendBacks, renewals
+    case shareSessions, heartbeats, producerGroups, pulls, takeMemory, waitingOffsets, offsetWaiters
+    case sendBacks, renewals
 
     package enum Unit: String, Sendable {
         case count, bytes
@@ -56,6 +58,8 @@ package enum Resource: UInt8, CaseIterable, Sendable {
         case .queues: memory("queues", .cluster, mebibytes: 512, "queues")
         case .routing: memory("routing", .cluster, mebibytes: 256, "exchanges and bindings")
         case .deduplication: memory("deduplication", .cluster, mebibytes: 256, "message ids", setting: "dedup-bytes")
+        case .deletedTopics: count("deleted-topics", .cluster, 500_000, "names of recently deleted topics")
+        case .queueGaps: memory("queue-gaps", .cluster, mebibytes: 256, "gaps between acknowledged messages of queues")
         case .groupMembers:
             memory("group-members", .leader, mebibytes: 256, "members of classic groups and share groups")
         case .halfMessages: count("half-messages", .leader, 200_000, "open half messages")
@@ -71,6 +75,7 @@ package enum Resource: UInt8, CaseIterable, Sendable {
         case .pulls: count("pulls", .node, 100_000, "pulls without a response")
         case .takeMemory: memory("take-memory", .node, mebibytes: 32, "waiting POP and gRPC consumers")
         case .waitingOffsets: count("waiting-offsets", .node, 100_000, "RocketMQ offsets on their way to the leader")
+        case .offsetWaiters: count("offset-waiters", .node, 100_000, "RocketMQ requests that wait for their offsets")
         case .sendBacks: count("send-backs", .node, 80_000, "send-backs that are not stored yet")
         case .renewals: count("renewals", .node, 400_000, "messages in unfinished batches of gRPC push consumers")
         }

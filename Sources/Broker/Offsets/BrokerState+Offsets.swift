@@ -23,6 +23,10 @@ extension BrokerState {
             let count = offsets[slot].offsets.count
             offsets.update(slot, by: author) { [clock] in $0.put(known, at: clock) }
             if offsets[slot].offsets.count > count { groupsByTopic.add(group, known) }
+            if offsets[slot].users.wouldAdd(author), known.contains(where: { !directory.isOfGroup($0.key.topic) }) {
+                let user = GroupUser(principal: author, since: appliedIndex)
+                offsets[slot].users.append(user)
+            }
         }
         return known.count == committed.count ? [] : committed.map(\.key).filter { !directory.hasPartition($0) }
     }

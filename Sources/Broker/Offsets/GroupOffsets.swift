@@ -11,6 +11,8 @@ package struct GroupOffsets: Equatable, Sendable, Charged {
     package internal(set) var offsets: [CommittedOffset] = []
 
     var payer = Principal.anonymous
+    /// First users who have committed an offset in an ordinary topic.
+    var users: [GroupUser] = []
 
     var memoryBytes: Int { offsets.reduce(name.count + Self.baseBytes) { $0 + Self.offsetBytes + $1.metadata.count } }
 
@@ -38,12 +40,13 @@ package struct GroupOffsets: Equatable, Sendable, Charged {
 }
 
 extension GroupOffsets: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(name, payer, createdAt, offsets) }
+    package func encode(into writer: inout ByteWriter) { writer.write(name, payer, createdAt, users, offsets) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         payer = try reader.read()
         createdAt = try reader.read()
+        users = try reader.read()
         offsets = try reader.read()
         if !offsets.isSorted { throw .badValue("order of offsets", 0) }
     }

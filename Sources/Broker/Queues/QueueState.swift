@@ -68,6 +68,9 @@ package struct QueueState: Equatable, Sendable {
     /// Attempts of unsettled messages.
     package internal(set) var attempts = AttemptTable()
 
+    /// Memory of `settled` that counts in `Resource.queueGaps`, in bytes. The first 64 spans count with the queue.
+    package var gapBytes: Int { marks.contains(.isInternal) ? 0 : 24 * max(settled.spanCount - 64, 0) }
+
     init(_ declaration: QueueDeclaration) { self.declaration = declaration }
 
     /// Applies a step, except for its moves. `stored` has the offsets from the log start to the end of the partition.

@@ -68,6 +68,10 @@ package struct ReadyMessages: Sendable {
     /// Maximum `ready.spanCount` up to which priorities apply. Above it, the oldest message goes first. Delivery by
     /// priority leaves gaps in `ready` and in `QueueState.settled`, and this limit bounds their memory.
     var maximumSpans = 1 << 18
+    /// Whether the queue's gaps have no room in `Resource.queueGaps`. The oldest message then goes first, too.
+    package var mustCloseGaps = false
+
+    private var obeysPriorities: Bool { !mustCloseGaps && ready.spanCount <= maximumSpans }
 
     /// Makes the view of an empty queue without a `deliveredLimit`.
     package init() {}
@@ -129,7 +133,7 @@ package struct ReadyMessages: Sendable {
     /// must read the message, and pass it to `confirmNext`.
     package var next: Int64? {
         mutating get {
-            guard priorities != nil, ready.spanCount <= maximumSpans else { return ready.first }
+            guard priorities != nil, obeysPriorities else { return ready.first }
             let ready = ready
             return priorities?.candidate(of: ready) ?? ready.first
         }
@@ -137,7 +141,7 @@ package struct ReadyMessages: Sendable {
 
     /// Checks that the message at `next` really has the highest priority. If not, `next` moves to another candidate.
     package mutating func confirmNext(_ message: Summary) -> Bool {
-        ready.spanCount > maximumSpans || priorities?.confirm(message) ?? true
+        !obeysPriorities || priorities?.confirm(message) ?? true
     }
 
     /// Offset of the first ready message whose priority must still be read and passed to `rank`; nil if there is none.

@@ -77,10 +77,17 @@ extension TopicDirectory {
     mutating func apply(_ step: QueueUpdate.Step, moved: [OffsetRanges]) {
         guard let slot = slot(step.queue), let before = topics[slot].queue?.attempts.ranges.count else { return }
         let stored = topics[slot].partitions[0].logStartOffset..<topics[slot].partitions[0].endOffset
+        let gapBytes = topics[slot].queue?.gapBytes ?? 0
         topics[slot].queue?.apply(step, stored: stored)
         for offsets in moved { topics[slot].queue?.settle(offsets, stored: stored) }
         attemptTotal += (topics[slot].queue?.attempts.ranges.count ?? 0) - before
+        countGaps(in: slot, replacing: gapBytes)
         dropSettled(of: step.queue)
+    }
+
+    private mutating func countGaps(in slot: Int, replacing old: Int) {
+        let growth = (topics[slot].queue?.gapBytes ?? 0) - old
+        if growth != 0 { gapUsage.add(growth, to: topics[slot].owner) }
     }
 
     /// Moves the log start of a queue to its first unsettled offset. Does nothing for other topics.
@@ -88,7 +95,9 @@ extension TopicDirectory {
         guard let slot = slot(number) else { return }
         let logStart = topics[slot].partitions[0].logStartOffset
         guard let start = topics[slot].queue?.settled.firstAbsent(from: logStart) else { return }
+        let gapBytes = topics[slot].queue?.gapBytes ?? 0
         topics[slot].queue?.settled.remove(0..<start)
+        countGaps(in: slot, replacing: gapBytes)
         if let before = topics[slot].queue?.attempts.ranges.count, before > 0 {
             topics[slot].queue?.attempts.remove(0..<start)
             attemptTotal += (topics[slot].queue?.attempts.ranges.count ?? 0) - before

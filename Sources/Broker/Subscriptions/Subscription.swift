@@ -40,6 +40,10 @@ package struct Subscription: Equatable, Sendable {
         return isStored ? positions[slot] : Position(partition: partition)
     }
 
+    package func hasPosition(_ partition: UInt32) -> Bool {
+        positions.dropFirst(positions.lowerBound { $0.partition < partition }).first?.partition == partition
+    }
+
     /// Index of the partition in `positions`. The position is added if it is missing.
     mutating func slot(of partition: UInt32) -> Int {
         let slot = positions.lowerBound { $0.partition < partition }

@@ -2,7 +2,8 @@ import HoldfastBytes
 
 package enum SubscriptionCommand: Equatable, Sendable {
     /// Makes a subscription that begins at `offsets`, one for each partition. If the subscription exists and `resets`
-    /// is true, it gets a new id and these offsets. A partition whose offset is nil keeps its position.
+    /// is true, it gets a new id and these offsets. A partition whose offset is nil or missing keeps its position. The
+    /// author becomes a `GroupUser` in any case.
     case start(group: ByteString, topic: UInt32, Subscription.Kind, offsets: [Int64?], resets: Bool)
     case delete(group: ByteString, topics: [UInt32])
 }
@@ -73,19 +74,24 @@ extension BrokerState {
             guard let slot = directory.visibleSlot(topic) else { return .refused(.unknownTopic) }
             guard directory.topics[slot].queue == nil else { return .refused(.topicIsQueue) }
             let old = subscriptions.find(group: group, topic: topic)
+            let user = GroupUser(principal: author, since: appliedIndex)
+            if !directory.isOfGroup(topic) { subscriptions.note(user, ofGroup: group) }
             guard old == nil || resets else { break }
             let partitions = directory.topics[slot].partitions
-            let positions = partitions.indices.map { index -> Subscription.Position in
-                let (number, offset) = (UInt32(index), index < offsets.count ? offsets[index] : nil)
+            // Partitions that were added after the proposal get no position here, because nobody has reserved them.
+            let count = min(offsets.count, partitions.count)
+            let later = old?.positions.filter { $0.partition >= count } ?? []
+            let positions = (0..<count).map { index -> Subscription.Position in
+                let (number, offset) = (UInt32(index), offsets[index])
                 if offset == nil, let old { return old[number] }
                 let next = min(max(offset ?? 0, partitions[index].logStartOffset), partitions[index].endOffset)
                 return Subscription.Position(partition: number, next: next)
             }
-            if let old { subscriptions.remove(old.id) }
+            if let old { subscriptions.remove(old.id, keepsUsers: true) }
             subscriptions.append(
                 Subscription(
                     id: appliedIndex, group: group, topic: topic, kind: kind, owner: old?.owner ?? author,
-                    positions: positions))
+                    positions: positions + later))
         case .delete(let group, let topics):
             for topic in topics {
                 if let id = subscriptions.id(group: group, topic: topic) { subscriptions.remove(id) }

@@ -15,6 +15,8 @@ package struct SubscriptionTable: Sendable {
     private var idsOfTopic: [UInt32: Set<UInt64>] = [:]
     /// Ids of the subscriptions that have had a redrive, by topic.
     private var redrivenIDs: [UInt32: Set<UInt64>] = [:]
+    /// First users who have subscribed to an ordinary topic, for each group that has a subscription.
+    private var usersOfGroup: [ByteString: [GroupUser]] = [:]
 
     init() {}
 
@@ -30,6 +32,8 @@ package struct SubscriptionTable: Sendable {
     package func all(ofGroup group: ByteString) -> [Subscription] {
         (idsOfGroup[group]?.values.sorted() ?? []).compactMap { self[$0] }
     }
+
+    package func users(ofGroup group: ByteString) -> [GroupUser] { usersOfGroup[group] ?? [] }
 
     package var groupCount: Int { idsOfGroup.count }
     package func redriven(inTopic topic: UInt32) -> Set<UInt64> { redrivenIDs[topic] ?? [] }
@@ -52,12 +56,18 @@ package struct SubscriptionTable: Sendable {
         for position in new.positions { unsettledCount &+= position.attempts.messageCount }
     }
 
-    mutating func remove(_ id: UInt64) {
+    /// Remembers a user of a group that has a subscription, or gets one by the same entry.
+    mutating func note(_ user: GroupUser, ofGroup group: ByteString) {
+        if users(ofGroup: group).wouldAdd(user.principal) { usersOfGroup[group, default: []].append(user) }
+    }
+
+    mutating func remove(_ id: UInt64, keepsUsers: Bool = false) {
         guard let slot = slot(of: id) else { return }
         let old = all[slot]
         all.remove(at: slot)
         idsOfGroup[old.group]?[old.topic] = nil
         if idsOfGroup[old.group]?.isEmpty == true { idsOfGroup[old.group] = nil }
+        if !keepsUsers, !has(group: old.group) { usersOfGroup[old.group] = nil }
         idsOfTopic[old.topic]?.remove(id)
         redrivenIDs[old.topic]?.remove(id)
         usage.add(-1, to: old.owner)
@@ -83,7 +93,14 @@ package struct SubscriptionTable: Sendable {
 
     // MARK: Snapshots
 
-    func encode(into snapshot: inout SnapshotWriter) { snapshot.list(Array(all)) }
+    func encode(into snapshot: inout SnapshotWriter) {
+        snapshot.list(Array(all))
+        snapshot.writer.write(UInt32(usersOfGroup.count))
+        for group in usersOfGroup.keys.sorted() {
+            snapshot.writer.write(group, users(ofGroup: group))
+            snapshot.endChunkIfFull()
+        }
+    }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         for new in try reader.read() as [Subscription] {
@@ -91,6 +108,11 @@ package struct SubscriptionTable: Sendable {
                 throw .badValue("id of a subscription", Int64(truncatingIfNeeded: new.id))
             }
             append(new)
+        }
+        for _ in 0..<(try reader.uint32()) {
+            let group: ByteString = try reader.read()
+            guard has(group: group), usersOfGroup[group] == nil else { throw .badValue("users of a group", 0) }
+            usersOfGroup[group] = try reader.read() as [GroupUser]
         }
     }
 }

@@ -22,7 +22,7 @@ extension Broker {
     }
     /// See `Topic.sources`. Empty if there is no such topic.
     package func sources(ofTopic name: ByteString) -> [ByteString] {
-        topicNumber(named: name).flatMap(directory.slot).map { directory.topics[$0].sources } ?? []
+        topicNumber(named: name).flatMap(directory.slot).map { directory.topics[$0].sources.map(\.name) } ?? []
     }
 
     /// Names that the topic `target` must get as its `Topic.sources` before it takes a copy from the topic `origin`.
@@ -30,7 +30,7 @@ extension Broker {
     package func missingSources(of target: UInt32, forCopyFrom origin: ByteString) -> [ByteString] {
         let known = directory.slot(target).map { directory.topics[$0].sources } ?? []
         return (TopicName.isOfGroup(origin) ? sources(ofTopic: origin) : [origin]).filter { name in
-            known.dropFirst(known.lowerBound { $0 < name }).first != name
+            known.dropFirst(known.lowerBound { $0.name < name }).first?.name != name
         }
     }
 

@@ -17,13 +17,27 @@ package struct Topic: Sendable {
     package internal(set) var partitions: [PartitionState]
     /// State of the queue whose messages this topic stores; nil for an ordinary topic.
     package internal(set) var queue: QueueState?
-    /// Names of the topics whose records were ever copied to this topic of a group, sorted. Its readers need the right
-    /// to read each of them.
-    package internal(set) var sources: [ByteString] = []
+    /// Topics whose records were ever copied to this topic of a group, sorted by name. Its readers need the right to
+    /// read each of them.
+    package internal(set) var sources: [Source] = []
+
+    package struct Source: Equatable, Sendable {
+        package let name: ByteString
+        /// User who has brought the first copy, and is charged for the source.
+        package let user: GroupUser
+    }
+}
+
+extension Topic.Source: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(name, user) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        (name, user) = (try reader.read(), try reader.read())
+    }
 }
 
 extension Topic {
-    static func memoryBytes(ofSources names: [ByteString]) -> Int { names.reduce(0) { $0 + 64 + $1.count } }
+    static func memoryBytes(ofSource name: ByteString) -> Int { 128 + name.count }
 
     func encode(into snapshot: inout SnapshotWriter) {
         snapshot.writer.write(number, id, name, owner, recreatedAt, isAutomatic, overrides, sources)

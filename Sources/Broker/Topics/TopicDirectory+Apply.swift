@@ -18,7 +18,8 @@ extension TopicDirectory {
             validateConfigure(topic, changes, replacesAll).map { .refused($0) }
                 ?? configure(topic, changes, replacesAll: replacesAll, defaults: defaults)
         case .addSources(let topic, let names):
-            validateAddSources(topic, names).map { .refused($0) } ?? addSources(topic, names)
+            validateAddSources(topic, names).map { .refused($0) }
+                ?? addSources(topic, names, by: GroupUser(principal: author, since: index))
         }
     }
 
@@ -94,18 +95,21 @@ extension TopicDirectory {
         return validatePartitionCount(total: total)
     }
 
-    private mutating func addSources(_ topic: UInt32, _ names: [ByteString]) -> ApplyResult {
+    private mutating func addSources(_ topic: UInt32, _ names: [ByteString], by user: GroupUser) -> ApplyResult {
         guard let slot = slot(topic) else { return .refused(.unknownTopic) }
-        let before = Topic.memoryBytes(ofSources: topics[slot].sources)
-        topics[slot].sources = Set(topics[slot].sources + names).sorted()
-        sourceUsage.add(Topic.memoryBytes(ofSources: topics[slot].sources) - before, to: topics[slot].owner)
+        for name in names {
+            let position = topics[slot].sources.lowerBound { $0.name < name }
+            if topics[slot].sources.dropFirst(position).first?.name == name { continue }
+            topics[slot].sources.insert(Topic.Source(name: name, user: user), at: position)
+            sourceUsage.add(Topic.memoryBytes(ofSource: name), to: user.principal)
+        }
         return .done
     }
 
     private func validateAddSources(_ topic: UInt32, _ names: [ByteString]) -> BrokerError? {
         guard let slot = slot(topic) else { return .unknownTopic }
         if topics[slot].queue != nil { return .topicIsQueue }
-        guard Set(topics[slot].sources + names).count > limits.sourcesPerTopic else { return nil }
+        guard Set(topics[slot].sources.map(\.name) + names).count > limits.sourcesPerTopic else { return nil }
         return .tooMany("source topics for the retries or dead letters of one group", limit: limits.sourcesPerTopic)
     }
 

@@ -8,6 +8,7 @@ struct TopicDirectory: Sendable {
         var name: ByteString
         /// Log index of the entry that deleted the topic.
         var deletedAt: UInt64
+        var owner: Principal
     }
 
     /// Maximum number of topics ever created, so that a damaged snapshot cannot make a node allocate too much memory.
@@ -48,6 +49,10 @@ struct TopicDirectory: Sendable {
     var sourceUsage = Tally<Principal>()
     /// Memory of the queues, in bytes.
     private(set) var queueUsage = Tally<Principal>()
+    /// Sum of `QueueState.gapBytes`.
+    var gapUsage = Tally<Principal>()
+    /// Number of `deletedTopics`.
+    private(set) var deletionUsage = Tally<Principal>()
     /// Number of the producers' states in all partitions, by `ProducerRegistry.ownerNumber`.
     var producerStates = Tally<UInt32>()
     /// Number of queues in each virtual host.
@@ -69,6 +74,9 @@ struct TopicDirectory: Sendable {
 
     /// Like `slot`, but nil for an internal or exclusive queue.
     func visibleSlot(_ number: UInt32) -> Int? { slots[number].flatMap { topics[$0].settings.isHidden ? nil : $0 } }
+
+    /// Whether the topic holds the retries or the dead letters of a group.
+    func isOfGroup(_ number: UInt32) -> Bool { slots[number].map { TopicName.isOfGroup(topics[$0].name) } ?? false }
 
     func number(ofInternalQueue name: ByteString) -> UInt32? { numberOfInternalQueue[name] }
 
@@ -117,7 +125,9 @@ struct TopicDirectory: Sendable {
         topicUsage.add(sign, to: topic.owner)
         if TopicName.isOfGroup(topic.name) { groupTopicUsage.add(sign, to: topic.owner) }
         partitionUsage.add(sign * topic.partitions.count, to: topic.owner)
-        sourceUsage.add(sign * Topic.memoryBytes(ofSources: topic.sources), to: topic.owner)
+        for source in topic.sources {
+            sourceUsage.add(sign * Topic.memoryBytes(ofSource: source.name), to: source.user.principal)
+        }
     }
 
     /// Adds a partition's producers to `producerStates`, or removes them. Those of one owner are neighbours.
@@ -136,6 +146,7 @@ struct TopicDirectory: Sendable {
         attemptTotal += sign * queue.attempts.ranges.count
         if queue.marks.contains(.isInternal) { return }
         queueUsage.add(sign * queue.declaration.memoryBytes, to: Principal(declaredBy: queue.declaration.owner))
+        gapUsage.add(sign * queue.gapBytes, to: Principal(declaredBy: queue.declaration.owner))
         queuesOfHost.add(sign, to: queue.declaration.name.host)
     }
 
@@ -159,7 +170,8 @@ struct TopicDirectory: Sendable {
         }
         // Deleted topics are remembered only for idempotent producers. Queues are deleted often, and rarely have any.
         if topic.queue != nil, topic.partitions[0].producers.states.isEmpty { return }
-        deletedTopics.append(DeletedTopic(name: topic.name, deletedAt: index))
+        deletedTopics.append(DeletedTopic(name: topic.name, deletedAt: index, owner: topic.owner))
+        deletionUsage.add(1, to: topic.owner)
         deletionIndexes[topic.name] = index
     }
 
@@ -177,8 +189,9 @@ struct TopicDirectory: Sendable {
     /// Forgets topics that were deleted by entries up to `index`.
     mutating func expireDeletedTopics(through index: UInt64) {
         let expired = deletedTopics.lowerBound { $0.deletedAt <= index }
-        for old in deletedTopics[..<expired] where deletionIndexes[old.name] == old.deletedAt {
-            deletionIndexes[old.name] = nil
+        for old in deletedTopics[..<expired] {
+            deletionUsage.add(-1, to: old.owner)
+            if deletionIndexes[old.name] == old.deletedAt { deletionIndexes[old.name] = nil }
         }
         deletedTopics.removeFirst(expired)
     }
@@ -193,7 +206,10 @@ struct TopicDirectory: Sendable {
     init(numbersUsed count: Int, deletedTopics: [DeletedTopic]) {
         slots = TopicSlots(count: count)
         self.deletedTopics = deletedTopics
-        for old in deletedTopics { deletionIndexes[old.name] = old.deletedAt }
+        for old in deletedTopics {
+            deletionIndexes[old.name] = old.deletedAt
+            deletionUsage.add(1, to: old.owner)
+        }
     }
 
     /// Adds a topic from a snapshot. Returns false if its number was never assigned, or if it is a duplicate.
@@ -217,11 +233,12 @@ struct TopicDirectory: Sendable {
 }
 
 extension TopicDirectory.DeletedTopic: BinaryCodable {
-    func encode(into writer: inout ByteWriter) { writer.write(name, deletedAt) }
+    func encode(into writer: inout ByteWriter) { writer.write(name, deletedAt, owner) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         deletedAt = try reader.read()
+        owner = try reader.read()
     }
 }
 

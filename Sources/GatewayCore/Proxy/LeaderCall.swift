@@ -62,10 +62,16 @@ struct AddSourcesCall: LeaderCall {
 
     let topic: UInt32
     let names: [ByteString]
+    let group: ByteString
+    let user: Principal
+}
 
-    init(topic: UInt32, names: [ByteString]) { (self.topic, self.names) = (topic, names) }
-    init(from reader: inout ByteReader) throws(DecodeError) { (topic, names) = (try reader.read(), try reader.read()) }
-    func encode(into writer: inout ByteWriter) { writer.write(topic, names) }
+extension AddSourcesCall {
+    func encode(into writer: inout ByteWriter) { writer.write(topic, names, group, user) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        self.init(topic: try reader.read(), names: try reader.read(), group: try reader.read(), user: try reader.read())
+    }
 }
 
 extension BinaryCodable {

@@ -105,12 +105,14 @@ package final class LeaderProxy {
         change(by: request, deadline: deadline, completion)
     }
 
-    /// Adds names to `Topic.sources`. `completion` gets nil when this node knows them.
+    /// Adds names to `Topic.sources`. `completion` gets nil when this node knows them. The error is `reservedTopic` if
+    /// they would lock out an earlier user of the group.
     package func addSources(
-        _ names: [ByteString], to topic: UInt32, deadline: Instant, completion: @escaping (OperationError?) -> Void
+        _ names: [ByteString], to topic: UInt32, of group: ByteString, by user: Principal, deadline: Instant,
+        completion: @escaping (OperationError?) -> Void
     ) {
         if names.isEmpty { return completion(nil) }
-        change(by: AddSourcesCall(topic: topic, names: names), deadline: deadline, completion)
+        change(by: AddSourcesCall(topic: topic, names: names, group: group, user: user), deadline: deadline, completion)
     }
 
     /// Runs a call whose response is a log index, and waits until this node has applied that entry.
@@ -184,7 +186,10 @@ package final class LeaderProxy {
             }
         }
         serve(AddSourcesCall.self) { [unowned hub] call, _, respond in
-            hub.propose([.topics(.addSources(topic: call.topic, names: call.names))]) { outcomes in
+            if let reason = hub.objection(toSources: call.names, of: call.topic, group: call.group, by: call.user) {
+                return respond(.failure(.reservedTopic(reason: reason)))
+            }
+            hub.propose([.topics(.addSources(topic: call.topic, names: call.names))], by: call.user) { outcomes in
                 respond(OperationError(outcomes[0]).map { .failure($0) } ?? .success(hub.replica.appliedIndex))
             }
         }

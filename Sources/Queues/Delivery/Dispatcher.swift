@@ -114,6 +114,8 @@ final class Dispatcher {
         monitor.updateAlarm(of: queue)
         if !queue.consumers.woken.isEmpty, !queue.schedule.awaitsReadBarrier { notifyWoken(of: queue) }
         if !queue.waiters.operations.isEmpty || !queue.waiters.requests.isEmpty { scheduler.scheduleRetry(queue) }
+        // Another queue may free the room.
+        if queue.messages.mustCloseGaps, queue.consumers.count > 0 { scheduler.scheduleRetry(queue) }
         lifecycle.deleteIfUnused(queue)
     }
 
@@ -171,7 +173,7 @@ final class Dispatcher {
         if case .redrive(let redrive) = queue.waiters.requests.first { return deadLetters.advance(redrive, of: queue) }
         let isOverdue = queue.hasOverdueClient(now: context.now)
         var steps = 0
-        let member = isOverdue || queue.messages.ready.isEmpty ? nil : queue.consumers.next(steps: &steps)
+        let member = isOverdue || !queue.hasDeliverable ? nil : queue.consumers.next(steps: &steps)
         context.charge(steps)
         if member == nil || queue.assigned.deliveriesBeforeLimit == 0 && queue.isOverflowing {
             let head = applyLimits(&visit)
@@ -184,7 +186,7 @@ final class Dispatcher {
             return true
         }
         guard case .get(let options, _, let reply) = queue.waiters.requests.first else { return false }
-        guard !queue.messages.ready.isEmpty else {
+        guard queue.hasDeliverable else {
             queue.waiters.requests.removeFirst()
             reply(.success(nil))
             return true

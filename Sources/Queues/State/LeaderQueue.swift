@@ -102,6 +102,12 @@ final class LeaderQueue {
     /// Number of messages that wait to become dead letters.
     var pendingDeadLetters: Int64 { backlogs.reduce(0) { $0 + $1.count } }
 
+    /// Whether a client can get a message now. Each message that is neither ready nor settled can become a gap, so a
+    /// queue whose gaps have no room allows only a few.
+    var hasDeliverable: Bool {
+        !messages.ready.isEmpty && !(messages.mustCloseGaps && Int64(unacked.count) + pendingDeadLetters >= 64)
+    }
+
     func backlog(for reason: DeadLetterReason) -> DeadLetterBacklog {
         if let found = backlogs.first(where: { $0.isForLimits == reason.isLimit }) { return found }
         backlogs.append(DeadLetterBacklog(isForLimits: reason.isLimit))

@@ -43,6 +43,13 @@ final class QueueLifecycle {
     /// Whether the queue's owner has enough memory left to declare this queue.
     func hasCapacity(for queue: QueueDeclaration) -> Bool {
         context.ledger.refusal(queue.memoryBytes, of: .queues, for: Principal(declaredBy: queue.owner)) == nil
+            && deletionRefusal(for: queue) == nil
+    }
+
+    /// Error if the queue's owner has deleted too many topics. A deletion is never refused, so a declaration needs the
+    /// room for it.
+    func deletionRefusal(for queue: QueueDeclaration) -> BrokerError? {
+        context.ledger.refusal(1, of: .deletedTopics, for: Principal(declaredBy: queue.owner))
     }
 
     /// Whether a topic blocks this name for a new queue. An auto-created topic without settings that never had a record

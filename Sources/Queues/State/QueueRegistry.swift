@@ -148,6 +148,9 @@ final class QueueRegistry {
         else { return }
         // A restore sets this mark without the queue manager.
         if state.marks.contains(.hasExpiry) { queue.marks.insert(.hasExpiry) }
+        queue.messages.mustCloseGaps =
+            state.gapBytes > 0
+            && context.ledger.refusal(1, of: .queueGaps, for: Principal(declaredBy: state.declaration.owner)) != nil
         let end = queue.messages.end
         var deleted = queue.messages.update(state, partition)
         // The log start also moves past the gaps that repeats leave.

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 import HoldfastRecords
 
 /// The leader's view of a subscription: the replicated state with all changes that this leader has made since.
@@ -13,6 +14,10 @@ final class LeaderSubscription {
     var settings: SubscriptionSettings
     /// Partitions that have had work in this term.
     var partitions: [UInt32: SubscribedPartition] = [:]
+    /// Reservations for those of `partitions` whose positions are not in the replicated state yet.
+    var newPositions: [(partition: UInt32, reservation: Reservation)] = []
+    /// Whether a partition that the topic has got later waits for room in `Resource.subscribedPartitions`.
+    var lacksPositions = false
     /// Number of messages in the phase `stored`. Takes wait until it is 0, because they must find their tokens.
     var storedCount = 0
     /// Partitions that may have messages to deliver, in the order of their turns.
@@ -53,7 +58,10 @@ final class LeaderSubscription {
     }
 
     /// Breaks the reference cycles.
-    func close() { (partitions, candidates, arrivals, waiters, unmatched) = ([:], [], [], [], []) }
+    func close() {
+        (partitions, candidates, arrivals, waiters, unmatched) = ([:], [], [], [], [])
+        newPositions = []
+    }
 }
 
 /// The leader's view of a subscription in one partition. Only `AttemptLedger` changes its attempts.

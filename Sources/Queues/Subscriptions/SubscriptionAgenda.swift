@@ -61,13 +61,23 @@ final class SubscriptionAgenda {
         return new
     }
 
-    /// Finds a partition; nil if it has never had a record, or if the subscription is gone.
+    /// Finds a partition; nil if it has never had a record, if its position has no room, or without the subscription.
     func partition(_ number: UInt32, of owner: LeaderSubscription) -> SubscribedPartition? {
         if let found = owner.partitions[number] { return found }
         context.charge(Steps.message)
         guard context.broker.partition(PartitionKey(topic: owner.topic, partition: number))?.endOffset ?? 0 > 0,
             let stored = context.broker.subscriptions[owner.id]
         else { return nil }
+        if !stored.hasPosition(number) {
+            do {
+                let reservation = try context.ledger.reserve(1, of: .subscribedPartitions, for: stored.owner)
+                owner.newPositions.append((number, reservation))
+            } catch {
+                owner.lacksPositions = true
+                warn(owner, "the messages of partition \(number) wait: \(error)")
+                return nil
+            }
+        }
         partitionCount += 1
         owner.partitions[number] = SubscribedPartition(stored[number], of: owner, number: partitionCount)
         return owner.partitions[number]

@@ -107,8 +107,16 @@ final class SubscriptionDeadLetters {
             postpone(before: .max, in: partition, "\(error)")
             return nil
         }
+        let (group, user) = (partition.owner.group, partition.payer(of: partition.dead.first ?? 0))
+        if let topic, let sources, let policy = context.environment.policy {
+            context.charge(Steps.message * context.broker.sources(ofTopic: name).count)
+            if let problem = policy.objection(toSources: sources, of: topic, group: group, by: user) {
+                postpone(before: .max, in: partition, problem)
+                return nil
+            }
+        }
         changing.insert(name)
-        log.propose(command, by: partition.payer(of: partition.dead.first ?? 0)) { [self] result in
+        log.propose(command, by: user) { [self] result in
             changing.remove(name)
             if case .success = result { agenda.markDue(partition) }
             if case .failure(.broker(let error)) = result { postpone(before: .max, in: partition, "\(error)") }

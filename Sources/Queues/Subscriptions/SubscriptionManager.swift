@@ -80,6 +80,7 @@ package final class SubscriptionManager {
         owner.prune()
         owner.takeCount += 1
         owner.lastUser = take.request.user
+        noteUser(of: owner)
         owner.arrivals.append((take, source.partitions))
         take.subscriptions.append(owner)
         if owner.watchesUntil == nil {
@@ -95,6 +96,16 @@ package final class SubscriptionManager {
         }
         owner.filter = filter
         return true
+    }
+
+    /// Lets the log record the user of the last take as a `GroupUser`. Another user may have made the subscription.
+    private func noteUser(of owner: LeaderSubscription) {
+        let (group, user) = (owner.group, owner.lastUser)
+        guard context.ledger.limits.areRulesEnforced, context.broker.subscriptions.users(ofGroup: group).wouldAdd(user),
+            context.broker.name(ofTopic: owner.topic).map(TopicName.isOfGroup) == false
+        else { return }
+        // After a failure, the user's next take tries again.
+        starter.start(group: group, topic: owner.topic, owner.kind, at: nil, resets: false, by: user) { _ in }
     }
 
     func find(group: ByteString, topic: UInt32) -> LeaderSubscription? {
@@ -223,6 +234,11 @@ package final class SubscriptionManager {
     private func revisit(_ owner: LeaderSubscription, _ stored: Subscription) {
         owner.refreshSettings(context.broker)
         agenda.retryUnmatched(of: owner)
+        if owner.lacksPositions, context.ledger.refusal(1, of: .subscribedPartitions, for: stored.owner) == nil {
+            owner.lacksPositions = false
+            notices.append((owner, .max))
+        }
+        owner.newPositions.removeAll { stored.hasPosition($0.partition) }
         for position in stored.positions {
             let key = PartitionKey(topic: owner.topic, partition: position.partition)
             if !position.attempts.isEmpty || position.next < context.broker.partition(key)?.logStartOffset ?? 0 {

@@ -47,7 +47,7 @@ final class LockRequests {
     func unlock(_ request: Request) throws(RocketMQError) {
         let (holder, queues, responder) = try read(request)
         unlocking[holder, default: []].formUnion(queues.map(\.key))
-        committer.whenStored(group: holder.group) { [unowned self] _ in
+        committer.whenStored(group: holder.group, of: request.rights.client.principal) { [unowned self] _ in
             let keys = queues.compactMap { unlocking[holder]?.remove($0.key) }
             if unlocking[holder]?.isEmpty == true { unlocking[holder] = nil }
             let call = Self.call(holder, keys, releases: true, responder)

@@ -5,6 +5,8 @@ import HoldfastNode
 
 /// Passes the offsets of this node's consumers on to the leader. A group has at most one call under way. Meanwhile it
 /// keeps the newest offset of each partition.
+///
+/// Each user of a group counts as a group of its own here. So no user can hold back or lower the offsets of another.
 final class OffsetCommitter {
     typealias Completion = (OperationError?) -> Void
 
@@ -12,8 +14,13 @@ final class OffsetCommitter {
         var value: CommitOffsetsCall.Offset
         /// Time after which the offset is dropped, because another node may have committed a newer one.
         let deadline: Instant
-        /// User in whose share the offset counts.
+    }
+
+    private struct Key: Hashable, Comparable {
+        let group: ByteString
         let user: Principal
+
+        static func < (left: Key, right: Key) -> Bool { (left.group, left.user) < (right.group, right.user) }
     }
 
     /// Offsets that go to the leader in one call, and the callers that wait for them.
@@ -29,24 +36,22 @@ final class OffsetCommitter {
     }
 
     private final class Group {
-        let name: ByteString
+        let key: Key
         var open = Batch()
         /// The batch whose call is under way, or that waits for its holds.
         var sealed: Batch?
         /// Whether `open` is sent as soon as possible. Otherwise it waits for the next interval.
         var isUrgent = false
 
-        init(_ name: ByteString) { self.name = name }
+        init(_ key: Key) { self.key = key }
     }
 
     private unowned let gateway: RocketMQGateway
     private unowned let hub: GatewayHub
     private let settings: ConsumerSettings
-    private var groups: [ByteString: Group] = [:]
+    private var groups: [Key: Group] = [:]
     /// Groups that have become urgent in this turn of the event loop.
     private var due: [Group] = []
-    /// Number of offsets and waiters in all batches.
-    private var count = 0
     private var nextInterval = Instant.zero
 
     init(_ gateway: RocketMQGateway) {
@@ -61,8 +66,7 @@ final class OffsetCommitter {
     func commit(_ offset: Int64, of key: PartitionKey, group name: ByteString, by user: Principal, isExplicit: Bool)
         -> Bool
     {
-        let waiting = groups[name]?.open.offsets[key]
-        let earlier = waiting?.value
+        let earlier = groups[Key(group: name, user: user)]?.open.offsets[key]?.value
         if let earlier, earlier.offset > offset, !isExplicit { return true }
         if earlier == nil {
             guard ledger.refusal(1, of: .waitingOffsets, for: user) == nil else {
@@ -70,23 +74,23 @@ final class OffsetCommitter {
                 return false
             }
             ledger.add(1, of: .waitingOffsets, for: user)
-            count += 1
         }
-        let group = group(named: name)
+        let group = group(named: name, of: user)
         group.open.offsets[key] = Offset(
             value: .init(key: key, offset: offset, mayDecrease: isExplicit || earlier?.mayDecrease == true),
-            deadline: hub.now + settings.offsetLifetime, user: waiting?.user ?? user)
+            deadline: hub.now + settings.offsetLifetime)
         if isExplicit || gateway.isStopping { hurry(group) }
         return true
     }
 
     /// Calls `completion` when the group's offsets that this node has taken so far are stored or dropped.
-    func whenStored(group name: ByteString, _ completion: @escaping Completion) {
-        guard let group = groups[name], group.sealed != nil || !group.open.offsets.isEmpty else {
+    func whenStored(group name: ByteString, of user: Principal, _ completion: @escaping Completion) {
+        guard let group = groups[Key(group: name, user: user)], group.sealed != nil || !group.open.offsets.isEmpty
+        else {
             return completion(nil)
         }
-        guard count < 2 * ledger.limits[.waitingOffsets] else { return completion(.refused(.entryFull)) }
-        count += 1
+        if let error = ledger.refusal(1, of: .offsetWaiters, for: user) { return completion(.refused(error)) }
+        ledger.add(1, of: .offsetWaiters, for: user)
         if group.open.offsets.isEmpty {
             group.sealed?.waiters.append(completion)
         } else {
@@ -97,8 +101,8 @@ final class OffsetCommitter {
 
     /// Holds back the group's offsets from now on, from all connections, until the result is called. Later holds do
     /// not delay a sealed batch, so offsets get through although send-backs never cease.
-    func hold(group name: ByteString) -> () -> Void {
-        let group = group(named: name)
+    func hold(group name: ByteString, of user: Principal) -> () -> Void {
+        let group = group(named: name, of: user)
         let batch = group.open
         batch.holds += 1
         return { [unowned self] in
@@ -108,37 +112,39 @@ final class OffsetCommitter {
     }
 
     /// Lowers the waiting offsets of a partition that are beyond `ceiling`.
-    func lower(_ key: PartitionKey, group name: ByteString, to ceiling: Int64) {
-        for case let batch? in [groups[name]?.open, groups[name]?.sealed] {
+    func lower(_ key: PartitionKey, group name: ByteString, of user: Principal, to ceiling: Int64) {
+        let group = groups[Key(group: name, user: user)]
+        for case let batch? in [group?.open, group?.sealed] {
             guard let offset = batch.offsets[key]?.value.offset, offset > ceiling else { continue }
             batch.offsets[key]?.value = .init(key: key, offset: ceiling, mayDecrease: false)
         }
     }
 
     private func removeIfIdle(_ group: Group) {
-        if group.sealed == nil, group.open.count == 0, group.open.holds == 0 { groups[group.name] = nil }
+        if group.sealed == nil, group.open.count == 0, group.open.holds == 0 { groups[group.key] = nil }
     }
 
     /// Sends the group's offsets now, unless a call is under way. A later call of this node then finds them.
     /// Returns false if offsets still wait for that call.
-    func flush(group name: ByteString) -> Bool {
-        guard let group = groups[name] else { return true }
+    func flush(group name: ByteString, of user: Principal) -> Bool {
+        guard let group = groups[Key(group: name, user: user)] else { return true }
         send(group)
         return group.open.offsets.isEmpty
     }
 
     /// Sends the offsets of all groups without waiting for the interval.
     func flushAll() {
-        for group in groups.values.sorted(by: { $0.name < $1.name }) {
+        for group in groups.values.sorted(by: { $0.key < $1.key }) {
             group.isUrgent = true
             send(group)
         }
     }
 
-    private func group(named name: ByteString) -> Group {
-        if let group = groups[name] { return group }
-        let group = Group(name)
-        groups[name] = group
+    private func group(named name: ByteString, of user: Principal) -> Group {
+        let key = Key(group: name, user: user)
+        if let group = groups[key] { return group }
+        let group = Group(key)
+        groups[key] = group
         return group
     }
 
@@ -161,7 +167,7 @@ final class OffsetCommitter {
         let now = hub.now
         let fresh = batch.offsets.values.filter { $0.deadline > now }.sorted { $0.value.key < $1.value.key }
         guard let deadline = fresh.map(\.deadline).min() else { return finish(group, stored: 0, .timedOut) }
-        let call = CommitOffsetsCall(group: group.name, user: fresh[0].user, offsets: fresh.map(\.value))
+        let call = CommitOffsetsCall(group: group.key.group, user: group.key.user, offsets: fresh.map(\.value))
         hub.proxy.call(call, deadline: deadline) { [unowned self] result in
             switch result {
             case .success: finish(group, stored: fresh.count, fresh.count < batch.offsets.count ? .timedOut : nil)
@@ -174,8 +180,8 @@ final class OffsetCommitter {
 
     private func finish(_ group: Group, stored: Int, _ error: OperationError?) {
         guard let batch = group.sealed.take() else { return }
-        count -= batch.count
-        for offset in batch.offsets.values { ledger.add(-1, of: .waitingOffsets, for: offset.user) }
+        ledger.add(-batch.offsets.count, of: .waitingOffsets, for: group.key.user)
+        ledger.add(-batch.waiters.count, of: .offsetWaiters, for: group.key.user)
         gateway.metrics.droppedOffsets += UInt64(batch.offsets.count - stored)
         removeIfIdle(group)
         for waiter in batch.waiters { waiter(error) }
@@ -185,13 +191,13 @@ final class OffsetCommitter {
     func tick(now: Instant) {
         guard now >= nextInterval else { return }
         nextInterval = now + settings.offsetInterval
-        for group in groups.values.sorted(by: { $0.name < $1.name }) {
+        for group in groups.values.sorted(by: { $0.key < $1.key }) {
             hurry(group)
             // A send-back may wait for hours. The callers behind it would use up the room of all groups.
             guard let sealed = group.sealed, sealed.holds > 0, sealed.patienceEnd <= now else { continue }
             let waiters = sealed.waiters + group.open.waiters
             (sealed.waiters, group.open.waiters) = ([], [])
-            count -= waiters.count
+            ledger.add(-waiters.count, of: .offsetWaiters, for: group.key.user)
             for waiter in waiters { waiter(.timedOut) }
         }
     }

@@ -59,10 +59,10 @@ final class OffsetRequests {
     private func findAfterCommits(
         _ call: FindOffsetCall, _ completion: @escaping (Result<Int64?, OperationError>) -> Void
     ) {
-        let (deadline, isFlushed) = (deadline, committer.flush(group: call.group))
+        let (deadline, isFlushed) = (deadline, committer.flush(group: call.group, of: call.user))
         hub.proxy.call(call, deadline: deadline) { [unowned self] result in
             guard !isFlushed, case .success = result else { return completion(result) }
-            _ = committer.flush(group: call.group)
+            _ = committer.flush(group: call.group, of: call.user)
             hub.proxy.call(call, deadline: deadline, completion: completion)
         }
     }
@@ -87,7 +87,7 @@ final class OffsetRequests {
             throw RocketMQError(.refused(.entryFull))
         }
         if responder.isOneway { return responder.finish() }
-        committer.whenStored(group: group) { error in
+        committer.whenStored(group: group, of: user) { error in
             if let error { responder.fail(RocketMQError(error)) } else { responder.respond() }
         }
     }

@@ -141,14 +141,15 @@ final class Redrives {
         }
         if retries.isEmpty { return onStored(nil) }
         let topic = RocketMQTopic(retriesOf: group)
-        let owner = hub.broker.topic(number: redrive.source.topic)?.owner ?? .cluster
+        let user = Principal(declaredBy: redrive.payer)
         hub.proxy.createTopic(
-            topic.storedName, partitions: 1, configs: Topics.configs(of: topic), by: owner, deadline: deadline
+            topic.storedName, partitions: 1, configs: Topics.configs(of: topic), by: user, deadline: deadline
         ) { [unowned self] error in
             guard let target = gateway.topics.find(topic)?.key(0) else { return onStored(error ?? .unknownTopic) }
             let origin = RocketMQTopic(deadLettersOf: group).storedName
             let sources = hub.broker.missingSources(of: target.topic, forCopyFrom: origin)
-            hub.proxy.addSources(sources, to: target.topic, deadline: deadline) { [unowned self] error in
+            hub.proxy.addSources(sources, to: target.topic, of: group, by: user, deadline: deadline) {
+                [unowned self] error in
                 if let error { return onStored(error) }
                 hub.proxy.append(retries, to: target, deadline: deadline) { onStored($0.error) }
             }

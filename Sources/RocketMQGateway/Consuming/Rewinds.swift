@@ -94,7 +94,7 @@ final class Rewinds {
     ) {
         let call = FindOffsetCall(
             kind: .start, topic: topic.storedName, partition: key.partition.partition, group: key.group)
-        committer.whenStored(group: key.group) { [unowned self] error in
+        committer.whenStored(group: key.group, of: key.principal) { [unowned self] error in
             if let error { return completion(.failure(error)) }
             hub.proxy.call(call, deadline: hub.now + gateway.settings.consumers.queryTimeout, completion: completion)
         }

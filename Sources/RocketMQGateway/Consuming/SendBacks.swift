@@ -8,7 +8,7 @@ import HoldfastRocketMQWire
 /// Handles send-backs (36): it copies a message that a consumer has failed on to the group's retry topic, with a
 /// delay, or to its dead letters.
 ///
-/// The node never gives up a send-back, even if the connection ends, and holds back the group's later offsets. C++
+/// The node never gives up a send-back, even if the connection ends, and holds back its user's later offsets. C++
 /// clients commit past a message whose send-back has failed or timed out; see `Rewinds`.
 final class SendBacks {
     private final class SendBack {
@@ -73,7 +73,7 @@ final class SendBacks {
             throw error
         }
         count += 1
-        let sendBack = SendBack(header, locator, responder, release: committer.hold(group: group))
+        let sendBack = SendBack(header, locator, responder, release: committer.hold(group: group, of: user))
         sendBack.readers = readers
         sendBack.reservation = hub.replica.ledger.charge(1, of: .sendBacks, for: user)
         begin(sendBack)
@@ -162,7 +162,7 @@ final class SendBacks {
             sendBack.mustDeadLetter || header.delayLevel < 0
             || retries >= Self.retries(header.maxReconsumeTimes)
         let target = isDead ? RocketMQTopic(deadLettersOf: header.group) : RocketMQTopic(retriesOf: header.group)
-        // A new source would lock out the group's consumers that may read only the earlier ones.
+        // The consumer could never read its copy.
         if sendBack.rights.mustRefuse(.read, .topic, target.storedName) {
             return end(sendBack, RocketMQError(.noPermission, "the client may not read all sources of \(target.name)"))
         }
@@ -176,7 +176,9 @@ final class SendBacks {
         }
         let sources = hub.broker.missingSources(of: key.topic, forCopyFrom: topic.storedName)
         guard sources.isEmpty else {
-            return hub.proxy.addSources(sources, to: key.topic, deadline: .distantFuture) { [unowned self] error in
+            let user = sendBack.rights.client.principal
+            return hub.proxy.addSources(sources, to: key.topic, of: header.group, by: user, deadline: .distantFuture) {
+                [unowned self] error in
                 guard let error, error != .refused(.unknownTopic) else { return paused.append(sendBack) }
                 onRefused(sendBack, isDead: isDead, RocketMQError(error))
             }
@@ -237,7 +239,7 @@ final class SendBacks {
         if let error {
             let (locator, group) = (sendBack.locator, sendBack.header.group)
             if let ceiling = onFailed(locator, group: group, sendBack.readers, error) {
-                committer.lower(locator.key, group: group, to: ceiling)
+                committer.lower(locator.key, group: group, of: sendBack.rights.client.principal, to: ceiling)
             }
         }
         sendBack.releaseOffsets()

@@ -64,7 +64,7 @@ final class Sends {
         guard var send = try decode(request, header, topic, key) else { return }
         if named.holdsRetries, topic.holdsDeadLetters { send.delay = nil }
         try gateway.spool?.check(send, to: topic)
-        if isCopy, try holdForSources(of: send, in: key.topic, request) { return }
+        if let group = topic.group, try holdForSources(of: send, in: key.topic, group: group, request) { return }
         request.responder.charge(.producerByteRate, bytes: send.bytes)
         try store(send, header, to: key, request.responder)
     }
@@ -117,9 +117,9 @@ final class Sends {
 
     /// Checks that the client may read the topics from which its copies claim to be. Returns true if the send is held
     /// until the group's topic has them as its sources.
-    private func holdForSources(of send: DecodedSend, in target: UInt32, _ request: Request) throws(RocketMQError)
-        -> Bool
-    {
+    private func holdForSources(
+        of send: DecodedSend, in target: UInt32, group: ByteString, _ request: Request
+    ) throws(RocketMQError) -> Bool {
         var (claimed, missing) = (Set<ByteString>(), Set<ByteString>())
         for header in send.records.lazy.flatMap(\.headers) where header.name == "RETRY_TOPIC" {
             let name = ByteString(header.value ?? .empty)
@@ -133,7 +133,8 @@ final class Sends {
         if missing.isEmpty { return false }
         let (session, responder) = (request.session, try request.responder.holding(request.frame.count))
         session.link.hold(request.frame)
-        hub.proxy.addSources(missing.sorted(), to: target, deadline: hub.now + gateway.settings.sendTimeout) { error in
+        let (user, deadline) = (request.rights.client.principal, hub.now + gateway.settings.sendTimeout)
+        hub.proxy.addSources(missing.sorted(), to: target, of: group, by: user, deadline: deadline) { error in
             responder.finish()
             session.sending.sourceError = error
             session.link.release()

@@ -132,6 +132,32 @@ struct QueueBoundsTests {
         try rig.bind("1", to: "amq.topic", Self.headers(400))
     }
 
+    @Test func gapsHoldBackDeliveriesOnlyInTheQueuesOfTheirOwner() throws {
+        let rig = try QueueRig(count: 1) { $0.limits[.queueGaps] = 24 * 16 }
+        /// Acknowledges one of each 64 messages. Returns the consumer, and the messages that it still holds.
+        func leaveGaps(_ count: Int, in queue: ByteString) throws -> (QueueRig.Taker, [Delivery]) {
+            try rig.declare(queue, owner: queue)
+            for _ in 0..<count { try rig.publish(Array(repeating: "m", count: 64), to: queue) }
+            let taker = try rig.consume(queue)
+            try #require(rig.cluster.run(until: { taker.got.count == 64 * count }))
+            // Equal neighbours would share a span.
+            let acked = (0..<count).map { 64 * $0 + 1 + $0 % 2 }
+            try rig.settle(acked.map { taker.got[$0] }, .ack)
+            rig.cluster.run(milliseconds: 100)
+            try rig.publish(["late"], to: queue)
+            rig.cluster.run(milliseconds: 300)
+            return (taker, (0..<64 * count).filter { !acked.contains($0) }.map { taker.got[$0] })
+        }
+        let (eve, held) = try leaveGaps(64 + 8, in: "eve")
+        #expect(try rig.replica.broker.usage(of: .queueGaps)[.user("eve")] == 24 * 8)
+        #expect(try eve.bodies.last == "m" && rig.get("eve") == nil)
+        #expect(try leaveGaps(64 + 2, in: "ann").0.bodies.last == "late")
+        try rig.settle(held, .ack)
+        #expect(rig.cluster.run(until: { eve.bodies.last == "late" }))
+        rig.cluster.run(milliseconds: 100)
+        #expect(try rig.replica.broker.usage(of: .queueGaps).owners == [.user("ann")])
+    }
+
     @Test func exclusiveQueuesAreNoTopicsAndLeaveNothingBehind() throws {
         let rig = try QueueRig()
         let (first, second) = (try rig.newClient(), try rig.newClient())

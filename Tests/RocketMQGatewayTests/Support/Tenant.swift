@@ -42,6 +42,12 @@ final class Tenant {
         switch resource {
         case .topics, .partitions: try create(name)
         case .groupTopics: try create(".RETRY.\(name)")
+        case .deletedTopics:
+            try create(name)
+            if let topic = try cluster.hub.broker.topicNumber(named: name) {
+                try cluster.apply(.topics(.delete(topic)))
+            }
+        case .queueGaps: throw TestError("no request for a gap is refused; see QueueBoundsTests")
         case .groups: try post(.commit(1, group: name))
         case .groupSettings:
             let change = IncrementalAlterConfigsRequest(resources: [
@@ -88,8 +94,8 @@ final class Tenant {
         case .heartbeats, .producerGroups:
             try post(RemotingCommand(.heartbeat, body: Heartbeat(clientID: name, producerGroups: [name]).body))
         case .pulls: try post(.pull(from: 0, waits: true) { $0.partition = 1 })
-        // These two end when the cluster runs.
-        case .waitingOffsets: return try post(.commit(1, group: name))
+        // These end when the cluster runs.
+        case .waitingOffsets, .offsetWaiters: return try post(.commit(1, group: name))
         case .sendBacks: return try post(.sendBack(locator))
         }
         cluster.settle()

@@ -1,0 +1,45 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// The rule for new sources of a group's retries and dead letters. Their readers need the right on all sources, so a
+/// new source can lock users out.
+///
+/// An earlier user of the group goes first. If all users could object, a later one could refuse the next source of the
+/// group's real consumers. If readers skipped the copies that they may not read, the group would lose those.
+extension GatewayHub {
+    package func objection(
+        toSources names: [ByteString], of topic: UInt32, group: ByteString, by user: Principal
+    ) -> String? {
+        guard settings.access.isEnforced else { return nil }
+        let known = broker.topic(number: topic)?.sources ?? []
+        let own = known.count { $0.user.principal == user }
+        // This is the rule of `ResourceLimits`: a user may have at most as much as stays free.
+        if user != .cluster, own + 2 * names.count > broker.maximumSources - known.count + 1 {
+            return "the user has used up its share of the \(broker.maximumSources) source topics of group '\(group)'"
+        }
+        let present = broker.sources(ofGroup: group)
+        for earlier in broker.users(ofGroup: group, before: user) where may(earlier, .read, .group, group) {
+            // A user who is locked out already has nothing to lose.
+            guard let name = names.first(where: { !may(earlier, readTopic: $0) }),
+                present.allSatisfy({ may(earlier, readTopic: $0.name) })
+            else { continue }
+            return "\(earlier) has used group '\(group)' first, and may not read topic '\(name)'; "
+                + "use another group, or give both users the same rights"
+        }
+        return nil
+    }
+
+    private func may(_ user: Principal, readTopic name: ByteString) -> Bool {
+        guard let owner = gateways.lazy.compactMap({ $0.owner(ofTopic: name) }).first else {
+            return may(user, .read, .topic, name)
+        }
+        return may(user, owner.type == .cluster ? .alter : .read, owner.type, owner.name)
+    }
+
+    /// Whether a user, who need not be connected, has a right at some host.
+    private func may(_ user: Principal, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool
+    {
+        user == .cluster || settings.access.superUsers.contains(user)
+            || allows(broker.rules(for: type, name).authorize(operation, by: user, at: nil))
+    }
+}

@@ -1,0 +1,172 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastQueues
+import HoldfastRocketMQWire
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastRocketMQGateway
+
+/// Ann, Bob and Eve may read the group "g". Ann and Bob may read "t", and only Eve may read "own".
+struct SharedGroupTests {
+    enum Beginning: CaseIterable { case commit, sendBack, take, takeAfterReset }
+
+    private let cluster: RocketMQCluster
+    private let ann: RocketMQClient
+    private let eve: RocketMQClient
+
+    init() throws {
+        let cluster = try RocketMQCluster(clients: { $0.access.isEnforced = true })
+        try cluster.createTopic("own")
+        for topic in ["t", "own"] as [ByteString] { try cluster.append(kafka: .batch(["a", "b"]), to: topic) }
+        for (user, topic) in [("ann", "t"), ("bob", "t"), ("eve", "own")] as [(ByteString, ByteString)] {
+            try cluster.allow(user, .read, .group, "g")
+            try cluster.allow(user, .read, .topic, topic)
+        }
+        cluster.settle()
+        (self.cluster, ann, eve) = (cluster, try cluster.connect(user: "ann"), try cluster.connect(user: "eve"))
+    }
+
+    private func sendBack(_ topic: ByteString, level: Int32 = -1) throws -> RemotingCommand {
+        .sendBack(Locator(try cluster.key(topic), offset: 0).rawValue, level: level)
+    }
+
+    private func result<Value>(_ begin: (@escaping (Value) -> Void) throws -> Void) throws -> Value {
+        var value: Value?
+        try begin { value = $0 }
+        _ = cluster.nodes.run(until: { value != nil })
+        return try #require(value)
+    }
+
+    /// Takes messages as a share group and a POP consumer do.
+    @discardableResult private func take(_ topic: ByteString, by user: ByteString) throws -> [TakenMessages] {
+        let source = TakeRequest.Source(topic: try cluster.key(topic).topic)
+        let token = try cluster.hub.replica.appliedIndex
+        var request = TakeRequest(group: "g", sources: [source], token: token, invisibleTime: 3_600_000)
+        (request.maximumCount, request.waitMilliseconds, request.user) = (9, 300, .user(user))
+        return try result { try cluster.hub.subscriptions.take(request, deadline: .distantFuture, completion: $0) }
+            .get()
+    }
+
+    private func subscribe(_ topic: ByteString, by user: Principal) throws {
+        let (manager, number) = (try cluster.hub.subscriptions.manager(), try cluster.key(topic).topic)
+        try result { manager.reset(group: "g", topic: number, .kafka, to: .earliest, by: user, $0) }.get()
+    }
+
+    private func rejectFirst(of topic: ByteString, by user: ByteString) throws {
+        try subscribe(topic, by: .user(user))
+        let taken = try #require(try take(topic, by: user).first)
+        let token = try #require(try cluster.hub.broker.subscriptions[taken.subscription]?[0].attempts[0]?.token)
+        let receipt = TakeReceipt(subscription: taken.subscription, partition: 0, offset: 0, token: token)
+        let results: Result<[Bool], OperationError> = try result {
+            try cluster.hub.subscriptions.settle(
+                [receipt], group: "g", topic: taken.key.topic, .reject, by: .user(user), deadline: .distantFuture,
+                completion: $0)
+        }
+        #expect(try results.get() == [true])
+        cluster.run(milliseconds: 1_500)
+    }
+
+    @Test(arguments: Beginning.allCases) func aLaterUserCannotLockOutAnEarlierOne(_ beginning: Beginning) throws {
+        switch beginning {
+        case .commit: try ann.call(.commit(1))
+        case .sendBack: try ann.call(try sendBack("t", level: 1))
+        case .take: try take("t", by: "ann")
+        case .takeAfterReset:
+            try subscribe("t", by: .cluster)
+            try take("t", by: "ann")
+            try subscribe("t", by: .cluster)
+        }
+        for level: Int32 in [1, -1] { #expect(try eve.code(try sendBack("own", level: level)) == .noPermission) }
+        for topic in ["%RETRY%g", "%DLQ%g"] as [ByteString] {
+            #expect(try eve.code(.send("copy", to: topic, ["RETRY_TOPIC": "own"])) == .noPermission)
+        }
+        try rejectFirst(of: "own", by: "eve")
+        #expect(try cluster.hub.broker.sources(ofGroup: "g").allSatisfy { $0.name == "t" })
+
+        // Eve uses the group now, but she cannot refuse a source of Ann's.
+        #expect(try ann.code(try sendBack("t")) == .success && cluster.bodies(".DLQ.g") == ["a"])
+        let bob = try cluster.connect(user: "bob")
+        #expect(try bob.code(try sendBack("t", level: 1)) == .success)
+        #expect(try bob.call(.pull(from: 0, of: "%DLQ%g")).pulled.count == 1)
+        #expect(try eve.code(.pull(from: 0, of: "%DLQ%g")) == .noPermission)
+        let broker = try cluster.hub.broker
+        let restored = try Broker(snapshot: .joined(broker.encodeSnapshot()))
+        let earlier = restored.users(ofGroup: "g", before: .user("eve"))
+        #expect(earlier.contains(.user("ann")) && earlier == broker.users(ofGroup: "g", before: .user("eve")))
+    }
+
+    @Test func aRefusedDeadLetterWaitsUntilTheEarlierUserMayReadIt() throws {
+        try ann.call(.commit(1))
+        try rejectFirst(of: "own", by: "eve")
+        let stored = try #require(try cluster.hub.broker.subscriptions.all.first)
+        #expect(try cluster.hub.subscriptions.manager().counts(of: stored).deadPending == 1)
+        #expect(try cluster.hub.broker.size(ofTopic: cluster.key(".DLQ.g").topic).records == 0)
+        try cluster.allow("ann", .read, .topic, "own")
+        cluster.run(milliseconds: 1_500)
+        #expect(try cluster.bodies(".DLQ.g") == ["a"])
+    }
+
+    @Test func aUserWithoutTheRightOnTheGroupNoLongerCounts() throws {
+        try ann.call(.commit(1))
+        let rule = AclRule(principal: .user("ann"), host: "*", operation: .read, isDenial: false)
+        try cluster.apply(.access(.remove([AclBinding(resource: AclResource(type: .group, name: "g"), rule: rule)])))
+        #expect(try eve.code(try sendBack("own")) == .success)
+    }
+
+    @Test func aUserWhoIsLockedOutCannotStopARedrive() throws {
+        try ann.call(.commit(1))
+        try subscribe("own", by: .user("eve"))
+        try ann.call(try sendBack("t"))
+        let redrives = try #require(cluster.leader.rocketMQ?.consumers.redrives)
+        let counts = try result { redrives.redrive(group: "g", limit: 9, payer: "bob", completion: $0) }.get()
+        #expect(try counts.moved == 1 && cluster.hub.broker.sources(ofTopic: ".RETRY.g") == ["t"])
+    }
+
+    @Test func aUserGetsAShareOfTheSourcesAndPaysForThem() throws {
+        try cluster.createTopic(".DLQ.g")
+        let (hub, topic) = (try cluster.hub, try cluster.key(".DLQ.g").topic)
+        func add(_ numbers: Range<Int>, by user: ByteString) throws -> OperationError? {
+            let names = numbers.map { ByteString("s\(1_000 + $0)") }
+            return try result {
+                hub.proxy.addSources(
+                    names, to: topic, of: "g", by: .user(user), deadline: .distantFuture, completion: $0)
+            }
+        }
+        try cluster.allow("eve", .read, .topic, "*")
+        #expect(try add(0..<500, by: "eve") == nil && add(500..<501, by: "eve") != nil)
+        #expect(try add(500..<501, by: "ann") == nil)
+        let usage = hub.broker.usage(of: .groups)
+        #expect(usage[.user("eve")] == 500 * usage[.user("ann")] && usage[.user("ann")] > 0)
+    }
+
+    @Test func aWaitingSendBackHoldsBackOnlyTheOffsetsOfItsUser() throws {
+        let rate = QuotaChange(kind: .producerByteRate, bits: 1.0.bitPattern)
+        try cluster.apply(.quotas(.set(QuotaEntity(user: .named("eve"), client: nil), changes: [rate])))
+        cluster.settle()
+        // The node checks the quota again before it stores the copy.
+        eve.post(try sendBack("own"))
+        _ = eve.gateway.hub.chargeProduce(1_000_000, to: "eve")
+        cluster.settle()
+        try #require(eve.gateway.consumers.sendBacks.count == 1)
+        #expect(try ann.code(.commit(1)) == .success && eve.gateway.consumers.sendBacks.count == 1)
+    }
+
+    @Test func anAddedPartitionWaitsForRoomInTheSubscribersShare() throws {
+        try subscribe("t", by: .user("ann"))
+        try take("t", by: "ann")
+        let ledger = try cluster.hub.replica.ledger
+        ledger.limits[.subscribedPartitions] = 4
+        try cluster.apply(.topics(.addPartitions(topic: try cluster.key().topic, total: 3)))
+        try cluster.append(kafka: .batch(["late"]), to: "t", 2)
+        #expect(try take("t", by: "ann").isEmpty && ledger.usage(of: .subscribedPartitions).total == 2)
+        ledger.limits[.subscribedPartitions] = 6
+        cluster.run(milliseconds: 300)
+        #expect(try take("t", by: "ann").map(\.key.partition) == [2])
+        cluster.run(milliseconds: 300)
+        #expect(ledger.usage(of: .subscribedPartitions)[.user("ann")] == 3)
+    }
+}
