@@ -9,17 +9,22 @@ package struct RestorePlan: BinaryCodable {
     let partitionCount: UInt32
     let settings: [ConfigEntry]
     package var queue: QueueDeclaration?
+    /// Topics from which the records come. They become the `Topic.sources` if `name` is that of a group's topic.
+    let sources: [ByteString]
 
     package init(_ topic: Topic, source: UInt32) {
         (self.source, name, partitionCount) = (source, topic.name, UInt32(topic.partitions.count))
         (settings, queue) = (topic.overrides, topic.queue?.declaration)
+        sources = TopicName.isOfGroup(topic.name) ? topic.sources.map(\.name) : [topic.name]
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.write(source, name, partitionCount, settings, queue) }
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(source, name, partitionCount, settings, queue, sources)
+    }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         (source, name, partitionCount) = (try reader.read(), try reader.read(), try reader.read())
-        (settings, queue) = (try reader.read(), try reader.read())
+        (settings, queue, sources) = (try reader.read(), try reader.read(), try reader.read())
     }
 }
 

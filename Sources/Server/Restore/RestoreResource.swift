@@ -24,6 +24,9 @@ final class RestoreResource: AdminHandler {
     func begin(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let plan: RestorePlan = try decode(parameters.body)
         let name = plan.queue?.name.topicName ?? plan.name
+        if plan.queue != nil, TopicName.isOfGroup(name) {
+            throw .badRequest("'\(name)' is the name of a group's retries or dead letters; choose another with --as")
+        }
         let event = parameters.caller.event(.change, "restore", AclResourceType.topic.label(name), "")
         try readQueues(parameters, respond) { [self] manager throws(AdminError) in
             if let number = broker.topicNumber(named: name) {
@@ -39,10 +42,10 @@ final class RestoreResource: AdminHandler {
                 guard let number = broker.topicNumber(named: name) else {
                     return respond(AdminError(.unknownTopic).response)
                 }
-                hub.propose([.backups(.saveRestore(RestoreProgress(topic: number, source: plan.source)))]) { [self] in
-                    if let error = OperationError($0[0]) { return respond(AdminError(error).response) }
-                    sendPosition(of: number, respond)
-                }
+                // No record is stored without the progress. So the group's right alone never opens one.
+                let sources = Command.topics(.addSources(topic: number, names: plan.sources))
+                let progress = Command.backups(.saveRestore(RestoreProgress(topic: number, source: plan.source)))
+                propose(TopicName.isOfGroup(name) ? [sources, progress] : [progress], for: number, respond)
             }
             if let queue = plan.queue {
                 return manager.declare(queue, isExclusive: false, by: operatorClient, completion(created))
@@ -51,6 +54,15 @@ final class RestoreResource: AdminHandler {
             hub.topics.create(
                 name, partitions: Int(plan.partitionCount), configs: configs, by: .cluster,
                 completion: acknowledge(created))
+        }
+    }
+
+    /// Proposes each command after the one before has succeeded, and then sends the position of the topic's restore.
+    private func propose(_ commands: ArraySlice<Command>, for topic: UInt32, _ respond: @escaping Responder) {
+        guard let command = commands.first else { return sendPosition(of: topic, respond) }
+        hub.propose([command], by: .cluster) { [self] in
+            if let error = OperationError($0[0]) { return respond(AdminError(error).response) }
+            propose(commands.dropFirst(), for: topic, respond)
         }
     }
 

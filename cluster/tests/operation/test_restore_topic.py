@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from amqp_client import Client, bodies
 from api_client import Api
 from clusters import wait_applied
-from commands import holdfast
+from commands import allow, holdfast, tool
 from keys import admin_token, keyed_environment
 from nodes import wait_until
 from test_backup import ports, read
@@ -108,6 +108,23 @@ def test_a_queue_gets_its_unacknowledged_messages(new_cluster, scratch):
         assert records(cluster, "timed")[0][4] > records(cluster, timed)[0][4], "the time to live begins again"
         assert client.take("timed").body == b"head"
         client.wait_ready("timed", 0)
+
+
+def test_restored_dead_letters_need_the_right_on_their_source(new_cluster, scratch):
+    options = ("--authorization", "true", "--super-users", "User:ANONYMOUS", "--sasl-port-offset", "10")
+    cluster = new_cluster(nodes=1, serve_options=options)
+    create_topic(ports(cluster), "t", 1)
+    assert produce_to_leader(ports(cluster), "t", 0, batch([b"private"]))[0] == 0
+    for user in ("ann", "eve"):
+        tool(cluster, "user", "set", user, stdin="top-secret\n")
+        allow(cluster, "--user", user, "--group", "*", "--operation", "read")
+    allow(cluster, "--user", "ann", "--topic", "t", "--operation", "read")
+    ann, eve = (Api(cluster.leader(), login=f"{user}:top-secret") for user in ("ann", "eve"))
+    for old, new in (("t", ".DLQ.g"), (".DLQ.g", ".RETRY.h")):
+        holdfast(cluster, "backup", "--to", scratch / new[-1], "--admin", cluster.admin)
+        assert "restored 1 records" in restore(cluster, scratch / new[-1], old, "--as", new)
+        assert ann("/messages", topic=new)["partitions"][0]["end"] == 1
+        eve("/messages", 403, topic=new)
 
 
 def test_an_interrupted_restore_is_shown_and_continues_without_duplicates(new_cluster, scratch):
