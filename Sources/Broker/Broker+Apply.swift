@@ -26,6 +26,24 @@ extension Broker {
         var changes = BrokerChanges()
         return copy.perform(command, by: .anonymous, &changes)
     }
+
+    /// Estimated number of partitions, offsets and other items that `apply` would visit, besides those that the command
+    /// lists. A small command can make or remove many.
+    package func reach(of command: Command) -> Int {
+        switch command {
+        case .topics(.create(_, _, let count, _, _)), .topics(.addPartitions(_, let count)): return Int(count)
+        case .topics(.delete(let topic)):
+            let groups =
+                state.groupsByTopic.groupCount(ofTopic: topic) + state.locks.byTopic.groupCount(ofTopic: topic)
+                + subscriptions.count(ofTopic: topic)
+            return (storedPartitionCount(ofTopic: topic) ?? 0) * (1 + groups)
+        case .groups(.delete(let name)):
+            return offsets(ofGroup: name).count + (locks(ofGroup: name)?.locks.count ?? 0)
+                + subscriptions.count(ofGroup: name)
+        case .configuration(.set(.brokers, _, _)): return topicCount
+        default: return 0
+        }
+    }
 }
 
 extension BrokerState {

@@ -6,8 +6,6 @@ import HoldfastKafkaWire
 extension KafkaSession {
     /// Maximum timeout that a request may set. A longer one is shortened to this.
     private static let maximumTimeoutMilliseconds = 120_000
-    /// Maximum number of commands of one request that wait for their commit together.
-    private static let commandsPerPart = 1_000
 
     /// Assumed size of a response that is built only after a wait, in bytes. It counts towards the connection's memory
     /// limit, so that a client cannot have thousands of large responses pending.
@@ -47,15 +45,10 @@ extension KafkaSession {
     }
 
     /// Logs and proposes `commands`. `completion` gets their outcomes at about the deadline of `call`, or earlier.
-    /// Many commands go in parts, one after the other, because the leader applies all committed entries in one turn.
     func propose(
         _ commands: [Command], for call: LeaderCall, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
-        let part = Array(commands.prefix(Self.commandsPerPart))
-        part.forEach(audit)
-        gateway.hub.propose(part, by: link.client.principal, deadline: call.deadline) { [self] outcomes in
-            guard part.count < commands.count else { return completion(outcomes) }
-            propose(Array(commands[part.count...]), for: call) { completion(outcomes + $0) }
-        }
+        gateway.hub.proposeInParts(
+            commands, by: link.client.principal, deadline: call.deadline, willPropose: audit, completion: completion)
     }
 }

@@ -52,6 +52,28 @@ struct GroupTests {
         #expect(leader.broker.offsets(ofGroup: "g").isEmpty)
     }
 
+    /// A snapshot counts the memory again from nothing.
+    @Test func theMemoryOfOffsetsFollowsEachChange() throws {
+        var leader = try leader()
+        try leader.run(.topics(.create(name: "u", id: topicID(1), partitionCount: 1_000, configs: [])))
+        let many = (0..<UInt32(1_000)).reversed().map { commit($0, 1, topic: 1) }
+        let commands: [(Command, Int)] = [
+            (.offsets(.commit(group: "g", offsets: many + [commit(0, 1)])), 1_001),
+            (
+                .offsets(.commit(group: "g", offsets: many[..<300].map { CommittedOffset(key: $0.key, offset: 2) })),
+                1_001
+            ),
+            (.offsets(.delete(group: "g", keys: many[200..<600].map(\.key))), 601),
+            (.topics(.delete(1)), 1),
+        ]
+        for (command, count) in commands {
+            try leader.run(command)
+            let used = leader.broker.usage(of: .groups)
+            try leader.reload()
+            #expect(leader.broker.usage(of: .groups) == used && leader.broker.offsets(ofGroup: "g").count == count)
+        }
+    }
+
     @Test func theNewestGenerationCounts() throws {
         var leader = try leader()
         #expect(try leader.run(.groups(.store(generation(1, ["a"])))) == .done)
@@ -71,7 +93,7 @@ struct GroupTests {
         #expect(kept.offset(of: PartitionKey(topic: 0, partition: 1))?.metadata == "note")
         #expect(kept.offset(of: PartitionKey(topic: 1, partition: 1)) == nil)
         #expect(leader.broker.group(named: "g")?.memberCount == 0, "a group need not have members")
-        #expect(leader.broker.allGroups.map(\.name) == ["g"] && leader.broker.committedOffsets.map(\.name) == ["g"])
+        #expect(leader.broker.groupNames == ["g"] && leader.broker.committedOffsets.map(\.name) == ["g"])
     }
 
     @Test func offsetsOfPartitionsThatDoNotExistAreNamed() throws {

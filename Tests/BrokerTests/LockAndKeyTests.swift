@@ -48,6 +48,21 @@ struct LockAndKeyTests {
         #expect(leader.broker.lockCount == 0 && leader.broker.usage(of: .groups).total == 0)
     }
 
+    @Test mutating func theDeletionOfATopicReachesOnlyTheGroupsWithItsLocks() throws {
+        try leader.lock("g", "x", [0, 1])
+        try leader.lock("h", "x", [0, 10])
+        try leader.lock("i", "x", [10])
+        let reach = { (broker: Broker) in broker.reach(of: .topics(.delete(0))) }
+        #expect(reach(leader.broker) == 6)
+        try leader.lock("g", "x", [], released: [0])
+        try leader.lock("h", "x", [], released: [0])
+        #expect(reach(leader.broker) == 4)
+        try leader.reload()
+        #expect(reach(leader.broker) == 4)
+        try leader.run(.groups(.delete("g")))
+        #expect(reach(leader.broker) == 2)
+    }
+
     @Test mutating func locksCountAgainstTheMemoryLimit() throws {
         try leader.lock("g", "x", [0])
         let (broker, used) = (leader.broker, leader.broker.usage(of: .groups).total)

@@ -48,15 +48,36 @@ struct TransactionTests {
             try leader.run(.transactions(.addOffsets(name: "x", producer: producer, group: "g", offsets: offsets)))
                 == .offsetsCommitted(unknown: []))
         #expect(keys.map { leader.broker.partition($0)?.lastStableOffset } == [0, 0])
-        #expect(leader.broker.group(named: "g") == nil && leader.broker.unstableOffsets(of: ["g"])["g"] == [keys[0]])
+        #expect(
+            leader.broker.group(named: "g") == nil && leader.broker.unstableOffsets(ofGroup: "g").owners == [keys[0]])
         let before = leader.broker.appliedIndex
         try leader.end("x", commits: true)
         #expect(try leader.apply() == [.producer(producer)])
         #expect(leader.broker.appliedIndex == before + 1)
         #expect(keys.map { leader.broker.partition($0)?.lastStableOffset } == [2, 2])
         #expect(leader.broker.offsets(ofGroup: "g").offset(of: keys[0])?.offset == 7)
-        #expect(leader.broker.unstableOffsets(of: ["g"])["g"] == nil)
+        #expect(leader.broker.unstableOffsets(ofGroup: "g").total == 0)
         #expect(leader.broker.transaction(named: "x")?.phase == .committed)
+    }
+
+    @Test func anOffsetIsUnstableUntilItsLastTransactionHasEnded() throws {
+        var (leader, topic, first) = try begin()
+        let second = try initialize(&leader, "y")
+        let offsets = [CommittedOffset(key: key(topic), offset: 7), CommittedOffset(key: key(topic), offset: 8)]
+        for (name, producer) in [("x", first), ("x", first), ("y", second)] as [(ByteString, ProducerIdentity)] {
+            try leader.run(.transactions(.add(name: name, producer: producer, partitions: [], group: "g")))
+            try leader.run(.transactions(.addOffsets(name: name, producer: producer, group: "g", offsets: offsets)))
+        }
+        let open = leader.broker.allTransactions
+        #expect(leader.broker.unstableOffsets(ofGroup: "g")[key(topic)] == 2)
+        try leader.reload()
+        #expect(leader.broker.allTransactions == open)
+        for (name, left) in [("x", 1), ("y", 0)] as [(ByteString, Int)] {
+            try leader.end(name, commits: left == 0)
+            _ = try leader.apply()
+            #expect(leader.broker.unstableOffsets(ofGroup: "g").total == left)
+        }
+        #expect(leader.broker.state.transactions.unstable.isEmpty)
     }
 
     /// Each byte of an entry with two markers is damaged in turn.

@@ -49,15 +49,10 @@ extension Broker {
         state.groups.elements.count + state.offsets.elements.count { state.groups.slot($0.name) == nil }
     }
 
-    /// All consumer groups, not sorted.
-    package var allGroups: [ConsumerGroup] {
-        state.groups.elements
-            + state.offsets.elements.filter { state.groups.slot($0.name) == nil }.map {
-                ConsumerGroup(name: $0.name, emptySince: $0.createdAt)
-            }
-    }
+    /// Groups that have or have had members. A removal moves the last group into the free position.
+    package var storedGroups: [ConsumerGroup] { state.groups.elements }
 
-    /// Names of all consumer groups, not sorted. This is much faster than `allGroups`, but a name may appear twice.
+    /// Names of all consumer groups, not sorted. A name may appear twice.
     package var groupNames: [ByteString] {
         state.groups.elements.map { $0.name } + state.offsets.elements.map { $0.name }
     }

@@ -28,6 +28,10 @@ package struct GroupLocks: Equatable, Sendable, Charged {
         locks.element(at: locks.lowerBound { $0.key < key }).flatMap { $0.key == key ? $0.client : nil }
     }
 
+    fileprivate func has(topic: UInt32) -> Bool {
+        locks.element(at: locks.lowerBound { $0.key.topic < topic })?.key.topic == topic
+    }
+
     /// Upper bound of the memory that these locks add, in bytes.
     func growth(taking keys: [PartitionKey], for client: ByteString) -> Int {
         keys.reduce(0) { sum, key in
@@ -75,37 +79,39 @@ struct LockTable: Sendable {
     private(set) var groups = NameTable<GroupLocks>()
     /// Number of locks in all groups.
     private(set) var count = 0
-    /// Topics that may have locks. Deleting a topic that is not in this set needs no scan of the groups.
-    private var topics: Set<UInt32> = []
+    private(set) var byTopic = GroupsByTopic()
 
     init() {}
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         groups = try NameTable(from: &reader)
         count = groups.elements.reduce(0) { $0 + $1.locks.count }
-        topics = Set(groups.elements.lazy.flatMap(\.locks).map(\.key.topic))
+        for group in groups.elements { byTopic.add(group.name, group.locks.lazy.map(\.key)) }
     }
 
     /// Applies `GroupCommand.lock`.
     mutating func lock(
         group: ByteString, client: ByteString, taken: [PartitionKey], released: [PartitionKey], by author: Principal
     ) {
-        for key in taken { topics.insert(key.topic) }
+        byTopic.add(group, taken)
         update(groups.slot(group) ?? groups.insert(GroupLocks(name: group)), by: author) { locks in
             for key in released { locks.remove(from: key) { $0.key == key && $0.client == client } }
             for key in taken { locks.put(PartitionLock(key: key, client: client)) }
         }
+        let kept = groups[group]
+        byTopic.remove(group, released) { kept?.has(topic: $0) ?? false }
     }
 
     mutating func remove(group: ByteString) {
         if let slot = groups.slot(group) {
+            let keys = groups[slot].locks.map(\.key)
+            byTopic.remove(group, keys)
             update(slot) { $0.remove(from: PartitionKey(topic: 0, partition: 0)) { _ in true } }
         }
     }
 
     mutating func remove(topic: UInt32) {
-        guard topics.remove(topic) != nil else { return }
-        for slot in groups.elements.indices.reversed() {
+        for slot in byTopic.remove(topic: topic, of: groups).reversed() {
             update(slot) { $0.remove(from: PartitionKey(topic: topic, partition: 0)) { $0.key.topic == topic } }
         }
     }

@@ -7,9 +7,7 @@ extension BrokerState {
         case .delete(let name, let keys):
             guard hasGroup(name) else { return .refused(.unknownGroup) }
             guard let slot = offsets.slot(name) else { break }
-            let deleted = Set(keys)
-            offsets[slot].offsets.removeAll { deleted.contains($0.key) }
-            groupsByTopic.remove(name, keys, keeping: offsets[slot].offsets)
+            removeOffsets(keys, at: slot)
         case .expire(let time, let slots): expireOffsets(before: confirmed(time), in: slots)
         }
         return .done
@@ -22,15 +20,21 @@ extension BrokerState {
             let slot = offsets.slot(group) ?? offsets.insert(GroupOffsets(name: group, createdAt: clock))
             let count = offsets[slot].offsets.count
             offsets.update(slot, by: author) { [clock] in $0.put(known, at: clock) }
-            if offsets[slot].offsets.count > count { groupsByTopic.add(group, known) }
+            if offsets[slot].offsets.count > count { groupsByTopic.add(group, known.lazy.map(\.key)) }
         }
         return known.count == committed.count ? [] : committed.map(\.key).filter { !directory.hasPartition($0) }
     }
 
     mutating func forgetOffsets(ofTopic topic: UInt32) {
         for slot in groupsByTopic.remove(topic: topic, of: offsets) {
-            offsets[slot].offsets.remove(topic: topic)
+            offsets[slot].remove(topic: topic)
         }
+    }
+
+    private mutating func removeOffsets(_ keys: [PartitionKey], at slot: Int) {
+        offsets[slot].remove(keys)
+        let group = offsets[slot]
+        groupsByTopic.remove(group.name, keys) { group.offsets.contains(topic: $0) }
     }
 
     func hasGroup(_ name: ByteString) -> Bool { groups.slot(name) != nil || offsets.slot(name) != nil }
@@ -39,8 +43,7 @@ extension BrokerState {
     private mutating func expireOffsets(before time: Int64, in slots: SlotRange) {
         for slot in slots.indices(below: offsets.elements.count).reversed() where isUnused(offsets[slot], since: time) {
             let expired = offsets[slot].offsets.filter { $0.isExpired(before: time) }.map(\.key)
-            offsets[slot].offsets.removeAll { $0.isExpired(before: time) }
-            groupsByTopic.remove(offsets[slot].name, expired, keeping: offsets[slot].offsets)
+            removeOffsets(expired, at: slot)
             if offsets[slot].offsets.isEmpty { offsets.remove(slot) }
         }
         for slot in slots.indices(below: groups.elements.count).reversed()
@@ -54,7 +57,9 @@ extension BrokerState {
 
 extension Broker {
     /// The group's committed offsets, sorted by partition; empty if there are none.
-    package func offsets(ofGroup name: ByteString) -> [CommittedOffset] { state.offsets[name]?.offsets ?? [] }
+    package func offsets(ofGroup name: ByteString) -> ChunkedArray<CommittedOffset> {
+        state.offsets[name]?.offsets ?? ChunkedArray()
+    }
 
     /// Committed offsets of all groups, not sorted.
     package var committedOffsets: [GroupOffsets] { state.offsets.elements }

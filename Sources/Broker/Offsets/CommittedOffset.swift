@@ -59,15 +59,23 @@ extension [CommittedOffset] {
         sort { $0.key < $1.key }
     }
 
-    package func contains(topic: UInt32) -> Bool {
-        lowerBound { $0.key.topic < topic } < lowerBound { $0.key.topic <= topic }
-    }
-
-    mutating func remove(topic: UInt32) {
-        removeSubrange(lowerBound { $0.key.topic < topic }..<lowerBound { $0.key.topic <= topic })
-    }
-
     var isSorted: Bool { isAscending { $0.key < $1.key } }
+}
+
+/// Committed offsets of a group, sorted by partition. A change moves only one chunk, however large the group is.
+extension ChunkedArray<CommittedOffset> {
+    package init(sorted offsets: some Swift.Sequence<CommittedOffset>) {
+        self.init()
+        for offset in offsets { insert(offset, at: endIndex) }
+    }
+
+    package func offset(of key: PartitionKey) -> CommittedOffset? {
+        element(at: lowerBound { $0.key < key }).flatMap { $0.key == key ? $0 : nil }
+    }
+
+    package func contains(topic: UInt32) -> Bool {
+        element(at: lowerBound { $0.key.topic < topic })?.key.topic == topic
+    }
 }
 
 extension CommittedOffset: BinaryCodable {

@@ -1,24 +1,53 @@
 import HoldfastBytes
 
 /// Offsets that a consumer group has committed. Clients can commit offsets for a group without being members.
-package struct GroupOffsets: Equatable, Sendable, Charged {
+package struct GroupOffsets: Sendable, Charged {
     static let baseBytes = 512
     private static let offsetBytes = 64
 
     package let name: ByteString
     /// Time of the first commit, by the log's clock, in milliseconds since 1970.
-    var createdAt: Int64
-    package internal(set) var offsets: [CommittedOffset] = []
+    private(set) var createdAt: Int64
+    package private(set) var offsets = ChunkedArray<CommittedOffset>()
+    /// Upper bound of `createdAt` and of the times of all offsets.
+    private(set) var latestTime: Int64
+    private var metadataBytes = 0
 
     var payer = Principal.anonymous
 
-    var memoryBytes: Int { offsets.reduce(name.count + Self.baseBytes) { $0 + Self.offsetBytes + $1.metadata.count } }
+    init(name: ByteString, createdAt: Int64) { (self.name, self.createdAt, latestTime) = (name, createdAt, createdAt) }
 
-    /// Commits offsets at `time`, in milliseconds since 1970.
+    var memoryBytes: Int { name.count + Self.baseBytes + offsets.count * Self.offsetBytes + metadataBytes }
+
+    /// Commits offsets at `time`, in milliseconds since 1970. Of equal keys, the last counts.
     mutating func put(_ committed: [CommittedOffset], at time: Int64) {
-        var stamped = committed
-        for position in stamped.indices { stamped[position].committedAt = time }
-        offsets.put(contentsOf: stamped)
+        latestTime = max(latestTime, time)
+        for var new in committed {
+            new.committedAt = time
+            metadataBytes += new.metadata.count
+            let position = offsets.lowerBound { $0.key < new.key }
+            if let old = offsets.element(at: position), old.key == new.key {
+                metadataBytes -= old.metadata.count
+                offsets[position] = new
+            } else {
+                offsets.insert(new, at: position)
+            }
+        }
+    }
+
+    mutating func remove(_ keys: [PartitionKey]) {
+        for key in keys { remove(from: key) { $0 == key } }
+    }
+
+    mutating func remove(topic: UInt32) { remove(from: PartitionKey(topic: topic, partition: 0)) { $0.topic == topic } }
+
+    /// Removes the offsets from partition `first` on, up to the first one for which `isRemoved` is false.
+    private mutating func remove(from first: PartitionKey, while isRemoved: (PartitionKey) -> Bool) {
+        var position = offsets.lowerBound { $0.key < first }
+        while let old = offsets.element(at: position), isRemoved(old.key) {
+            metadataBytes -= old.metadata.count
+            position = offsets.remove(at: position)
+        }
     }
 
     /// Upper bound of the memory that this commit adds, in bytes.
@@ -31,20 +60,27 @@ package struct GroupOffsets: Equatable, Sendable, Charged {
     /// Corrects times that a slow clock has set (`ClockCommand`): all times between `start` and `time` become `time`.
     mutating func raise(from start: Int64, to time: Int64) {
         if createdAt >= start { createdAt = max(createdAt, time) }
-        for position in offsets.indices where offsets[position].committedAt >= start {
-            offsets[position].committedAt = max(offsets[position].committedAt, time)
+        latestTime = max(latestTime, time)
+        // A loop over `indices` would keep a reference to the offsets, and so copy them.
+        var position = offsets.startIndex
+        while let old = offsets.element(at: position)?.committedAt {
+            if old >= start, old < time { offsets[position].committedAt = time }
+            position = offsets.index(after: position)
         }
     }
 }
 
 extension GroupOffsets: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(name, payer, createdAt, offsets) }
+    package func encode(into writer: inout ByteWriter) { writer.write(name, payer, createdAt, Array(offsets)) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         name = try reader.read()
         payer = try reader.read()
         createdAt = try reader.read()
-        offsets = try reader.read()
-        if !offsets.isSorted { throw .badValue("order of offsets", 0) }
+        let stored: [CommittedOffset] = try reader.read()
+        if !stored.isSorted { throw .badValue("order of offsets", 0) }
+        latestTime = stored.reduce(createdAt) { max($0, $1.committedAt) }
+        metadataBytes = stored.reduce(0) { $0 + $1.metadata.count }
+        offsets = ChunkedArray(sorted: stored)
     }
 }

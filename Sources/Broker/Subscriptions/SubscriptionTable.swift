@@ -32,6 +32,8 @@ package struct SubscriptionTable: Sendable {
     }
 
     package var groupCount: Int { idsOfGroup.count }
+    func count(ofGroup group: ByteString) -> Int { idsOfGroup[group]?.count ?? 0 }
+    func count(ofTopic topic: UInt32) -> Int { idsOfTopic[topic]?.count ?? 0 }
     package func redriven(inTopic topic: UInt32) -> Set<UInt64> { redrivenIDs[topic] ?? [] }
 
     private func slot(of id: UInt64) -> ChunkedArray<Subscription>.Index? {

@@ -17,7 +17,9 @@ extension BrokerState {
 
     private mutating func confirm(_ time: Int64) {
         guard let start = unconfirmedSince else { return }
-        for slot in offsets.elements.indices { offsets[slot].raise(from: start, to: time) }
+        for slot in offsets.elements.indices where offsets.elements[slot].latestTime >= start {
+            offsets[slot].raise(from: start, to: time)
+        }
         for slot in groups.elements.indices where groups[slot].emptySince >= start {
             groups[slot].emptySince = max(groups[slot].emptySince, time)
         }

@@ -130,8 +130,13 @@ extension TopicDirectory {
 
     /// Calculates the settings of all topics again, because their defaults have changed.
     mutating func resolveSettings(defaults: [ConfigEntry]) {
+        // Most topics have the same overrides, which are parsed only once.
+        var parsed: [[ConfigEntry]: TopicSettings] = [:]
         for slot in topics.indices where topics[slot].queue == nil {
-            topics[slot].settings = TopicSettings(topics[slot].overrides, defaults: defaults)
+            let overrides = topics[slot].overrides
+            let known = parsed[overrides]
+            topics[slot].settings = known ?? TopicSettings(overrides, defaults: defaults)
+            if known == nil { parsed[overrides] = topics[slot].settings }
         }
     }
 }

@@ -20,14 +20,8 @@ extension Broker {
         state.transactions.hasExpired(before: state.confirmed(time), in: slots)
     }
 
-    /// For each of `groups`, the partitions for which open transactions may commit offsets (KIP-447).
-    package func unstableOffsets(of groups: Set<ByteString>) -> [ByteString: Set<PartitionKey>] {
-        var found: [ByteString: Set<PartitionKey>] = [:]
-        for open in ongoingTransactions {
-            for part in transaction(named: open)?.groups ?? [] where groups.contains(part.group) {
-                found[part.group, default: []].formUnion(part.offsets.map(\.key))
-            }
-        }
-        return found
+    /// Number of open transactions that may commit an offset of the group, by partition (KIP-447).
+    package func unstableOffsets(ofGroup name: ByteString) -> Tally<PartitionKey> {
+        state.transactions.unstable[name] ?? Tally()
     }
 }

@@ -13,7 +13,7 @@ extension BrokerState {
             }
         case .addOffsets(let name, let producer, let group, let offsets):
             let known = offsets.filter { directory.hasPartition($0.key) }
-            let result = transactions.change(name, producer) { $0.add(known, group: group) }
+            let result = transactions.add(known, group: group, to: name, producer)
             guard case .done = result else { return result }
             return .offsetsCommitted(unknown: offsets.map(\.key).filter { !directory.hasPartition($0) })
         case .end(let end): return self.end(end, &changes)
@@ -91,7 +91,7 @@ extension BrokerState {
             let owner = transactions[slot].owner
             for group in transactions[slot].groups { _ = commit(group.offsets, of: group.group, by: owner) }
         }
-        transactions.update(slot) { [clock] in $0.clear(end.commits ? .committed : .aborted, at: clock) }
+        transactions.end(slot, end.commits ? .committed : .aborted, at: clock)
         switch end.next {
         case .keep: break
         case .bump: bump(slot, keepsProducer: true)

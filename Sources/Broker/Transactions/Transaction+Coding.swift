@@ -38,6 +38,7 @@ extension Transaction: BinaryCodable {
         if !partitions.isAscending(<) || !groups.isAscending({ $0.group < $1.group }) {
             throw .badValue("order in a transaction", 0)
         }
+        sumGroupBytes()
     }
 }
 

@@ -50,14 +50,21 @@ package struct Transaction: Equatable, Sendable {
     /// Time (`Broker.clock`) when the transactional id was last used, in milliseconds since 1970.
     package internal(set) var updatedAt: Int64
 
+    /// Memory of `groups`, in bytes. Each batch of the producer needs it, so it is summed only when they change.
+    var groupBytes = 0
+
     package var isOngoing: Bool { phase == .ongoing }
 
     /// Memory charged for the transactional id and its transaction, in bytes.
     var memoryBytes: Int {
-        let contents = groups.reduce(MemoryLayout<PartitionKey>.stride * partitions.count) { sum, part in
+        let contents = MemoryLayout<PartitionKey>.stride * partitions.count + groupBytes
+        return Self.baseBytes + name.count + max(contents - Self.includedBytes, 0)
+    }
+
+    mutating func sumGroupBytes() {
+        groupBytes = groups.reduce(0) { sum, part in
             part.offsets.reduce(sum + 64 + part.group.count) { $0 + 64 + $1.metadata.count }
         }
-        return Self.baseBytes + name.count + max(contents - Self.includedBytes, 0)
     }
 
     package func contains(_ key: PartitionKey) -> Bool {
@@ -94,6 +101,7 @@ package struct Transaction: Equatable, Sendable {
         begun.join(keys, index: index, now: now)
         if let group, begun.position(ofGroup: group) == nil {
             begun.groups.insert(GroupOffsets(group: group), at: begun.groups.lowerBound { $0.group < group })
+            begun.sumGroupBytes()
         }
         if begun.partitions.count > Limits.partitions || begun.groups.count > Limits.groups {
             return .transactionTooLarge
@@ -118,6 +126,7 @@ package struct Transaction: Equatable, Sendable {
         guard isOngoing, let slot = position(ofGroup: group) else { return .invalidTransactionState }
         if groups.reduce(offsets.count, { $0 + $1.offsets.count }) > Limits.offsets { return .transactionTooLarge }
         groups[slot].offsets.put(contentsOf: offsets)
+        sumGroupBytes()
         return nil
     }
 
@@ -125,6 +134,7 @@ package struct Transaction: Equatable, Sendable {
         self.phase = phase
         partitions = []
         groups = []
+        groupBytes = 0
         updatedAt = now
     }
 }

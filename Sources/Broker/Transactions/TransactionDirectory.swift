@@ -10,6 +10,8 @@ struct TransactionDirectory: Sendable {
     private var slotOfProducer: [Int64: Int] = [:]
     /// Memory of the transactions, in bytes.
     private(set) var usage = Tally<Principal>()
+    /// For each group, the number of open transactions that have an offset of each partition.
+    private(set) var unstable: [ByteString: Tally<PartitionKey>] = [:]
 
     func slot(named name: ByteString) -> Int? { slotOfName[name] }
     func slot(producer id: Int64) -> Int? { slotOfProducer[id] }
@@ -38,6 +40,38 @@ struct TransactionDirectory: Sendable {
         guard let slot = slotOfName[name] else { return .refused(.unknownTransaction) }
         let refusal = transactions[slot].refusal(of: producer) ?? update(slot, change)
         return refusal.map { .refused($0) } ?? .done
+    }
+
+    /// Keeps offsets of a group until the transaction ends.
+    mutating func add(
+        _ offsets: [CommittedOffset], group: ByteString, to name: ByteString, _ producer: ProducerIdentity
+    ) -> ApplyResult {
+        var added: [PartitionKey] = []
+        let result = change(name, producer) { transaction in
+            let old = transaction.position(ofGroup: group).map { transaction.groups[$0].offsets } ?? []
+            if let refusal = transaction.add(offsets, group: group) { return refusal }
+            added = offsets.map(\.key).filter { old.offset(of: $0) == nil }.uniqued { $0 }
+            return nil
+        }
+        countUnstable(added, of: group, sign: 1)
+        return result
+    }
+
+    /// Ends a transaction with `phase`, and drops its partitions and offsets.
+    mutating func end(_ slot: Int, _ phase: Transaction.Phase, at now: Int64) {
+        countUnstable(at: slot, sign: -1)
+        update(slot) { $0.clear(phase, at: now) }
+    }
+
+    private mutating func countUnstable(at slot: Int, sign: Int) {
+        guard transactions[slot].isOngoing else { return }
+        for part in transactions[slot].groups { countUnstable(part.offsets.map(\.key), of: part.group, sign: sign) }
+    }
+
+    private mutating func countUnstable(_ keys: [PartitionKey], of group: ByteString, sign: Int) {
+        var counts = unstable.removeValue(forKey: group) ?? Tally()
+        for key in keys { counts.add(sign, to: key) }
+        if counts.total != 0 { unstable[group] = counts }
     }
 
     /// Returns an error if transactional batches of this producer are refused in this partition.
@@ -70,6 +104,7 @@ struct TransactionDirectory: Sendable {
         transactions.append(transaction)
         usage.add(transaction.memoryBytes, to: transaction.owner)
         if transaction.isOngoing { list(transaction) }
+        countUnstable(at: transactions.count - 1, sign: 1)
     }
 
     /// Forgets transactional ids that have no open transaction and were last used before `time`.

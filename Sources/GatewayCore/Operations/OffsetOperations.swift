@@ -43,7 +43,7 @@ package struct OffsetOperations {
     /// Fetches the offsets of each group, sorted by partition. Leadership is confirmed first, because a deposed leader
     /// may lack the newest commits.
     package func fetch(
-        groups: [ByteString], completion: @escaping (Result<[[CommittedOffset]], OperationError>) -> Void
+        groups: [ByteString], completion: @escaping (Result<[ChunkedArray<CommittedOffset>], OperationError>) -> Void
     ) {
         hub.replica.readBarrier { [unowned hub] isCurrent in
             completion(isCurrent ? .success(groups.map { hub.broker.offsets(ofGroup: $0) }) : .failure(.notLeader))
@@ -76,7 +76,7 @@ package struct OffsetOperations {
     package func deleteEmptyGroups(
         _ groups: [ByteString], deadline: Instant? = nil, completion: @escaping ([OperationError?]) -> Void
     ) {
-        hub.propose(groups.map { .groups(.delete($0)) }, deadline: deadline) { [unowned hub] outcomes in
+        hub.proposeInParts(groups.map { .groups(.delete($0)) }, deadline: deadline) { [unowned hub] outcomes in
             let errors = outcomes.map { OperationError($0) }
             for (group, error) in zip(groups, errors) where error == nil {
                 for gateway in hub.gateways { gateway.onGroupDeleted(group) }

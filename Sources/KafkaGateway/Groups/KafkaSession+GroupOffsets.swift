@@ -38,6 +38,7 @@ extension KafkaSession {
             let topics = offsets.map(\.key.topic).uniqued { $0 }.compactMap(gateway.broker.name(ofTopic:))
             rights.auditOffsets("set offsets", of: request.groupId, in: topics)
         }
+        scans.charge(Steps.command)
         let ticket = reserve(holding: 0)
         gateway.hub.offsets.commit(offsets, group: request.groupId, by: link.client.principal) { [weak self] result in
             let (committed, unknown): (KafkaErrorCode, Set<PartitionKey>) =
@@ -107,19 +108,21 @@ extension KafkaSession {
     /// OffsetDelete (key 47, KIP-496): deletes offsets, but only of topics that no member subscribes to.
     func offsetDelete(_ header: KafkaRequestHeader, _ request: OffsetDeleteRequest, frame: ByteSlice) {
         runOnLeader(header, frame: frame, timeoutMs: nil) { call in
-            call.session.delete(request, call)
+            call.session.scans.whenFree(call.link) { call.session.delete(request, call) }
         } refusal: { call in
             call.respond(OffsetDeleteResponse(errorCode: .notCoordinator, topics: []))
         }
     }
 
     private func delete(_ request: OffsetDeleteRequest, _ call: LeaderCall) {
-        if let refusal = rights.refusal(.delete, .group, request.groupId) {
+        if let refusal = rights.refusal(.delete, .group, request.groupId) ?? gateway.coordinator.refusal {
             return call.respond(OffsetDeleteResponse(errorCode: refusal, topics: []))
         }
         guard let group = gateway.coordinator.findAny(request.groupId) else {
             return call.respond(OffsetDeleteResponse(errorCode: .groupIdNotFound, topics: []))
         }
+        // The subscriptions of all members are decoded, which may take a whole turn.
+        if group.hasMembers { scans.charge(ClientScans.stepsPerTurn) }
         guard !gateway.hasForeignMembers(inGroup: request.groupId),
             let subscribed = group.subscribedTopics.map(Set.init)
         else {
@@ -170,16 +173,20 @@ extension KafkaSession {
     /// Builds an OffsetFetch response. `committed` has the committed offsets of each group, in the request's order.
     private func respond(
         _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: OffsetFetchRequest,
-        _ committed: [[CommittedOffset]], failing: @escaping (KafkaErrorCode) -> OffsetFetchResponse
+        _ committed: [ChunkedArray<CommittedOffset>], failing: @escaping (KafkaErrorCode) -> OffsetFetchResponse
     ) {
-        let unstable =
-            request.requireStable ? gateway.broker.unstableOffsets(of: Set(request.groups.map(\.groupId))) : [:]
+        // Both are read in the same turn. A transaction that commits between two rows would else leave a stale offset.
+        var unstable: [ByteString: Tally<PartitionKey>] = [:]
+        for group in request.groups where request.requireStable {
+            let counts = gateway.broker.unstableOffsets(ofGroup: group.groupId)
+            if counts.total > 0 { unstable[group.groupId] = counts }
+        }
         let parts = zip(request.groups, committed).lazy.flatMap { $0.parts(committed: $1) }
         fill(ticket, header, from: parts) { [self] part, committed in
             try requireCoordinator()
             // Offsets that the client may not see cost time, too.
             if part.topics == nil { scans.charge(committed.count * Steps.item) }
-            return offsets(part, committed, unstable: unstable[part.groupId] ?? [])
+            return offsets(part, committed, unstable: unstable[part.groupId] ?? Tally())
         } response: { parts in
             OffsetFetchResponse(groups: parts.joiningParts { $0.join($1) })
         } failure: {
@@ -190,7 +197,7 @@ extension KafkaSession {
     /// Builds one group's part of an OffsetFetch response. Partitions in `unstable` get an error, because an open
     /// transaction may still change their offsets (KIP-447).
     private func offsets(
-        _ request: OffsetFetchRequest.Group, _ committed: [CommittedOffset], unstable: Set<PartitionKey>
+        _ request: OffsetFetchRequest.Group, _ committed: ChunkedArray<CommittedOffset>, unstable: Tally<PartitionKey>
     ) -> OffsetFetchResponse.Group {
         if let refusal = rights.refusal(.describe, .group, request.groupId) {
             return .init(groupId: request.groupId, topics: [], errorCode: refusal)
@@ -214,13 +221,13 @@ extension KafkaSession {
                         if let refusal { return .failed(index, refusal) }
                         guard let number, index >= 0 else { return .init(index, nil) }
                         let key = PartitionKey(topic: number, partition: UInt32(index))
-                        return unstable.contains(key) ? .unstable(index) : .init(index, committed.offset(of: key))
+                        return unstable[key] > 0 ? .unstable(index) : .init(index, committed.offset(of: key))
                     })
             })
     }
 
     private func allTopics(
-        _ offsets: [CommittedOffset], _ unstable: Set<PartitionKey>
+        _ offsets: ChunkedArray<CommittedOffset>, _ unstable: Tally<PartitionKey>
     ) -> [OffsetFetchResponse.Topic] {
         var topics: [OffsetFetchResponse.Topic] = []
         var last: UInt32?
@@ -235,7 +242,7 @@ extension KafkaSession {
             last = offset.key.topic
             let index = Int32(offset.key.partition)
             topics[topics.count - 1].partitions.append(
-                unstable.contains(offset.key) ? .unstable(index) : .init(index, offset))
+                unstable[offset.key] > 0 ? .unstable(index) : .init(index, offset))
         }
         return topics
     }
@@ -277,9 +284,16 @@ extension OffsetFetchRequest.Group {
     private static let partitionsPerPart = 512
 
     /// Splits the request into at least one small request, each with the committed offsets that it needs.
-    fileprivate func parts(committed: [CommittedOffset]) -> AnySequence<(Self, [CommittedOffset])> {
+    fileprivate func parts(
+        committed: ChunkedArray<CommittedOffset>
+    ) -> AnySequence<(Self, ChunkedArray<CommittedOffset>)> {
         guard let topics else {
-            return AnySequence(committed.parts(of: Self.partitionsPerPart).lazy.map { (self, $0) })
+            let starts = sequence(first: committed.startIndex) { start in
+                let next = committed[start...].prefix(Self.partitionsPerPart).endIndex
+                return next < committed.endIndex ? next : nil
+            }
+            return AnySequence(
+                starts.lazy.map { (self, ChunkedArray(sorted: committed[$0...].prefix(Self.partitionsPerPart))) })
         }
         if topics.isEmpty { return AnySequence([(self, committed)]) }
         return AnySequence(

@@ -29,7 +29,8 @@ final class OffsetsPublisher {
     /// Progress of a sweep: first forwards through the committed offsets, then backwards through `sources`.
     private struct Cursor {
         var group = 0
-        var offset = 0
+        /// Last partition of the group that the sweep has seen.
+        var key: PartitionKey?
         var source = Int.max
     }
 
@@ -80,12 +81,15 @@ final class OffsetsPublisher {
                 else { continue }
                 batch.append(key: Self.key(source, topic: old.topic), value: nil, timestamp: time)
                 removed.append(next.source)
-            } else if next.offset >= groups[next.group].offsets.count {
-                (next.group, next.offset) = (next.group + 1, 0)
             } else {
-                let offset = groups[next.group].offsets[next.offset]
+                let offsets = groups[next.group].offsets
+                let position = next.key.map { last in offsets.lowerBound { $0.key <= last } } ?? offsets.startIndex
+                guard let offset = offsets.element(at: position) else {
+                    (next.group, next.key) = (next.group + 1, nil)
+                    continue
+                }
                 let source = GroupPartition(group: groups[next.group].name, key: offset.key)
-                next.offset += 1
+                next.key = offset.key
                 guard published[source]?.offset != offset, let topic = broker.topic(number: offset.key.topic)?.name
                 else { continue }
                 batch.append(key: Self.key(source, topic: topic), value: Self.value(offset), timestamp: time)

@@ -53,7 +53,7 @@ extension KafkaSession {
         var outcomes: [CommandBatch.Outcome] = []
         scans.run(for: link, commands) { [self] command in
             // A preview may copy the table that the command changes.
-            scans.charge(4 * Steps.command)
+            scans.charge(4 * Steps.command + gateway.broker.reach(of: command))
             let refusal = replica.ledger.refusal(of: command, by: link.client.principal)
             outcomes.append(.applied(refusal.map { .refused($0) } ?? gateway.broker.preview(command)))
         } then: { isComplete in

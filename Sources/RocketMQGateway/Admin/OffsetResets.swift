@@ -57,7 +57,7 @@ final class OffsetResets {
                 add(keys[0], given)
                 return send(reset, job)
             }
-            let committed = mayAdvance ? [] : hub.broker.offsets(ofGroup: group)
+            let committed = mayAdvance ? ChunkedArray() : hub.broker.offsets(ofGroup: group)
             forEachInTurn(keys[...]) { [unowned self] key, next in
                 let end = stored.partitions[Int(key.partition)].lastStableOffset
                 findOffset(in: key, at: timestamp, job) { found in
