@@ -74,6 +74,7 @@ extension KafkaGateway {
             ("upgraded_acks", "acks=1 requests upgraded to a quorum acknowledgement", metrics.upgradedAcks),
             ("leader_acks", "acks=1 requests acknowledged by the leader alone", metrics.leaderAcks),
             ("pattern_failures", "matches of a topic with a subscription that took too long", metrics.patternFailures),
+            ("incomplete_assignments", "assignments that left out topics of a group", metrics.incompleteAssignments),
             ("not_enough_replicas", "record batches refused because too few nodes answer", metrics.notEnoughReplicas),
             (
                 "not_enough_replicas_after_append", "record batches stored by a majority, but by too few nodes",

@@ -38,6 +38,8 @@ package struct KafkaMetrics: Sendable {
     package var leaderAcks: UInt64 = 0
     /// Failed comparisons of a topic name with a subscription pattern (KIP-848). The topic counts as not matching.
     package var patternFailures: UInt64 = 0
+    /// Checks of an assignment that have left out topics, because the group reads more partitions than the limit.
+    package var incompleteAssignments: UInt64 = 0
     /// Transactions that this node has committed for clients.
     package var committedTransactions: UInt64 = 0
     /// Transactions that this node has aborted for clients. `Node` counts the aborts after a timeout separately.

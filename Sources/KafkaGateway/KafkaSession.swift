@@ -38,7 +38,7 @@ package final class KafkaSession: ClientSession {
     /// Size above which a worker thread decodes a frame, in bytes.
     private static let largeFrameBytes = 256 << 10
     /// Number of items above which a request waits for a turn with budget, and its memory is counted.
-    private static let manyItems = 256
+    static let manyItems = 256
     private static let bytesPerItem = 64
 
     init(_ gateway: KafkaGateway, _ link: ClientLink) {
@@ -103,9 +103,7 @@ package final class KafkaSession: ClientSession {
     private func receive(_ request: KafkaRequest, frame: ByteSlice) {
         let isLarge = request.itemCount > Self.manyItems
         requestBytes = isLarge ? request.itemCount * Self.bytesPerItem : 0
-        // A small heartbeat can make its group compute a large assignment.
-        let isCostly = isLarge || request.header.apiKey == .consumerGroupHeartbeat
-        if hold(request.header, isCostly: isCostly, frame: frame) {
+        if hold(request.header, isCostly: isLarge || mayBeCostly(request.header.apiKey), frame: frame) {
             decoded = .success(request)
             return
         }
@@ -115,6 +113,15 @@ package final class KafkaSession: ClientSession {
         if begin(request.header) { handle(request, frame: frame) }
         recordChanges(request.header.apiKey, ticket)
         link.endQuotas()
+    }
+
+    /// Whether a small request can cause much work, because its group or its fetch session is large.
+    private func mayBeCostly(_ key: ApiKey) -> Bool {
+        switch key {
+        case .consumerGroupHeartbeat, .joinGroup, .syncGroup, .heartbeat, .offsetCommit, .txnOffsetCommit: true
+        case .fetch: fetchSession?.entries.count ?? 0 > Self.manyItems
+        default: false
+        }
     }
 
     /// Holds a request that cannot begin yet. Returns false if it can.

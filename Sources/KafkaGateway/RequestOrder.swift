@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Parts of the replicated state that a request may change or read.
@@ -64,14 +65,24 @@ extension ApiKey {
 
 /// Changes by pending requests of one connection, except for Produce requests, which `ResponseQueue` counts.
 struct PendingChanges {
-    private var changes: [(ticket: ResponseQueue.Ticket, parts: StateParts)] = []
+    /// Requests in order, with one list for each kind of change. A check then need not visit all of them.
+    private var changes: [(parts: StateParts, tickets: Deque<ResponseQueue.Ticket>)] = []
 
-    mutating func add(_ parts: StateParts, _ ticket: ResponseQueue.Ticket) { changes.append((ticket, parts)) }
+    mutating func add(_ parts: StateParts, _ ticket: ResponseQueue.Ticket) {
+        let position = changes.firstIndex { $0.parts == parts } ?? changes.count
+        if position == changes.count { changes.append((parts, Deque())) }
+        changes[position].tickets.append(ticket)
+    }
 
     /// Parts of the state that pending requests, including Produce requests in `responses`, may still change.
     mutating func parts(_ responses: ResponseQueue) -> StateParts {
         if changes.isEmpty { return responses.produceCount > 0 ? .records : [] }
-        changes.removeAll { responses.isReady($0.ticket) }
+        for position in changes.indices {
+            while let first = changes[position].tickets.first, responses.isReady(first) {
+                _ = changes[position].tickets.popFirst()
+            }
+        }
+        changes.removeAll { $0.tickets.isEmpty }
         return changes.reduce(responses.produceCount > 0 ? .records : []) { $0.union($1.parts) }
     }
 }

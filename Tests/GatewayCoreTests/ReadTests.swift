@@ -85,6 +85,8 @@ final class ReadTests {
             ) { [self] _ in results.append("second") }
         }
         hub.onRoleChange()
+        #expect(results.isEmpty, "the waits end within the time limit of a turn")
+        hub.endTurn()
         #expect(results == ["0 batches, next 0"])
         #expect(nodes.ask("produce memo one", leader) == "stored at 0")
         nodes.cluster.run(milliseconds: 200)

@@ -26,7 +26,8 @@ package final class ClientScans {
     private var queue = FairQueue()
     /// Runs the slice that waits for the next turn.
     private var next: (() -> Void)?
-    private var spent = 0
+    /// Steps that this turn has taken so far.
+    package private(set) var spent = 0
     /// Number of turns that have left work for the next one.
     package private(set) var exhaustedTurns: UInt64 = 0
 

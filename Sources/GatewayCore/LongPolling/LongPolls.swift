@@ -87,16 +87,12 @@ package final class LongPolls {
         for watch in Self.inOrder(waiting) { woken.append((watch, watch.arrival)) }
     }
 
-    /// Ends all waits, so that consumers look for the new leader.
+    /// Makes all waits due, so that consumers look for the new leader. `endTurn` ends them, within its time limit.
     func onRoleChange() {
         for watch in watches { watch.isQuiet = false }
-        var ended: [(request: (any LongPollRequest)?, watch: PartitionWatch)] = []
-        while let watch = deadlines.heap.first {
-            ended.append((watch.request, watch))
-            endWait(on: watch)
-        }
-        // The requests are called after the loop, because they may begin new waits.
-        for (request, watch) in ended { request?.onExpired(watch) }
+        // Equal deadlines keep the order of the heap valid.
+        for watch in deadlines.heap { watch.deadline = .zero }
+        if !deadlines.heap.isEmpty { hub.requestTurn?() }
     }
 
     func tick() { lastTick = hub.now }
@@ -113,6 +109,7 @@ package final class LongPolls {
             if let (watch, arrival) = woken.popFirst(), watch.isWoken, watch.arrival == arrival { wake(watch) }
             if let watch = due(at: lastTick) { expire(watch) }
         } while (!woken.isEmpty || due(at: lastTick) != nil) && (hub.stopwatch?() ?? .zero) < limit
+        if !woken.isEmpty || due(at: lastTick) != nil { hub.requestTurn?() }
     }
 
     func abandon() { woken = [] }

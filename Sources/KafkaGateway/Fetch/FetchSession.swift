@@ -136,6 +136,10 @@ final class FetchSession {
             !needsCheck || topics.keys.allSatisfy(mayRead)
         else { return nil }
         let broker = gateway.broker
+        if entries.count > KafkaSession.manyItems {
+            let checked = (needsScan ? entries.count : 0) + (needsCheck ? topics.count : 0)
+            owner.scans.charge((checked + due.count) * Steps.item)
+        }
         if needsScan {
             entries.values.filter { !$0.isDue && hasNews($0, broker) }.sorted { $0.key < $1.key }.forEach(markDue)
         }

@@ -49,7 +49,7 @@ final class FetchSessions {
     /// Applies an incremental fetch to its session. Closes the session if it cannot hold the partitions.
     func update(_ session: FetchSession, _ request: FetchRequest, usesIDs: Bool) {
         guard request.partitions.count <= limit, session.update(request, usesIDs: usesIDs),
-            makeRoom(for: session.principal)
+            session.entries.count <= ListLimits.partitionsOfConsumer, makeRoom(for: session.principal)
         else { return close(session) }
     }
 

@@ -59,9 +59,8 @@ extension ClassicGroup {
 
     /// Removes members that have not asked for their assignment in time.
     func removeUnsynced(now: Instant) {
-        let missing = members.filter { !$0.hasSynced }
         syncDeadline = .distantFuture
-        for member in missing { remove(member, now: now) }
+        removeMembers(now: now) { !$0.hasSynced }
     }
 
     func heartbeat(_ request: HeartbeatRequest, now: Instant) -> KafkaErrorCode {
@@ -92,11 +91,15 @@ extension ClassicGroup {
         return .none
     }
 
-    func remove(_ member: ClassicMember, now: Instant) {
-        guard let position = members.firstIndex(where: { $0 === member }) else { return }
-        members.remove(at: position)
-        member.failRequests(.unknownMemberId)
-        if leader == member.id { leader = members.first?.id }
+    private func remove(_ member: ClassicMember, now: Instant) { removeMembers(now: now) { $0 === member } }
+
+    /// Removes all members that pass the test, with one rebalance.
+    func removeMembers(now: Instant, where isRemoved: (ClassicMember) -> Bool) {
+        let removed = members.filter(isRemoved)
+        if removed.isEmpty { return }
+        members.removeAll(where: isRemoved)
+        for member in removed { member.failRequests(.unknownMemberId) }
+        if removed.contains(where: { $0.id == leader }) { leader = members.first?.id }
         rebalance(now: now)
     }
 

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastKafkaWire
 
 /// Online migration (KIP-848): a group uses the consumer protocol while at least one of its members does.
@@ -49,8 +50,10 @@ extension ClassicGroup {
     }
 
     /// Moves the waiting JoinGroup requests to `group`. Members that wait for an assignment are told to join again.
+    /// Each request visits the whole group. So in a large group only the first ones move, and the others repeat theirs.
     func move(to group: ConsumerProtocolGroup, now: Instant) {
-        for member in members {
+        let limit = max(4 * ClientScans.stepsPerTurn / max(group.state.steps, 1), 1)
+        for member in members.filter({ $0.join != nil }).prefix(limit) {
             guard let reply = member.takeJoin() else { continue }
             let request = JoinGroupRequest(
                 groupId: name, sessionTimeoutMs: member.sessionMilliseconds,

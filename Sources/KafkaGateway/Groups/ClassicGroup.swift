@@ -120,7 +120,7 @@ final class ClassicGroup {
     func tick(now: Instant) {
         let hadPending = !pending.isEmpty
         pending.removeAll { $0.deadline <= now }
-        for member in members where member.isExpired(now) { remove(member, now: now) }
+        removeMembers(now: now) { $0.isExpired(now) }
         switch phase {
         case .joining where joinDeadline <= now: onJoinTimeout(now: now)
         case .joining where hadPending && pending.isEmpty: completeJoinIfAllJoined(now: now)
@@ -162,7 +162,9 @@ package struct GroupSettings: Sendable {
     /// Kafka's default is no limit.
     package var maximumMembers = 10_000
     /// Maximum number of subscribed topics of a group, summed over its members. The assignor's time grows with it.
-    package var maximumSubscriptions = 1_000_000
+    package var maximumSubscriptions = 250_000
+    /// Maximum number of partitions that the coordinator assigns in a group of the consumer protocol.
+    package var maximumPartitions = ListLimits.partitionsOfConsumer
     /// Maximum number of assignment protocols that a member may offer. Clients usually offer only a few.
     package var maximumProtocols = 32
     /// Maximum total size of a group's subscriptions, and also of its assignments, in bytes.

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastNode
 
 extension ConsumerProtocolGroup {
     /// Handles a ConsumerGroupHeartbeat request whose fields the caller has validated. `id` is the member id in the
@@ -61,6 +62,7 @@ extension ConsumerProtocolGroup {
         guard let position = next.position(of: member.id) else {
             fatalError("ConsumerProtocolGroup: \(member.id) has just been put into \(name)")
         }
+        if next[position].held != next[position].target { catalog.gateway.hub.scans.charge(next.steps) }
         next.reconcile(position, owned: owned)
         let after = next[position]
         advance(to: next) { reply(after, $0) }
@@ -73,6 +75,7 @@ extension ConsumerProtocolGroup {
     private func isTooLarge(_ members: [ConsumerMember]) -> Bool {
         members.reduce(0) { $0 + $1.byteCount } > settings.maximumBytes
             || members.reduce(0) { $0 + patterns.topicCount(of: $1) } > settings.maximumSubscriptions
+            || !assignableTopics(in: subscriptions(of: members)).isComplete
     }
 
     func checkSize() throws(GroupError) {
@@ -149,10 +152,14 @@ extension ConsumerProtocolGroup {
 }
 
 extension ConsumerMembership {
+    /// Cost of one pass over the members, with their topics and partitions.
+    var steps: Int { members.reduce(0) { $0 + Steps.item + $1.topics.count + 4 * $1.target.count } }
+
     /// Moves a member one step towards its target assignment: it gives up partitions first, then gets those that are
     /// free. `owned`: partitions that the member says it owns; nil if it does not say.
     mutating func reconcile(_ position: Int, owned: [PartitionKey]?) {
         var member = self[position]
+        if member.epoch == epoch, member.revoking.isEmpty, member.held == member.target { return }
         let owned = owned.map { Set($0) }
         if !member.revoking.isEmpty {
             guard let owned, owned.isDisjoint(with: member.revoking) else { return }
@@ -188,11 +195,16 @@ extension ConsumerMembership {
 
     /// Whether the group waits for the member to give up partitions or, if it is a classic member, to join again.
     func awaits(_ member: ConsumerMember) -> Bool {
-        if member.classic == nil { return !member.revoking.isEmpty }
-        if member.epoch != epoch || !member.revoking.isEmpty { return true }
-        guard member.held.count < member.target.count, let position = position(of: member.id) else { return false }
+        if isBehind(member) { return true }
+        guard member.classic != nil, member.held.count < member.target.count, let position = position(of: member.id)
+        else { return false }
         let taken = taken(besides: position).union(member.held)
         return member.target.contains { !taken.contains($0) }
+    }
+
+    /// Whether the member must give up partitions, or is a classic member with an old epoch.
+    func isBehind(_ member: ConsumerMember) -> Bool {
+        !member.revoking.isEmpty || member.classic != nil && member.epoch != epoch
     }
 
     /// Partitions that other members have, or are still giving up.

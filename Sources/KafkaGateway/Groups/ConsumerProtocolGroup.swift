@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastNode
 
 /// State of one group of the consumer protocol (KIP-848), at its coordinator: the node that leads the Raft group. The
 /// coordinator assigns partitions and moves each member step by step to its assignment.
@@ -59,7 +60,10 @@ final class ConsumerProtocolGroup {
         self.store = store
         self.state = state
         self.isStored = isStored
-        for member in state.members { touch(member, now: now) }
+        // `awaits` may visit all partitions. A member that could only get more has no deadline before its heartbeat.
+        for member in state.members {
+            deadlines[member.id] = newDeadlines(of: member, now: now, awaits: state.isBehind(member))
+        }
     }
 
     /// Whether the group can be removed from memory: it has no members, and no change waits to be committed.
@@ -74,6 +78,7 @@ final class ConsumerProtocolGroup {
             if pendingChanges.isEmpty { return done(.none) }
             return pendingChanges[pendingChanges.count - 1].waiting.append(done)
         }
+        catalog.gateway.hub.scans.charge(next.steps)
         let before = (state: state, isStored: isStored)
         let change =
             isStored
@@ -103,11 +108,13 @@ final class ConsumerProtocolGroup {
         let assignor = preferredAssignor(of: next.members)
         next.assignor = ByteString(assignor.rawValue)
         patterns.retain(next.members)
-        let targets = assignor.targets(of: next.members, reading: subscriptions(of: next.members), catalog.find)
+        let subscriptions = subscriptions(of: next.members)
+        let topics = assignableTopics(in: subscriptions).topics
+        let targets = assignor.targets(of: next.members, reading: subscriptions) { topics[$0] }
         for (position, target) in targets.enumerated() where next[position].target != target {
             next[position].target = target
         }
-        catalog.gateway.hub.scans.charge(targets.reduce(0) { $0 + $1.count })
+        catalog.gateway.hub.scans.charge(next.steps)
         markChecked()
     }
 
@@ -136,6 +143,24 @@ final class ConsumerProtocolGroup {
         subscriptions.indices.flatMap { $0 > 0 && subscriptions[$0] == subscriptions[$0 - 1] ? [] : subscriptions[$0] }
     }
 
+    /// Subscribed topics that exist, by name. If their partitions exceed the limit, the newest topics are left out.
+    func assignableTopics(
+        in subscriptions: [[ByteString]]
+    ) -> (topics: [ByteString: (number: UInt32, partitions: Int)], isComplete: Bool) {
+        var (found, excess) = ([ByteString: (number: UInt32, partitions: Int)](), -settings.maximumPartitions)
+        for name in topics(in: subscriptions) {
+            guard let topic = catalog.find(name), found.updateValue(topic, forKey: name) == nil else { continue }
+            excess += topic.partitions
+        }
+        catalog.gateway.hub.scans.charge(Steps.item * found.count)
+        if excess <= 0 { return (found, true) }
+        for (name, topic) in found.sorted(by: { $0.value.number > $1.value.number }) where excess > 0 {
+            found[name] = nil
+            excess -= topic.partitions
+        }
+        return (found, false)
+    }
+
     private func preferredAssignor(of members: [ConsumerMember]) -> Assignor {
         let votes = members.compactMap { $0.assignor.flatMap(Assignor.init) }
         return Assignor.allCases.max { left, right in
@@ -150,6 +175,7 @@ final class ConsumerProtocolGroup {
     /// every member.
     func record(_ matches: TopicMatches, of member: ConsumerMember) {
         guard patterns.record(matches, of: member) else { return }
+        catalog.gateway.hub.scans.charge(state.steps + patterns.topicCount(of: member))
         let wanted = Set(patterns.topics(of: member).compactMap { catalog.find($0)?.number })
         let covered = Set(state.members.lazy.flatMap(\.target).map(\.topic))
         if !wanted.isSubset(of: covered) || member.target.contains(where: { !wanted.contains($0.topic) }) {
@@ -162,6 +188,7 @@ final class ConsumerProtocolGroup {
     func topicsHaveChanged(_ next: ConsumerMembership) -> Bool {
         if checkedStamp == catalog.stamp { return false }
         markChecked()
+        catalog.gateway.hub.scans.charge(next.steps)
         var wanted: [UInt32: Int] = [:]
         let subscriptions = subscriptions(of: next.members)
         for (member, names) in zip(next.members, subscriptions) where member.pattern != nil {
@@ -169,9 +196,9 @@ final class ConsumerProtocolGroup {
                 if names.dropFirst(names.lowerBound { $0 < topic }).first != topic { return true }
             }
         }
-        for name in Set(topics(in: subscriptions)) {
-            if let topic = catalog.find(name) { wanted[topic.number] = topic.partitions }
-        }
+        let assignable = assignableTopics(in: subscriptions)
+        if !assignable.isComplete { catalog.gateway.metrics.incompleteAssignments += 1 }
+        for topic in assignable.topics.values { wanted[topic.number] = topic.partitions }
         var covered: [UInt32: Int] = [:]
         for member in next.members {
             for key in member.target { covered[key.topic, default: 0] += 1 }
@@ -185,12 +212,19 @@ final class ConsumerProtocolGroup {
 
     /// Restarts the session timeout and, with `restartsRebalanceTimeout`, also the time limit for giving up partitions.
     func touch(_ member: ConsumerMember, now: Instant, restartsRebalanceTimeout: Bool = true) {
+        if member.held.count < member.target.count { catalog.gateway.hub.scans.charge(state.steps) }
+        var new = newDeadlines(of: member, now: now, awaits: state.awaits(member))
+        if new.rebalance != nil, !restartsRebalanceTimeout, let running = deadlines[member.id]?.rebalance {
+            new.rebalance = running
+        }
+        deadlines[member.id] = new
+    }
+
+    private func newDeadlines(of member: ConsumerMember, now: Instant, awaits: Bool) -> Deadlines {
         let milliseconds = member.classic.map { Int($0.sessionTimeoutMilliseconds) }
         let session = Duration.milliseconds(max(milliseconds ?? settings.consumerSessionMilliseconds, 0))
         let rebalance = Duration.milliseconds(max(member.rebalanceTimeoutMilliseconds, 0))
-        let running = restartsRebalanceTimeout ? nil : deadlines[member.id]?.rebalance
-        deadlines[member.id] = Deadlines(
-            session: now + session, rebalance: state.awaits(member) ? running ?? now + rebalance : nil)
+        return Deadlines(session: now + session, rebalance: awaits ? now + rebalance : nil)
     }
 
     func tick(now: Instant) {

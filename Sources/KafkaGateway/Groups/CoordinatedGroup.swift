@@ -4,11 +4,14 @@ import HoldfastKafkaWire
 
 /// Group of the classic or the consumer protocol, for requests that work with both.
 protocol CoordinatedGroup: AnyObject {
+    var name: ByteString { get }
     var stateName: ByteString { get }
     /// Type of the group: "classic" or "consumer".
     var typeName: ByteString { get }
     var protocolType: ByteString { get }
     var hasMembers: Bool { get }
+    /// Number of members, with those that are about to join. A request may have to search them all.
+    var size: Int { get }
     /// User of the last request that may have changed the members. It is the author of the group's commands.
     var user: Principal { get set }
     /// Topics that the members subscribe to; nil if the subscriptions cannot be read.
@@ -34,6 +37,7 @@ extension ClassicGroup: CoordinatedGroup {
     var stateName: ByteString { ByteString(phase.rawValue) }
     var typeName: ByteString { "classic" }
     var hasMembers: Bool { phase != .empty }
+    var size: Int { members.count + pending.count }
 
     func checkCommit(
         _ request: OffsetCommitRequest, of keys: [PartitionKey], version: Int16, now: Instant
@@ -56,6 +60,7 @@ extension ConsumerProtocolGroup: CoordinatedGroup {
     var typeName: ByteString { "consumer" }
     var protocolType: ByteString { "consumer" }
     var hasMembers: Bool { !state.members.isEmpty }
+    var size: Int { state.members.count }
     var subscribedTopics: [ByteString]? { topics(in: subscriptions(of: state.members)) }
 
     func checkCommit(

@@ -6,14 +6,22 @@ import HoldfastNode
 import HoldfastPorts
 
 /// Keeps the consumer groups that have members, on the node that leads. It loads them from the replicated state when
-/// the node becomes the leader, and drops them when the node stops leading.
+/// the node becomes the leader, and drops them when the node stops leading. Both go in steps, as does the check of
+/// their deadlines. A request loads its group at once.
 final class GroupCoordinator {
     private unowned let gateway: KafkaGateway
-    private var groups: [ClassicGroup] = []
     private var groupOfName: [ByteString: ClassicGroup] = [:]
-    /// Groups of the consumer protocol. None of them has the same name as a group in `groups`.
-    private var consumerGroups: [ConsumerProtocolGroup] = []
+    /// Groups of the consumer protocol. None of them has the same name as a group in `groupOfName`.
     private var consumerGroupOfName: [ByteString: ConsumerProtocolGroup] = [:]
+    /// Groups in memory, in the order in which `tick` visits them. A dropped group stays until its next visit.
+    private var rotation = Deque<any CoordinatedGroup>()
+    /// Number of groups that have entered `rotation` since the last tick.
+    private var addedCount = 0
+    /// Number of `Broker.storedGroups` that this leader has still to load. It begins with the last, because a removal
+    /// moves the last group into the free position.
+    private(set) var unloadedCount = 0
+    /// Groups of earlier terms, whose waiting requests have still to fail.
+    private var retired: [Deque<any CoordinatedGroup>] = []
     var shareGroups = ShareGroups()
     var patterns = SharedMatches()
     /// Term for which the groups were loaded; nil while this node does not lead.
@@ -23,6 +31,7 @@ final class GroupCoordinator {
 
     private var settings: GroupSettings { gateway.settings.groups }
     private var now: Instant { gateway.hub.now }
+    private var scans: ClientScans { gateway.hub.scans }
 
     /// Error code if this node cannot coordinate groups now; nil if it can.
     var refusal: KafkaErrorCode? {
@@ -44,21 +53,32 @@ final class GroupCoordinator {
     func syncWithLeadership() {
         let leadingTerm = gateway.replica.leader != nil ? gateway.replica.term : nil
         if leadingTerm == term { return }
-        let abandoned = groups
-        groups = []
+        retired.append(exchange(&rotation, with: Deque()))
         groupOfName = [:]
-        consumerGroups = []
         consumerGroupOfName = [:]
         shareGroups = ShareGroups()
         term = leadingTerm
-        for group in abandoned { group.abandon(.notCoordinator) }
-        guard term != nil else { return }
-        for stored in gateway.broker.allGroups where stored.memberCount > 0 {
-            guard let membership = stored.membership else {
-                load(stored.generation)
+        unloadedCount = term == nil ? 0 : gateway.broker.storedGroups.count
+        continueChangeOfTerm()
+    }
+
+    /// Abandons groups of earlier terms and loads stored groups, for one turn's budget.
+    private func continueChangeOfTerm() {
+        let end = scans.spent + ClientScans.stepsPerTurn
+        while scans.spent < end, !retired.isEmpty {
+            guard let group = retired[0].popFirst() else {
+                retired.removeFirst()
                 continue
             }
-            if membership.isClassic { rebalance(membership, stored.name) } else { load(membership, stored.name) }
+            scans.charge(Steps.item * (1 + group.size))
+            (group as? ClassicGroup)?.abandon(.notCoordinator)
+        }
+        while scans.spent < end, unloadedCount > 0 {
+            unloadedCount -= 1
+            scans.charge(1)
+            guard let stored = gateway.broker.storedGroups.dropFirst(unloadedCount).first, stored.memberCount > 0
+            else { continue }
+            _ = findAny(stored.name)
         }
     }
 
@@ -83,8 +103,14 @@ final class GroupCoordinator {
     private var catalog: TopicCatalog { TopicCatalog(gateway: gateway) }
 
     private func add(_ group: ConsumerProtocolGroup) {
-        consumerGroups.append(group)
+        enter(group)
         consumerGroupOfName[group.name] = group
+    }
+
+    private func enter(_ group: any CoordinatedGroup) {
+        rotation.append(group)
+        addedCount += 1
+        scans.charge(Steps.item * (2 + group.size))
     }
 
     @discardableResult private func load(_ stored: ConsumerMembership, _ name: ByteString) -> ConsumerProtocolGroup {
@@ -108,7 +134,7 @@ final class GroupCoordinator {
             store: { [unowned self] generation, completion in store(generation, completion) })
         group.user = user(of: stored.group)
         group.chargeStoredMembers()
-        groups.append(group)
+        enter(group)
         groupOfName[stored.group] = group
         return group
     }
@@ -130,15 +156,23 @@ final class GroupCoordinator {
 
     /// Classic group with this name, in memory or in the replicated state.
     func find(_ name: ByteString) -> ClassicGroup? {
-        if let group = groupOfName[name] { return group }
+        if let group = groupOfName[name] { return charged(group) }
         guard consumerGroupOfName[name] == nil, let stored = gateway.broker.group(named: name) else { return nil }
-        return stored.membership == nil ? load(stored.generation) : nil
+        guard let membership = stored.membership else { return load(stored.generation) }
+        if membership.isClassic { rebalance(membership, name) }
+        return groupOfName[name]
     }
 
     func findConsumerGroup(_ name: ByteString) -> ConsumerProtocolGroup? {
-        if let group = consumerGroupOfName[name] { return group }
+        if let group = consumerGroupOfName[name] { return charged(group) }
         guard groupOfName[name] == nil else { return nil }
-        return gateway.broker.group(named: name)?.membership.map { load($0, name) }
+        return gateway.broker.group(named: name)?.membership.flatMap { $0.isClassic ? nil : load($0, name) }
+    }
+
+    /// Charges one search through the group's members to this turn.
+    private func charged<Group: CoordinatedGroup>(_ group: Group) -> Group {
+        scans.charge(group.size)
+        return group
     }
 
     func consumerGroup(_ name: ByteString) throws(GroupError) -> ConsumerProtocolGroup {
@@ -189,18 +223,11 @@ final class GroupCoordinator {
         rebalance(group.state, group.name)
     }
 
-    private func drop(_ group: ClassicGroup) {
-        groupOfName[group.name] = nil
-        groups.removeAll { $0 === group }
-    }
-
-    private func drop(_ group: ConsumerProtocolGroup) {
-        consumerGroupOfName[group.name] = nil
-        consumerGroups.removeAll { $0 === group }
-    }
+    private func drop(_ group: ClassicGroup) { groupOfName[group.name] = nil }
+    private func drop(_ group: ConsumerProtocolGroup) { consumerGroupOfName[group.name] = nil }
 
     /// Names of all groups, in memory and in the replicated state, in no particular order. A name may occur twice.
-    var names: [ByteString] { gateway.broker.groupNames + groups.map(\.name) + consumerGroups.map(\.name) }
+    var names: [ByteString] { gateway.broker.groupNames + rotation.map { $0.name } }
 
     /// Group with this name if it is in memory. Unlike `findAny`, this does not load it from the replicated state.
     func active(_ name: ByteString) -> (any CoordinatedGroup)? { groupOfName[name] ?? consumerGroupOfName[name] }
@@ -213,17 +240,30 @@ final class GroupCoordinator {
 
     func tick() {
         syncWithLeadership()
+        continueChangeOfTerm()
         patterns.removeUnused()
         guard term != nil else { return }
         let time = now
         shareGroups.expire(now: time)
-        for group in groups { group.tick(now: time) }
-        for group in groups where group.isIdle { groupOfName[group.name] = nil }
-        groups.removeAll { $0.isIdle }
-        for group in consumerGroups { group.tick(now: time) }
-        for group in consumerGroups where group.state.isClassic { downgrade(group) }
-        for group in consumerGroups where group.isIdle { consumerGroupOfName[group.name] = nil }
-        consumerGroups.removeAll { $0.isIdle }
+        // New groups add to the budget, so that requests cannot leave idle groups faster than ticks drop them.
+        let end = scans.spent + ClientScans.stepsPerTurn + Steps.item * exchange(&addedCount, with: 0)
+        for _ in 0..<rotation.count {
+            guard scans.spent < end, let group = rotation.popFirst() else { return }
+            scans.charge(Steps.item / 2 + group.size)
+            guard active(group.name) === group else { continue }
+            rotation.append(group)
+            tick(group, now: time)
+        }
+    }
+
+    private func tick(_ group: any CoordinatedGroup, now: Instant) {
+        if let group = group as? ClassicGroup {
+            group.tick(now: now)
+            if group.isIdle { drop(group) }
+        } else if let group = group as? ConsumerProtocolGroup {
+            group.tick(now: now)
+            if group.state.isClassic { downgrade(group) } else if group.isIdle { drop(group) }
+        }
     }
 }
 

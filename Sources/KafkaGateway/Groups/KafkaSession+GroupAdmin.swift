@@ -136,22 +136,24 @@ extension ClassicGroup {
     }
 
     /// Topics that the members subscribe to. Nil if a subscription cannot be decoded; only the protocol type "consumer"
-    /// has a known format.
+    /// has a known format. Also nil if the members name more than `maximumSubscriptions` topics in sum.
     var subscribedTopics: [ByteString]? {
         if members.isEmpty { return [] }
         guard protocolType == "consumer" else { return nil }
         var topics: [ByteString] = []
         for member in members {
             for offered in member.protocols {
-                do { topics += try Self.topics(ofSubscription: offered.metadata) } catch { return nil }
+                let room = settings.maximumSubscriptions - topics.count
+                do { topics += try Self.topics(ofSubscription: offered.metadata, limit: room) } catch { return nil }
             }
         }
         return topics
     }
 
     /// Reads only the first two fields of a subscription (Kafka's ConsumerProtocolSubscription): version and topics.
-    private static func topics(ofSubscription bytes: ByteSlice) throws(DecodeError) -> [ByteString] {
+    private static func topics(ofSubscription bytes: ByteSlice, limit: Int) throws(DecodeError) -> [ByteString] {
         var reader = ByteReader(bytes)
+        reader.remainingElements = limit
         _ = try reader.int16()
         return try reader.kafkaStringArray(flexible: false)
     }

@@ -56,6 +56,8 @@ extension KafkaSession {
         let ticket = reserve(holding: 0)
         let client = GroupClient(id: header.clientIdText ?? "", host: "/\(link.client.host)")
         let (name, member) = (request.groupId, request.memberId)
+        // Each protocol is compared with those of all members.
+        scans.charge(group.size * request.protocols.count)
         group.user = link.client.principal
         group.join(request, version: header.apiVersion, client: client, now: now) { [weak self] response in
             // The rules may have changed while the request has waited.
@@ -89,28 +91,32 @@ extension KafkaSession {
     /// error.
     func leaveGroup(_ header: KafkaRequestHeader, _ request: LeaveGroupRequest, frame: ByteSlice) {
         runOnLeader(header, frame: frame, timeoutMs: nil) { call in
-            call.respond(call.session.leave(request, version: header.apiVersion))
+            call.session.leave(request, call)
         } refusal: { call in
             call.respond(LeaveGroupResponse(errorCode: .notCoordinator))
         }
     }
 
-    private func leave(_ request: LeaveGroupRequest, version: Int16) -> LeaveGroupResponse {
-        if let refusal = refusal(of: request.groupId) { return LeaveGroupResponse(errorCode: refusal) }
-        let group = gateway.coordinator.findAny(request.groupId)
-        // Refuse a request that lists more members than a group can have, because each member costs a search.
+    /// Removes the members in steps, because each costs a search, and perhaps a new assignment.
+    private func leave(_ request: LeaveGroupRequest, _ call: LeaderCall) {
+        let (name, version) = (request.groupId, call.header.apiVersion)
+        if let refusal = refusal(of: name) { return call.respond(LeaveGroupResponse(errorCode: refusal)) }
         if request.members.count > gateway.settings.groups.maximumMembers {
-            return LeaveGroupResponse(errorCode: .invalidRequest)
+            return call.respond(LeaveGroupResponse(errorCode: .invalidRequest))
         }
-        let members = request.members.map { member in
-            LeaveGroupResponse.Member(
-                memberId: member.memberId, groupInstanceId: member.groupInstanceId,
-                errorCode: group?.leave(member.memberId, instance: member.groupInstanceId, now: now)
-                    ?? .unknownMemberId)
+        fill(call.ticket, call.header, from: request.members) { [self] member -> LeaveGroupResponse.Member? in
+            try requireCoordinator()
+            let group = gateway.coordinator.findAny(name)
+            let code = group?.leave(member.memberId, instance: member.groupInstanceId, now: now) ?? .unknownMemberId
+            if let group { gateway.coordinator.finishMigration(group) }
+            return .init(memberId: member.memberId, groupInstanceId: member.groupInstanceId, errorCode: code)
+        } response: { members in
+            version < 3
+                ? LeaveGroupResponse(errorCode: members.first?.errorCode ?? .unknownMemberId)
+                : LeaveGroupResponse(members: members)
+        } failure: {
+            LeaveGroupResponse(errorCode: $0.code)
         }
-        if let group { gateway.coordinator.finishMigration(group) }
-        if version < 3 { return LeaveGroupResponse(errorCode: members.first?.errorCode ?? .unknownMemberId) }
-        return LeaveGroupResponse(members: members)
     }
 }
 

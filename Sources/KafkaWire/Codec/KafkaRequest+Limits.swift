@@ -5,6 +5,9 @@ package struct ListLimits: Sendable {
     /// Limits for the subscription or the assignment of a classic member.
     static let ofMember = ListLimits(200_000, 200_000)
 
+    /// Maximum number of partitions that a consumer fetches or commits at once. Such a request is handled in one turn.
+    package static let partitionsOfConsumer = 50_000
+
     private var counts: SIMD4<Int>
 
     init(_ first: Int = 0, _ second: Int = 0, _ third: Int = 0, _ fourth: Int = 0) {
@@ -25,7 +28,7 @@ extension ApiKey {
     /// Limits of the lists in a request. The first number is for the elements of all outermost lists together, the
     /// second for all lists inside these elements, and so on. Deeper lists must be empty.
     ///
-    /// A request can name all topics and partitions of a full cluster, if real clients do so. Administrative requests
+    /// A request can name all topics and partitions of a full cluster, if real tools do so. Administrative requests
     /// have room above the items that the gateway serves, so that a client gets an error for each further item.
     package func listLimits(version: Int16) -> ListLimits {
         switch self {
@@ -43,11 +46,12 @@ extension ApiKey {
         case .addPartitionsToTxn, .txnOffsetCommit, .describeQuorum, .alterClientQuotas, .alterConfigs,
             .incrementalAlterConfigs, .alterShareGroupOffsets, .deleteRecords:
             ListLimits(20_000, 100_000)
-        case .fetch, .listOffsets, .offsetForLeaderEpoch, .offsetCommit, .describeConfigs,
+        case .fetch, .offsetCommit: ListLimits(ListLimits.partitionsOfConsumer, ListLimits.partitionsOfConsumer)
+        case .listOffsets, .offsetForLeaderEpoch, .describeConfigs,
             .describeLogDirs, .describeProducers, .electLeaders, .listPartitionReassignments:
             ListLimits(100_000, 200_000)
         // A member names its topics twice: as its subscription, and with the partitions that it owns.
-        case .consumerGroupHeartbeat: ListLimits(200_000, 200_000)
+        case .consumerGroupHeartbeat: ListLimits(2 * ListLimits.partitionsOfConsumer, ListLimits.partitionsOfConsumer)
         case .offsetFetch: version < 8 ? ListLimits(100_000, 200_000) : ListLimits(100_000, 100_000, 200_000)
         case .describeShareGroupOffsets: ListLimits(20_000, 100_000, 200_000)
         case .createTopics, .createPartitions, .alterPartitionReassignments, .alterReplicaLogDirs:

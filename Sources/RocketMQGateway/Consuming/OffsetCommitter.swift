@@ -39,11 +39,14 @@ final class OffsetCommitter {
         init(_ name: ByteString) { self.name = name }
     }
 
+    /// Maximum number of calls that one turn of the event loop begins. All groups become due at the same time.
+    private static let groupsPerTurn = 256
+
     private unowned let gateway: RocketMQGateway
     private unowned let hub: GatewayHub
     private let settings: ConsumerSettings
     private var groups: [ByteString: Group] = [:]
-    /// Groups that have become urgent in this turn of the event loop.
+    /// Groups that have become urgent, and whose calls have not begun.
     private var due: [Group] = []
     /// Number of offsets and waiters in all batches.
     private var count = 0
@@ -197,7 +200,11 @@ final class OffsetCommitter {
     }
 
     func endTurn() {
-        while let group = due.popLast() { send(group) }
+        for _ in 0..<Self.groupsPerTurn {
+            guard let group = due.popLast() else { return }
+            send(group)
+        }
+        hub.requestTurn?()
     }
 
     func abandon() { (groups, due) = ([:], []) }

@@ -1,0 +1,96 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastKafkaWire
+import HoldfastLogStore
+import HoldfastNode
+import Testing
+
+@testable import HoldfastKafkaGateway
+
+/// Many groups, members and offsets cause no long turn of the event loop.
+struct LargeGroupTests {
+    /// Stores a classic group with members "m0", "m1" and so on, as an earlier leader would have done.
+    private func store(_ name: ByteString, members count: Int, in cluster: TestCluster) throws {
+        let members = (0..<count).map {
+            GroupMember(
+                id: "m\($0)", instance: nil, clientID: "c", clientHost: "/h", rebalanceTimeoutMilliseconds: 10_000,
+                sessionTimeoutMilliseconds: 6_000, subscription: .empty, assignment: .empty)
+        }
+        let generation = GroupGeneration(
+            group: name, number: 1, protocolType: "consumer", protocolName: "range", leader: "m0", members: members)
+        cluster.gateways[try cluster.elect()].hub.propose([.groups(.store(generation))]) { _ in }
+        cluster.settle()
+    }
+
+    @Test func aNewLeaderLoadsItsGroupsInSteps() throws {
+        let cluster = try TestCluster.ready(nodes: 3, node: { $0.log.segmentBytes = 4 << 20 })
+        for number in 0..<10 { try store("g\(number)", members: 1_000, in: cluster) }
+        let gateway = cluster.gateways[try cluster.handOver()]
+        #expect(gateway.coordinator.refusal == nil && (1..<10).contains(gateway.coordinator.unloadedCount))
+        #expect(gateway.coordinator.active("g0") == nil)
+        let member = try GroupClient(cluster, group: "g0")
+        (member.id, member.generation) = ("m7", 1)
+        #expect(try member.heartbeat() == .none, "a request loads its group")
+        cluster.run(milliseconds: 8_000)
+        #expect(gateway.broker.storedGroups.map(\.memberCount) == Array(repeating: 0, count: 10), "all sessions end")
+    }
+
+    @Test func manyMembersLeaveInSeveralTurns() throws {
+        let cluster = try TestCluster.ready(node: { $0.log.segmentBytes = 4 << 20 })
+        try store("g", members: 1_000, in: cluster)
+        let before = cluster.gateways[0].hub.scans.exhaustedTurns
+        let request = LeaveGroupRequest(
+            groupId: "g", members: (0..<250).map { .init(memberId: "m\($0)", groupInstanceId: nil) })
+        let response: LeaveGroupResponse = try cluster.connect().call(request)
+        #expect(response.members.map(\.errorCode) == Array(repeating: KafkaErrorCode.none, count: 250))
+        #expect(cluster.gateways[0].hub.scans.exhaustedTurns > before)
+        #expect(cluster.gateways[0].coordinator.active("g")?.size == 750)
+    }
+
+    @Test func smallRequestsToALargeGroupShareTheBudget() throws {
+        let cluster = try TestCluster.ready(node: { $0.log.segmentBytes = 4 << 20 })
+        try store("g", members: 1_000, in: cluster)
+        let client = try cluster.connect()
+        let request = HeartbeatRequest(groupId: "g", generationId: 1, memberId: "m999", groupInstanceId: nil)
+        for _ in 0..<300 { try client.send(request) }
+        cluster.turn()
+        #expect((1..<300).contains(client.connection.frameCount))
+        cluster.settle()
+        for _ in 0..<300 { #expect(try client.receive(HeartbeatResponse.self).errorCode == .none) }
+    }
+
+    @Test func theAssignorGetsALimitedNumberOfPartitions() throws {
+        let cluster = try TestCluster.ready(kafka: { $0.groups.maximumPartitions = 4 })
+        try cluster.connect().create("t", partitions: 3)
+        let (first, second) = (try ConsumerClient(cluster, "a"), try ConsumerClient(cluster, "b"))
+        (first.topics, second.topics) = (["t", "u"], ["u"])
+        #expect(try first.beat().errorCode == .none && first.partitions == [0, 1, 2])
+        try cluster.connect().create("u", partitions: 2)
+        let epoch = first.epoch
+        #expect(try first.beat().errorCode == .none && first.partitions == [0, 1, 2] && first.epoch == epoch)
+        #expect(cluster.gateways[0].metrics.incompleteAssignments > 0)
+        #expect(try second.beat().errorCode == .groupMaxSizeReached)
+    }
+
+    @Test func largeTopicsAreDeletedInParts() throws {
+        let cluster = try TestCluster.ready()
+        let hub = cluster.gateways[0].hub
+        for name in ["a", "b", "c"] as [ByteString] { try cluster.connect().create(name, partitions: 10_000) }
+        var (topicCounts, results) = ([Int](), [Bool]())
+        hub.proposeInParts(
+            hub.broker.topicNumbers.map { .topics(.delete($0)) }, deadline: nil,
+            willPropose: { _ in topicCounts.append(hub.broker.topicCount) },
+            completion: { results = $0.map { OperationError($0) == nil } })
+        cluster.settle()
+        #expect(topicCounts == [3, 3, 1] && results == [true, true, true])
+    }
+
+    @Test func allOffsetsOfALargeGroupAreFetchedInOrder() throws {
+        let cluster = try TestCluster.ready(node: { $0.log.segmentBytes = 4 << 20 })
+        try cluster.connect().create("t", partitions: 1_025)
+        let member = try GroupClient(cluster)
+        _ = try member.commit(Dictionary(uniqueKeysWithValues: (0..<1_025).map { (Int32($0), Int64($0)) }))
+        #expect(try member.committed().topics.map { $0.partitions.map(\.committedOffset) } == [Array(0..<1_025)])
+    }
+}
