@@ -56,8 +56,8 @@ package struct BrokerView {
     package func group(named name: ByteString) -> ConsumerGroup? { sees(.group, name) ? broker.group(named: name) : nil }
 
     /// Committed offsets, sorted by partition. The names of their topics pass the filter of `name(ofTopic:)`.
-    package func offsets(ofGroup name: ByteString) -> [CommittedOffset] {
-        sees(.group, name) ? broker.offsets(ofGroup: name) : []
+    package func offsets(ofGroup name: ByteString) -> ChunkedArray<CommittedOffset> {
+        sees(.group, name) ? broker.offsets(ofGroup: name) : ChunkedArray()
     }
 
     // MARK: Transactions

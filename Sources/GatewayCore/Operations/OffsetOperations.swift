@@ -45,7 +45,8 @@ package struct OffsetOperations {
     /// Fetches the offsets of each group, sorted by partition. Leadership is confirmed first, because a deposed leader
     /// may lack the newest commits.
     package func fetch(
-        groups: [ByteString], for rights: Rights, completion: @escaping (Result<[[CommittedOffset]], OperationError>) -> Void
+        groups: [ByteString], for rights: Rights,
+        completion: @escaping (Result<[ChunkedArray<CommittedOffset>], OperationError>) -> Void
     ) {
         hub.replica.readBarrier { isCurrent in
             completion(isCurrent ? .success(groups.map { rights.view.offsets(ofGroup: $0) }) : .failure(.notLeader))
@@ -78,7 +79,7 @@ package struct OffsetOperations {
     package func deleteEmptyGroups(
         _ groups: [ByteString], for rights: Rights, deadline: Instant? = nil, completion: @escaping ([OperationError?]) -> Void
     ) {
-        hub.submit(groups.map { .groups(.delete($0)) }, for: rights, deadline: deadline) { [unowned hub] outcomes in
+        hub.submitInParts(groups.map { .groups(.delete($0)) }, for: rights, deadline: deadline) { [unowned hub] outcomes in
             let errors = outcomes.map { OperationError($0) }
             for (group, error) in zip(groups, errors) where error == nil {
                 for gateway in hub.gateways { gateway.onGroupDeleted(group) }
