@@ -114,6 +114,10 @@ extension AclTable {
 
     /// True if an allow rule for `principal` can cover a queue or an exchange of the virtual host.
     package func allowsAnything(in virtualHost: ByteString, by principal: Principal, at host: ByteString) -> Bool {
+        // A denial of everything leaves nothing of any allow rule.
+        if Rules(entries: entries(about: .topic, AclResource.any)).denies(.all, by: principal, at: host) {
+            return false
+        }
         let prefix = QueueName(host: virtualHost, name: "").topicName
         return entries.contains { entry in
             guard entry.resource.type == .topic,

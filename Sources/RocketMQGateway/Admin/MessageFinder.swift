@@ -28,7 +28,10 @@ final class MessageFinder {
             guard let locator, let partition = hub.broker.partition(locator.key),
                 let topic = hub.broker.name(ofTopic: locator.key.topic).flatMap(RocketMQTopic.init(storedName:))
             else { throw missing }
-            try job.responder.require(.read, topic)
+            // Locators are easy to guess, so the refusal must not name the topic.
+            if job.rights.mustRefuse(.read, .topic, topic.storedName) {
+                throw RocketMQError(.noPermission, job.rights.lack(of: "read", on: "the message's topic"))
+            }
             let key = try gateway.topics.readableKey(Int32(locator.key.partition), of: topic)
             let (offset, session) = (locator.offset(near: partition.endOffset), job.responder.session)
             guard offset >= partition.logStartOffset else { throw missing }
