@@ -149,7 +149,7 @@ struct RightsTests {
     }
 
     /// One of each method that the decoder knows. All its fields are zero or empty.
-    private static var allMethods: [AMQPMethod] {
+    static var allMethods: [AMQPMethod] {
         var methods: [AMQPMethod] = []
         for classID in stride(from: UInt8(5), through: 120, by: 5) {
             for number in UInt8(0)...130 {
