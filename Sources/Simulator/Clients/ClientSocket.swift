@@ -1,4 +1,5 @@
 import HoldfastAMQPGateway
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
@@ -107,17 +108,25 @@ final class ClientSocket: ClientConnection {
     }
 
     private func open(at machine: Machine) -> ClientLink? {
+        let user = simulation.plan.mixed.has(.tenants) ? Tenants.user(ofClient: client) : nil
+        // A real node that lacks the rules does not know the user either, and refuses the login.
+        if user != nil, machine.node?.replica.broker.acls.entries.isEmpty == true {
+            close(reason: "the node does not know the user yet")
+            endSession()
+            return nil
+        }
         switch receiver?.listener ?? .kafka {
-        case .kafka: return machine.kafka.map { $0.hub.open(self, by: KafkaListener.plain.listener, of: $0) }
+        case .kafka:
+            return machine.kafka.map { $0.hub.open(self, by: KafkaListener.plain.listener, of: $0, user: user) }
         case .amqp:
             let listener = AMQPListener.plain.listener(needsLogin: false)
-            return machine.amqp.flatMap { machine.gateways?.open(self, by: listener, of: $0) }
+            return machine.amqp.flatMap { machine.gateways?.open(self, by: listener, of: $0, user: user) }
         case .grpc:
             let listener = RocketMQListener.plain.listener(needsLogin: false)
-            return machine.rocketMQ.flatMap { machine.gateways?.open(self, by: listener, of: $0.grpc) }
+            return machine.rocketMQ.flatMap { machine.gateways?.open(self, by: listener, of: $0.grpc, user: user) }
         case .rocketMQ:
             let listener = RocketMQListener.plain.listener(needsLogin: false)
-            return machine.rocketMQ.flatMap { machine.gateways?.open(self, by: listener, of: $0) }
+            return machine.rocketMQ.flatMap { machine.gateways?.open(self, by: listener, of: $0, user: user) }
         }
     }
 

@@ -160,6 +160,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case queueRedriven = "queue-redriven"
     case groupRedriven = "group-redriven"
     case forbiddenRefused = "forbidden-refused"
+    case foreignIDRefused = "foreign-id-refused"
+    case shareFilled = "share-filled"
     // Events of RocketMQ clients.
     case sendRetried = "send-retried"
     // A send has got SEND_OK although a new leader was elected while it waited.

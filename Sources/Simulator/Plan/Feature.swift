@@ -25,6 +25,8 @@ package enum Feature: String, CaseIterable, Sendable, CustomStringConvertible {
     case singleActiveConsumer = "single-active-consumer"
     /// The message's topic or queue needs more copies than a majority.
     case minimumCopies = "min-insync"
+    /// Access rules are enforced, the message's clients are ordinary users, and an intruder uses their ids.
+    case tenants
     // Places through which the message has passed.
     case deadLetters = "dead-letters"
     case fanOut = "fan-out"

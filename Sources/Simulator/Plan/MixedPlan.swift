@@ -77,7 +77,8 @@ struct MixedPlan: Sendable {
         features = choices.subset("features", of: options) { random in
             let perMille = random.pick([300, 500, 750])
             var drawn = options.filter {
-                $0 != .minimumCopies && random.chance(perMille: $0 == .spool ? perMille / 3 : perMille)
+                $0 != .minimumCopies && $0 != .tenants
+                    && random.chance(perMille: $0 == .spool ? perMille / 3 : perMille)
             }
             for pair in FeaturePair.open where drawn.contains(pair.first) && drawn.contains(pair.second) {
                 let left = random.pick([pair.first, pair.second])
@@ -85,7 +86,10 @@ struct MixedPlan: Sendable {
             }
             drawn.append(random.pick(Feature.protocols))
             // This feature is rare, because producers can send nothing while a node is down.
-            return drawn + (random.chance(perMille: 120) ? [.minimumCopies] : [])
+            if random.chance(perMille: 120) { drawn.append(.minimumCopies) }
+            // Most runs stay without access rules, which is the default.
+            if random.chance(perMille: 200) { drawn.append(.tenants) }
+            return drawn
         }
         partitions = choices.number("mixed.partitions", in: 1...3)
         sendInterval = choices.number("mixed.send-interval", in: 50_000...1_000_000, usual: 200_000...700_000)

@@ -175,6 +175,7 @@ package struct SimulationPlan: Sendable {
         groups?.configure(&kafka.groups)
         compaction?.configure(&settings)
         if let limit = dedup?.memoryLimit { settings.dedupBytes = limit }
+        if mixed.has(.tenants) { Tenants.configure(&gateways.access, &settings.limits, hasGroups: groups != nil) }
         // With these, fewer Kafka records keep the run short.
         if hasSpool || queues != nil || rocketMQ != nil || workloads.contains(.swiftClient) {
             (producers, consumers, maximumValueBytes) = (1, min(consumers, 1), 16)

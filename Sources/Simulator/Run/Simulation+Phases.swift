@@ -1,5 +1,4 @@
 import HoldfastBroker
-import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
@@ -143,7 +142,9 @@ extension Simulation {
             return fail("I18: \(difference ?? "a node does not start, or a removed node does not stop")")
         }
         compareMembers()
-        if violation == nil { checkLedger() }
+        for broker in members.compactMap({ $0.node?.replica.broker }) {
+            if let wrong = LedgerCheck.recount(broker) { fail("I18: \(wrong)") }
+        }
         if violation == nil { checkDisks(of: members) }
     }
 
@@ -162,22 +163,6 @@ extension Simulation {
             applied = slowest
         }
         return false
-    }
-
-    /// Checks I18: the running sums of the ledger equal a new count of the tables. A restored state makes that count.
-    private func checkLedger() {
-        guard let broker = members.lazy.compactMap({ $0.node?.replica.broker }).first else { return }
-        var snapshot = ByteWriter()
-        for piece in broker.encodeSnapshot() { snapshot.bytes(piece) }
-        let restored: Broker
-        do { restored = try Broker(snapshot: snapshot.finish()) } catch {
-            return fail("I18: the state cannot be restored: \(error)")
-        }
-        for resource in Resource.allCases where resource != .routing || !broker.routing.bindings.needsSweep {
-            let (kept, counted) = (broker.usage(of: resource), restored.usage(of: resource))
-            if kept == counted { continue }
-            return fail("I18: the ledger has \(kept.total) for \(resource), and the tables have \(counted.total)")
-        }
     }
 
     /// Checks I14: each node has the members that were confirmed to the operator.

@@ -78,6 +78,8 @@ final class MixedRemotingProducer: RemotingClient {
 
     private func onHalfMessageSent(_ number: Int, _ response: SendResponse, at machine: Int) throws {
         guard let locator = response.messageIDs.ids.first?.locator else { throw ViolationError("a send gets no id") }
+        workload.tenants?.halfMessageIntruder.end(
+            number, of: ByteString(name), offset: response.offset, locator: locator, commits: !commits(number))
         // If the producer's own end is lost or missing, a check must bring it.
         if commits(number) { workload.onAcknowledged([number]) }
         if random.chance(perMille: 700) { end(number, offset: response.offset, locator: locator, at: machine) }

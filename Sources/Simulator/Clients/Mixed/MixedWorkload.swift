@@ -24,6 +24,7 @@ package final class MixedWorkload {
     private var consumers: [MixedConsumer] = []
     private var streamConsumer: StreamConsumer?
     private var retryConsumer: RetryConsumer?
+    private(set) var tenants: Tenants?
     private var elections = 0
     private var hasStarted = false
     /// Whether the queue `copies` is known to be bound.
@@ -60,6 +61,8 @@ package final class MixedWorkload {
     // MARK: Beginning
 
     func begin() {
+        if plan.has(.tenants) { tenants = Tenants(self, random.fork()) }
+        tenants?.begin()
         let settings = plan.topicSettings(isRelaxed: simulation.plan.hasRelaxed, minimumCopies: minimumCopies)
         if minimumCopies != nil { strictStores = [.topic] }
         reader.createTopic(MixedStore.topic.name, partitions: plan.partitions, configs: settings) {
@@ -133,6 +136,7 @@ package final class MixedWorkload {
         var message = new
         let number = history.messages.count
         message.id = number
+        if plan.has(.tenants) { message.features.insert(.tenants) }
         if plan.has(.deduplication), random.chance(perMille: 300) {
             let earlier = history.messages.filter { $0.targets.contains(where: new.targets.contains) }
             if !earlier.isEmpty { message.id = random.pick(Array(earlier.suffix(random.pick([3, 3, 100])))).id }
