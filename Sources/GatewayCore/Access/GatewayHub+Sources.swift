@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 
@@ -30,7 +31,7 @@ extension GatewayHub {
     }
 
     private func may(_ user: Principal, readTopic name: ByteString) -> Bool {
-        guard let owner = gateways.lazy.compactMap({ $0.owner(ofTopic: name) }).first else {
+        guard let owner = authorizer.ownerOfTopic(name) else {
             return may(user, .read, .topic, name)
         }
         return may(user, owner.type == .cluster ? .alter : .read, owner.type, owner.name)
@@ -40,6 +41,6 @@ extension GatewayHub {
     private func may(_ user: Principal, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool
     {
         user == .cluster || settings.access.superUsers.contains(user)
-            || allows(broker.rules(for: type, name).authorize(operation, by: user, at: nil))
+            || authorizer.allows(broker.rules(for: type, name).authorize(operation, by: user, at: nil))
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -6,10 +7,10 @@ extension GatewayHub {
     /// Cost at which a part is full.
     private static let stepsPerPart = 300_000
 
-    /// Like `propose`, for many commands. They go in parts, each after the commit of the one before, because the leader
+    /// Like `submit`, for many commands. They go in parts, each after the commit of the one before, because the leader
     /// applies all committed entries in one turn. `willPropose` gets each command when its part begins.
-    package func proposeInParts(
-        _ commands: [Command], by author: Principal = .anonymous, deadline: Instant?,
+    package func submitInParts(
+        _ commands: [Command], for rights: Rights, by author: Principal? = nil, deadline: Instant?,
         willPropose: @escaping (Command) -> Void = { _ in }, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
         var outcomes: [CommandBatch.Outcome] = []
@@ -22,7 +23,7 @@ extension GatewayHub {
                 steps += Steps.command + Steps.item * broker.reach(of: command)
             }
             part.forEach(willPropose)
-            propose(part, by: author, deadline: deadline) {
+            submit(part, for: rights, by: author, deadline: deadline) {
                 outcomes += $0
                 loop.next()
             }
