@@ -86,4 +86,12 @@ extension Array {
             if joined.isEmpty || !join(&joined[joined.count - 1], row) { joined.append(row) }
         }
     }
+
+    /// Joins the consecutive rows of each topic.
+    func joiningParts<Partition>() -> [Element] where Element == KafkaTopic<Partition> {
+        joiningParts { topic, part in
+            if topic.name == part.name { topic.partitions += part.partitions }
+            return topic.name == part.name
+        }
+    }
 }

@@ -46,11 +46,7 @@ extension KafkaSession {
                         return .init(errorCode: refusal, partition: partition.partition)
                     })
             } response: { parts in
-                OffsetForLeaderEpochResponse(
-                    topics: parts.joiningParts { topic, part in
-                        if topic.name == part.name { topic.partitions += part.partitions }
-                        return topic.name == part.name
-                    })
+                OffsetForLeaderEpochResponse(topics: parts.joiningParts())
             } failure: { _ in
                 nil
             }

@@ -102,11 +102,7 @@ extension KafkaSession {
                     }
                 })
         } response: { parts in
-            DescribeProducersResponse(
-                topics: parts.joiningParts { topic, part in
-                    if topic.name == part.name { topic.partitions += part.partitions }
-                    return topic.name == part.name
-                })
+            DescribeProducersResponse(topics: parts.joiningParts())
         } failure: { error in
             DescribeProducersResponse(
                 topics: request.topics.map {
