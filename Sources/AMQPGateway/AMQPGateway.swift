@@ -10,7 +10,7 @@ import HoldfastQueues
 package final class AMQPGateway: Gateway {
     /// Interval at which sessions check their heartbeats and deadlines.
     private static let sweepInterval = Duration.milliseconds(200)
-    /// Time for which all clients together may exceed `AMQPSettings.maximumHeldBytes`, in milliseconds.
+    /// Time for which users may exceed their shares of `Resource.amqpMemory`, in milliseconds.
     private static let overLimitTimeout = 5000
     /// Maximum number of sessions, channels and consumers whose access rights are rechecked in one event loop turn.
     private static let checksPerTurn = 200
@@ -41,8 +41,8 @@ package final class AMQPGateway: Gateway {
     private var uncheckedChannels = Deque<Channel>()
     /// Whether the access rules have changed since the last check of all consumers began.
     private var areRulesNew = false
-    /// Value of `isOutputMemoryLow` at the end of the last turn of the event loop.
-    private var wasOutputMemoryLow = false
+    /// Value of `GatewayHub.lowOutputMemoryCount` at the end of the last turn of the event loop.
+    private var lowOutputMemoryCount = 0
     /// Value of `VirtualHostTable.deletedAt` when all sessions last checked their virtual host.
     private var hostDeletedAt: UInt64 = 0
     private var lastSweep: Instant
@@ -80,8 +80,10 @@ package final class AMQPGateway: Gateway {
     }
 
     package func endTurn() {
-        if isOutputMemoryLow, !wasOutputMemoryLow { for session in sessions { session.updateCredit() } }
-        wasOutputMemoryLow = isOutputMemoryLow
+        if lowOutputMemoryCount != hub.lowOutputMemoryCount {
+            lowOutputMemoryCount = hub.lowOutputMemoryCount
+            for session in sessions where session.link.isOutputMemoryLow { session.updateCredit() }
+        }
         if case let index = hub.broker.virtualHosts.deletedAt, index != hostDeletedAt {
             hostDeletedAt = index
             for session in sessions { session.checkVirtualHost() }
@@ -105,7 +107,7 @@ package final class AMQPGateway: Gateway {
         let milliseconds = Int(min(elapsed, Self.sweepInterval * 2).wholeMilliseconds)
         sessions.removeAll { $0.link.isClosed }
         for session in sessions { session.tick(milliseconds: milliseconds) }
-        overLimitMilliseconds = isOverMemoryLimit ? overLimitMilliseconds + milliseconds : 0
+        overLimitMilliseconds = sessions.contains(where: \.isOverShare) ? overLimitMilliseconds + milliseconds : 0
         if overLimitMilliseconds >= Self.overLimitTimeout { closeLargestConnections() }
     }
 
@@ -114,10 +116,6 @@ package final class AMQPGateway: Gateway {
         (stalled, awaitingBudget) = ([], [])
         (uncheckedSessions, uncheckedChannels) = ([], [])
     }
-
-    /// Whether the node's clients together have much unread output.
-    var isOutputMemoryLow: Bool { hub.responseBudget < hub.settings.maximumUnreadBytes / 2 }
-    var isOverMemoryLimit: Bool { metrics.heldBytes > settings.maximumHeldBytes }
 
     func markStalled(_ session: AMQPSession) { stalled.append(session) }
 
@@ -159,12 +157,14 @@ package final class AMQPGateway: Gateway {
         hub.requestTurn?()
     }
 
-    /// Closes the connections that hold the most memory, until the total is within the limit again. This unblocks other
+    /// Closes the connections that hold the most memory, until their users are within their shares. This unblocks other
     /// clients, whose large messages are waiting for memory.
     private func closeLargestConnections() {
-        for session in sessions.sorted(by: { $0.heldBytes > $1.heldBytes }) where isOverMemoryLimit {
-            let total = settings.maximumHeldBytes
-            session.fail(AMQPError(.resourceError, "clients hold more than \(total) bytes, this one the most"))
+        let largest = sessions.filter { $0.heldBytes > 0 }.sorted { $0.heldBytes > $1.heldBytes }
+        replica.ledger.reclaim(.amqpMemory, from: largest, owner: \.link.client.principal) { session in
+            let share = session.link.account.share(of: .amqpMemory)
+            session.fail(
+                AMQPError(.resourceError, "the user's clients hold more than \(share) bytes, this one the most"))
         }
     }
 }

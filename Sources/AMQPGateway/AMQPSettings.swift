@@ -18,8 +18,6 @@ package struct AMQPSettings: Sendable {
     /// Memory limit of one connection, in bytes. It covers unfinished messages, open transactions, channels, consumers
     /// and unacked deliveries.
     package var maximumHeldBytesPerConnection = 64 << 20
-    /// Memory limit of all connections together, in bytes.
-    package var maximumHeldBytes = 256 << 20
     /// Maximum total size of the messages in one transaction, in bytes.
     package var maximumTransactionBytes = 32 << 20
     /// Maximum number of publishes and acks in one transaction.
@@ -43,7 +41,7 @@ package struct AMQPMetrics: Sendable {
     package internal(set) var connections = 0
     /// Number of open channels.
     package internal(set) var channels = 0
-    /// Memory that counts against `AMQPSettings.maximumHeldBytes`.
+    /// Memory that counts against `Resource.amqpMemory`.
     package internal(set) var heldBytes = 0
 
     // Number of messages published since the process started.

@@ -5,7 +5,7 @@ import HoldfastPorts
 import HoldfastSystemIO
 
 /// Connects the socket of a client with its session in the gateway. Serves clients of every protocol.
-package final class GatewayConnection: ConnectionHandler, ClientConnection {
+package final class GatewayConnection: ConnectionHandler, ClientConnection, ReceiveShare {
     private let connection: Connection
     private let descriptor: GatewayDescriptor
     private let logger: LineLogger
@@ -34,7 +34,11 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection {
         // If the listener needs a login, the login identifies the client, not the subject of its certificate.
         let user = listener.needsLogin && !descriptor.hasCertificateLogin ? nil : subject
         link = hub.open(self, by: listener, of: gateway, user: user)
+        connection.receiveShare = self
     }
+
+    package func hasRoom(for bytes: Int) -> Bool { link?.mayReceive(large: bytes) ?? true }
+    package func setArriving(_ bytes: Int) { link?.arrivingBytes = bytes }
 
     package func loginSucceeded() {
         connection.replaceReceiveMemory(memory)

@@ -17,6 +17,8 @@ package final class GatewayHub {
     private var limits = ClientLimits()
     /// Size of the responses that clients have not read yet, in bytes. Requests that wait for a response count, too.
     package internal(set) var unreadBytes = 0
+    /// Number of times that a link's responses have made `ClientLink.isOutputMemoryLow` true.
+    package internal(set) var lowOutputMemoryCount = 0
     let waiting = LinkQueues()
     package let scans = ClientScans()
     /// Links whose clients have not logged in yet.
@@ -66,9 +68,6 @@ package final class GatewayHub {
     package var broker: Broker { replica.broker }
     package var now: Instant { node.clock.now }
     package var connectionCount: Int { links.count }
-    /// Number of bytes by which `unreadBytes` may still grow; negative above the limit. Gateways shrink their responses
-    /// when the budget is low.
-    package var responseBudget: Int { settings.maximumUnreadBytes - unreadBytes }
 
     /// Links of this node's own clients for which `isWanted` is true, oldest first.
     package func clients(where isWanted: (ClientLink) -> Bool) -> [ClientLink] {

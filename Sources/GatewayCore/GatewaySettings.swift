@@ -7,11 +7,8 @@ package struct GatewaySettings: Sendable {
     package var maximumQueuedBytes = 32 << 20
     /// Limit that replaces `maximumQueuedBytes` for a client that has not logged in yet.
     package var maximumBytesBeforeLogin = 64 << 10
-    /// Maximum size of the responses that all clients together have not read yet, in bytes. See `ClientLimits`.
-    package var maximumUnreadBytes = 256 << 20
-    /// Memory for the appends and calls that wait for the leader, in bytes. See `LeaderProxy.isFull`. The pending
-    /// messages of `QueueConnections` have as much again.
-    package var maximumProxyBytes = 64 << 20
+    /// Memory for the pending messages of `QueueConnections`, in bytes.
+    package var maximumPublishBytes = 64 << 20
     package var sessionTimeouts = SessionTimeouts()
     /// Time without appends after which a `PartitionWriter` may be freed.
     package var idleWriterTime = Duration.seconds(10)

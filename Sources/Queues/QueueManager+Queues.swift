@@ -36,7 +36,9 @@ extension QueueManager {
             if isExclusive, context.broker.exclusiveQueues.numbers(of: client).count >= Self.maximumExclusiveQueues {
                 throw .tooManyExclusiveQueues(limit: Self.maximumExclusiveQueues)
             }
-            guard lifecycle.hasCapacity(for: declaration) else { throw .outOfMemory(.queues, user: declaration.owner) }
+            guard lifecycle.hasCapacity(for: declaration, isExclusive: isExclusive) else {
+                throw .outOfMemory(.queues, user: declaration.owner)
+            }
             lifecycle.create(declaration, for: isExclusive ? client : nil) { [self, declaration] result in
                 // A topic with this name was created just before. Try again: the queue may replace an empty,
                 // auto-created topic.

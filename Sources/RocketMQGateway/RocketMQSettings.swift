@@ -31,8 +31,6 @@ package struct RocketMQSettings: Sendable {
     package var maximumTimeWithoutLeader = Duration.seconds(2)
     /// Lag behind the leader after which routes name only other nodes.
     package var maximumLag = Duration.seconds(5)
-    /// Memory for requests that wait outside `LeaderProxy`, in bytes. See `Responder.holding`.
-    package var maximumHeldBytes = 64 << 20
     /// Number of bytes that a search by key reads at most.
     package var maximumSearchBytes = 256 << 20
     package var consumers = ConsumerSettings()

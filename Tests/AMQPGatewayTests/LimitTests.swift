@@ -79,7 +79,7 @@ struct LimitTests {
     }
 
     @Test func largeMessagesWaitUntilTheClientThatHoldsMostIsClosed() throws {
-        let cluster = try AMQPCluster(amqp: { $0.maximumHeldBytes = 1 << 20 })
+        let cluster = try AMQPCluster(node: { $0.limits[.amqpMemory] = 1 << 20 })
         let (hoarder, large, small) = try (cluster.connect(declaring: "q"), cluster.connect(), cluster.connect())
         try hoarder.call(.beginning(size: 2 << 20))
         try large.call(.publish(Self.text(300_000)))
@@ -147,7 +147,7 @@ struct LimitTests {
 
     @Test func acksPassWhenBlockedPublishesHaveTakenAllMemory() throws {
         let cluster = try AMQPCluster(
-            node: { $0.minimumFreeBytes = 64 << 10 }, clients: { $0.maximumProxyBytes = 9_000 })
+            node: { $0.minimumFreeBytes = 64 << 10 }, clients: { $0.maximumPublishBytes = 9_000 })
         let (worker, flood) = (try cluster.connect(declaring: "q", "r"), try cluster.connect())
         try worker.call(.publish("a", "b"), .methods(.qos(size: 0, count: 1, isGlobal: false)), .consume())
         cluster.leader.disk.capacity = cluster.leader.disk.usedBytes + 60 << 10

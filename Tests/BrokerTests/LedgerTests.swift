@@ -23,12 +23,11 @@ struct LedgerTests {
         #expect(fill(.anonymous) == 8 && usage.total == 64)
     }
 
-    /// A row of Kafka's Metadata has the topic's name and about 80 more bytes. The response may have 64 MiB.
-    @Test(arguments: [1, 21, 22, 64, 255], ["a", " "])
-    func allQueuesFitIntoAMetadataResponse(length: Int, letter: String) {
-        let name = QueueName(host: "/", name: ByteString(String(repeating: letter, count: length)))
-        let queue = QueueDeclaration(name: name, isDurable: true, isAutoDelete: false, arguments: [:])
-        #expect(ResourceLimits()[.queues] / queue.memoryBytes * (name.topicName.count + 80) < 36 << 20)
+    /// A row of Kafka's ListTransactions has the id and at most 40 more bytes. The response may have 64 MiB.
+    @Test(arguments: [1, 255, 1_000, NameKind.transaction.maximumBytes])
+    func allTransactionalIDsFitIntoOneResponse(length: Int) {
+        let name = ByteString(String(repeating: "a", count: length))
+        #expect(ResourceLimits()[.transactions] / Transaction.baseBytes(of: name) * (length + 40) < 64 << 20)
     }
 
     /// A restored broker counts its tables anew.

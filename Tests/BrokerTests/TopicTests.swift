@@ -65,7 +65,8 @@ struct TopicTests {
         }
         #expect(grow(1, 1) == .refused(.partitionCountNotLarger(current: 1, requested: 1)))
         #expect(grow(1, 2) == .done)
-        #expect(broker.claims(of: .topics(.addPartitions(topic: 1, total: 3)), by: .anonymous).map(\.amount) == [2])
+        let claims = broker.claims(of: .topics(.addPartitions(topic: 1, total: 3)), by: .anonymous)
+        #expect(claims.map(\.amount) == [2, 2 * MetadataSize.ofPartition])
         #expect(grow(1, .max) == .refused(.invalidPartitionCount(Int(UInt32.max), limit: 4)))
         #expect(grow(5, 2) == .refused(.unknownTopic))
         #expect(broker.partitionCount == 5)

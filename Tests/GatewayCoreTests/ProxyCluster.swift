@@ -38,21 +38,23 @@ final class ProxyGateway: Gateway {
     var descriptor: GatewayDescriptor { GatewayDescriptor(name: "proxy") }
     var protocolID: ProtocolID { ProtocolID(rawValue: 202) }
     var listeners: [ClientListener] { [ClientListener(name: "proxy")] }
-    func makeSession(_ link: ClientLink) -> any ClientSession { Session(link.hub) }
+    func makeSession(_ link: ClientLink) -> any ClientSession { Session(link) }
     func onProxyConnected() { events.append("connected") }
     func onProxyClosed(_ session: ProxySession) { events.append("closed \(session.node)") }
 
     private final class Session: ClientSession {
         private unowned let hub: GatewayHub
+        private let account: LedgerAccount
 
-        init(_ hub: GatewayHub) { self.hub = hub }
+        init(_ link: ClientLink) { (hub, account) = (link.hub, link.account) }
 
         func receive(_ frame: ByteSlice) {
             let key = PartitionKey(topic: hub.broker.topicNumber(named: "t") ?? 0, partition: 0)
-            hub.proxy.append([NewRecord(value: frame, timestamp: -1)], to: key, deadline: .distantFuture) { _ in }
+            let record = NewRecord(value: frame, timestamp: -1)
+            hub.proxy.append([record], to: key, for: account, deadline: .distantFuture) { _ in }
         }
 
-        var backlog: SessionBacklog { SessionBacklog(isFull: hub.proxy.isFull) }
+        var backlog: SessionBacklog { SessionBacklog(isFull: hub.proxy.isFull(for: account)) }
         func sendReady() {}
         func onSent() {}
         func onEnd() {}

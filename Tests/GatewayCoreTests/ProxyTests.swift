@@ -153,9 +153,7 @@ struct ProxyTests {
     }
 
     @Test func aLinkPausesWhileTheProxyIsFull() throws {
-        var settings = GatewaySettings()
-        settings.maximumProxyBytes = 2_000
-        let nodes = try ProxyCluster(settings: settings)
+        let nodes = try ProxyCluster(node: { $0.limits[.proxyMemory] = 4_000 })
         let follower = try nodes.follower()
         let (hub, gateway) = (nodes.hub(follower), nodes.gateway(follower))
         let link = hub.open(NoteConnection(), by: gateway.listeners[0], of: gateway)

@@ -60,8 +60,10 @@ struct SubscriptionTests {
     ) throws -> Bool {
         let receipt = TakeReceipt(subscription: try id ?? stored.id, partition: 0, offset: offset, token: token)
         return try result {
-            nodes.hub(try nodes.follower()).subscriptions.settle(
-                [receipt], group: "g", topic: nodes.key.topic, type, milliseconds: time, by: user,
+            let follower = nodes.hub(try nodes.follower())
+            follower.subscriptions.settle(
+                [receipt], group: "g", topic: nodes.key.topic, type, milliseconds: time,
+                by: follower.replica.ledger.account(of: user),
                 deadline: .distantFuture, completion: $0)
         }.get() == [true]
     }
@@ -160,6 +162,14 @@ struct SubscriptionTests {
         #expect(try [take(1), take(2)] == ["a1", ""] && manager.counts(of: stored).isAtLimit)
         try run(.records(.delete(nodes.key, before: 2)))
         #expect(try take(3) == "c1" && manager.counts(of: stored).deleted == 2)
+    }
+
+    @Test func unsettledMessagesAreChargedAgainByTheNextLeader() throws {
+        let first = try hub.replica.ledger
+        #expect(try take(1) == "a1 b1 c1" && settle(0, 1))
+        #expect(first.usage(of: .unsettled)[.anonymous] == 2)
+        try changeLeader()
+        #expect(try take(2) == "" && hub.replica.ledger.usage(of: .unsettled)[.anonymous] == 2)
     }
 
     @Test func aBatchThatCannotBeDecodedIsDeliveredAsAPlaceholder() throws {

@@ -53,8 +53,8 @@ struct RewindTests {
             try cluster.apply(.access(.remove([binding])))
             return { try cluster.allow("ann", .read, .group, "g") }
         case .noMemory:
-            gateway.heldBytes += 1 << 30
-            return { gateway.heldBytes -= 1 << 30 }
+            let memory = gateway.hub.replica.ledger.charge(1 << 30, of: .waitingRequests, for: .cluster)
+            return { memory.release() }
         }
     }
 

@@ -134,7 +134,7 @@ struct SendTests {
     }
 
     @Test func withoutAMajorityTheNodeStopsReadingAndFailsSendsAfterTwoSeconds() throws {
-        let cluster = try RocketMQCluster(clients: { $0.maximumProxyBytes = 2000 })
+        let cluster = try RocketMQCluster(node: { $0.limits[.proxyMemory] = 4000 })
         let (client, other) = (try cluster.connect(), try cluster.connect())
         cluster.isolate(cluster.followers[0])
         for _ in 0..<3 { other.post(.send("m", to: "new")) }

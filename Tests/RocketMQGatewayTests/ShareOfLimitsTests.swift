@@ -1,6 +1,7 @@
 import HoldfastAMQPGateway
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRocketMQWire
 import HoldfastTestSupport
@@ -44,11 +45,54 @@ struct ShareOfLimitsTests {
         }
     }
 
-    @Test(arguments: [Resource.topics, .groups, .transactions, .queues, .groupMembers, .halfMessages, .pulls])
+    @Test(arguments: [
+        Resource.topics, .groups, .transactions, .queues, .groupMembers, .halfMessages, .pulls, .waitingRequests,
+        .proxyMemory, .amqpMemory, .unreadResponses, .unsettled, .metadata,
+    ])
     func aClusterWithoutLoginsUsesAllOfALimit(_ resource: Resource) throws {
         let (setup, limit, piece) = try setUp(resource)
         let tenant = Tenant(nil, in: setup.cluster)
         for _ in 0..<18 { try tenant.take(resource, locator: setup.locator) }
         #expect(try (limit - 2 * piece...limit).contains(tenant.use(of: resource).total))
+    }
+
+    @Test func aShareCountsAsUsedUpNearItsEnd() throws {
+        let (setup, _, _) = try setUp(.topics)
+        let (tenant, ledger) = (Tenant("eve", in: setup.cluster), try setup.cluster.hub.replica.ledger)
+        for _ in 0..<7 { try tenant.take(.topics, locator: setup.locator) }
+        #expect(!ledger.isShareUsedUp(of: .topics))
+        try tenant.take(.topics, locator: setup.locator)
+        #expect(Resource.allCases.filter(ledger.isShareUsedUp) == [.topics])
+    }
+
+    @Test func queuesAndTopicsShareTheRoomInMetadata() throws {
+        let (setup, _, piece) = try setUp(.metadata)
+        let tenant = Tenant("eve", in: setup.cluster)
+        for _ in 0..<5 { try tenant.take(.topics, locator: setup.locator) }
+        for _ in 0..<5 { try tenant.take(.queues, locator: setup.locator) }
+        #expect(try tenant.use(of: .metadata).own == 8 * piece && setup.cluster.hub.broker.queueCount == 3)
+    }
+
+    @Test func onlyTheUserWhoFillsTheProxyStopsBeingRead() throws {
+        let cluster = try RocketMQCluster(count: 1, node: { $0.limits[.proxyMemory] = 40_000 })
+        let (eve, ann) = (try cluster.connect(user: "eve"), try cluster.connect(user: "ann"))
+        eve.post(.send(String(repeating: "x", count: 21_000)))
+        let (refused, stored) = (try cluster.connect(user: "eve"), ann.post(.send("m")))
+        let late = refused.post(.send("late"))
+        #expect(!eve.isReading && ann.isReading)
+        #expect(try refused.response(to: late).responseCode != .success)
+        #expect(try ann.response(to: stored).responseCode == .success)
+        cluster.settle()
+        #expect(eve.isReading && refused.isReading)
+    }
+
+    /// Ann has the largest connection, but Eve has the most.
+    @Test func theUserWithTheMostUnreadResponsesLosesHerConnections() throws {
+        let cluster = try RocketMQCluster(count: 1, node: { $0.limits[.unreadResponses] = 1_000_000 })
+        let (eve, ann) = (Tenant("eve", in: cluster), Tenant("ann", in: cluster))
+        let reader = try ann.leaveUnread(300_000)
+        let links = try (0..<10).map { _ in try eve.leaveUnread(200_000, milliseconds: 50) }
+        cluster.run(milliseconds: 1_500)
+        #expect(!reader.isClosed && reader.responseBudget > 0 && links.count(where: \.isClosed) == 8)
     }
 }

@@ -97,6 +97,32 @@ import Testing
         #expect(turn(loop) { second.recorder.frames.count == 1 })
     }
 
+    private final class OneFrame: ReceiveShare {
+        var bytes = 0
+
+        func hasRoom(for bytes: Int) -> Bool { self.bytes == 0 }
+        func setArriving(_ bytes: Int) { self.bytes = bytes }
+    }
+
+    @Test func aFrameBeyondItsShareDoesNotHoldUpOthers() throws {
+        defer { server.close() }
+        let share = OneFrame()
+        server.onAccept = { [memory] in ($0.receiveMemory, $0.receiveShare) = (memory, share) }
+        let first = try begin(server, loop)
+        #expect(turn(loop) { share.bytes == 30_000 })
+        let second = try begin(server, loop)
+        #expect(turn(loop) { memory.waitingCount == 1 })
+        server.onAccept = { [memory] in $0.receiveMemory = memory }
+        let other = try begin(server, loop)
+        end(other.client)
+        #expect(turn(loop) { other.recorder.frames.count == 1 })
+        #expect(memory.waitingCount == 1)
+        end(first.client)
+        end(second.client)
+        #expect(turn(loop) { second.recorder.frames.count == 1 })
+        #expect(share.bytes == 0)
+    }
+
     @Test func aSlowConnectionIsClosedWhileOthersWait() throws {
         let (loop, memory, server) = try Self.serve(limit: 1000, frameTimeout: .milliseconds(50))
         defer { server.close() }

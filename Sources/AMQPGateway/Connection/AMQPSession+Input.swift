@@ -224,9 +224,9 @@ extension AMQPSession {
         link.markDirty()
     }
 
-    /// Whether the node has memory for a message of `bytes`. If not, `frame` is deferred until memory is free.
+    /// Whether the user has memory for a message of `bytes`. If not, `frame` is deferred until memory is free.
     func mayHold(_ bytes: Int, _ frame: AMQPFrame) -> Bool {
-        guard heldBytes + bytes > Self.guaranteedBytes, gateway.isOverMemoryLimit else { return true }
+        guard heldBytes + bytes > Self.guaranteedBytes, isOverShare else { return true }
         postpone(frame)
         return false
     }

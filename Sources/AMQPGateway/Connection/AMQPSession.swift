@@ -1,4 +1,5 @@
 import HoldfastAMQPWire
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
@@ -41,7 +42,12 @@ final class AMQPSession: ClientSession, QueueConnectionDelegate {
     /// `AMQPMethod.id` of the method that is being handled; 0 if none is.
     var currentMethod: UInt32 = 0
     /// Memory that counts against `AMQPSettings.maximumHeldBytesPerConnection`.
-    var heldBytes = 0 { didSet { gateway.metrics.heldBytes += heldBytes - oldValue } }
+    var heldBytes = 0 {
+        didSet {
+            gateway.metrics.heldBytes += heldBytes - oldValue
+            link.account.add(heldBytes - oldValue, of: .amqpMemory)
+        }
+    }
     private var closeReason = ""
 
     init(_ gateway: AMQPGateway, _ link: ClientLink) {
@@ -101,13 +107,13 @@ final class AMQPSession: ClientSession, QueueConnectionDelegate {
     /// Bytes that wait for the socket.
     var unsentBytes: Int { output.count + link.queuedBytes }
 
-    /// Room for deliveries, in bytes. It shrinks when the node's clients together have much unread output. Otherwise
+    /// Room for deliveries, in bytes. It shrinks when the user's clients together have much unread output. Otherwise
     /// `GatewayHub` would close slow consumers to free memory.
     var deliveryCapacity: Int {
         guard !link.isMuted, link.isOpen, heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3 else {
             return 0
         }
-        return max((gateway.isOutputMemoryLow ? 16 << 10 : 1 << 20) - unsentBytes, 0)
+        return max((link.isOutputMemoryLow ? 16 << 10 : 1 << 20) - unsentBytes, 0)
     }
 
     func updateCredit() {
@@ -116,6 +122,9 @@ final class AMQPSession: ClientSession, QueueConnectionDelegate {
     }
 
     // MARK: Memory
+
+    /// Whether the connections of the client's user hold more than its share.
+    var isOverShare: Bool { link.account.room(for: .amqpMemory) < 0 }
 
     /// Charges `bytes` of memory to the connection. Throws if that would exceed the connection's limit.
     func hold(_ bytes: Int) throws(AMQPError) {

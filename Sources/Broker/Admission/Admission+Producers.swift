@@ -111,7 +111,7 @@ extension ResourceLimits {
             return error
         }
         guard let open = broker.transaction(ofProducer: producer),
-            open.memoryBytes > Transaction.baseBytes + open.name.count
+            open.memoryBytes > Transaction.baseBytes(of: open.name)
         else { return nil }
         return refusal(
             MemoryLayout<PartitionKey>.stride, of: .transactions, for: owner, broker.use(of: .transactions, by: owner))

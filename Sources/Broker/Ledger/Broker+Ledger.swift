@@ -52,6 +52,8 @@ extension Broker {
         case .subscriptions: body(state.subscriptions.usage)
         case .subscribedPartitions: body(state.subscriptions.positionUsage)
         case .queues: body(directory.queueUsage)
+        case .metadata: body(directory.metadataUsage)
+        case .largeRequests, .waitingRequests, .proxyMemory, .amqpMemory, .unreadResponses, .unsettled: break
         case .routing: body(state.routing.bindings.usage)
         case .deduplication: body(state.dedup.usage)
         // These two count by the numbers of owners.
@@ -65,13 +67,15 @@ extension Broker {
     // MARK: Claims
 
     /// Amounts that a command would add to the state now. A command that makes nothing larger has no claim, so it is
-    /// never refused. The queue manager itself checks the declarations of queues, exchanges and bindings.
+    /// never refused. The queue manager itself checks the memory of queues, exchanges and bindings.
     package func claims(of command: Command, by author: Principal) -> [Claim] {
         switch command {
         case .topics(let command): return claims(of: command, by: author)
         case .transactions(let command): return claims(of: command, by: author)
         case .groups(let command): return claims(of: command, by: author)
         case .offsets(.commit(let group, let offsets)): return claims(committing: offsets, in: group, by: author)
+        case .queues(.declare(let queue, _)):
+            return [Claim(queue.metadataBytes, of: .metadata, for: Principal(declaredBy: queue.owner))]
         // RocketMQ sends of all users need the producer ids of the nodes.
         case .producers(.allocate) where author != .cluster: return [Claim(1, of: .producerIDs, for: author)]
         case .configuration(.set(.group(let name), let changes, _)):
@@ -95,11 +99,18 @@ extension Broker {
         if case .refused = directory.preview(command) { return [] }
         switch command {
         case .create(let name, _, let count, _, _):
-            let claims = [Claim(1, of: .topics, for: author), Claim(Int(count), of: .partitions, for: author)]
+            let claims = [
+                Claim(1, of: .topics, for: author), Claim(Int(count), of: .partitions, for: author),
+                Claim(MetadataSize.ofTopic(name, partitions: Int(count)), of: .metadata, for: author),
+            ]
             return TopicName.isOfGroup(name) ? claims + [Claim(1, of: .groupTopics, for: author)] : claims
         case .addPartitions(let number, let total):
             guard let topic = storedTopic(number: number) else { return [] }
-            return [Claim(Int(total) - topic.partitions.count, of: .partitions, for: topic.owner)]
+            let added = Int(total) - topic.partitions.count
+            return [
+                Claim(added, of: .partitions, for: topic.owner),
+                Claim(added * MetadataSize.ofPartition, of: .metadata, for: topic.owner),
+            ]
         case .addSources(let number, let names):
             guard let topic = storedTopic(number: number) else { return [] }
             return [Claim(Topic.memoryBytes(ofSources: names), of: .groups, for: topic.owner)]
@@ -110,7 +121,7 @@ extension Broker {
     private func claims(of command: TransactionCommand, by author: Principal) -> [Claim] {
         switch command {
         case .initialize(let name, _, _) where transaction(named: name)?.owner != author:
-            let bytes = Transaction.baseBytes + name.count
+            let bytes = Transaction.baseBytes(of: name)
             return [Claim(bytes, of: .transactions, for: author), Claim(1, of: .producerIDs, for: author)]
         case .add(let name, _, let partitions, let group):
             return claims(ofTransaction: name) { $0.add(partitions, group: group, index: 0, now: 0) }

@@ -4,6 +4,7 @@ package enum Resource: UInt8, CaseIterable, Sendable {
     case subscriptions, subscribedPartitions, queues, routing, deduplication
     case groupMembers, halfMessages, locks, waitingTakes, transactionRoutes, patternMatches
     case shareSessions, heartbeats, producerGroups, pulls, takeMemory, waitingOffsets, sendBacks, renewals
+    case largeRequests, waitingRequests, proxyMemory, amqpMemory, unreadResponses, unsettled, metadata
 
     package enum Unit: String, Sendable {
         case count, bytes
@@ -73,6 +74,20 @@ package enum Resource: UInt8, CaseIterable, Sendable {
         case .waitingOffsets: count("waiting-offsets", .node, 100_000, "RocketMQ offsets on their way to the leader")
         case .sendBacks: count("send-backs", .node, 80_000, "send-backs that are not stored yet")
         case .renewals: count("renewals", .node, 400_000, "messages in unfinished batches of gRPC push consumers")
+        case .largeRequests:
+            memory(
+                "large-requests", .node, mebibytes: 256, "large requests that arrive or wait for their turn",
+                setting: "arriving-request-bytes")
+        case .waitingRequests: memory("waiting-requests", .node, mebibytes: 320, "RocketMQ requests that wait")
+        case .proxyMemory: memory("proxy-memory", .node, mebibytes: 128, "sends and calls on their way to the leader")
+        case .amqpMemory:
+            memory("amqp-memory", .node, mebibytes: 256, "AMQP channels with their messages and consumers")
+        case .unreadResponses:
+            memory(
+                "unread-answers", .node, mebibytes: 256, "unread answers beyond 64 KiB of each connection",
+                setting: "unread-answer-bytes")
+        case .unsettled: count("unsettled", .leader, 2_000_000, "unsettled messages of subscriptions")
+        case .metadata: memory("metadata", .cluster, mebibytes: 60, "topics and queues in Kafka's Metadata response")
         }
     }
 }

@@ -33,11 +33,16 @@ package struct ResourceLimits: Sendable {
     /// Whether `owner` gets only a share of each limit.
     package func hasShare(_ owner: Principal) -> Bool { areRulesEnforced || owner != .anonymous && owner != .cluster }
 
+    /// Largest amount that `owner` may have, while the others keep theirs.
+    package func share(of resource: Resource, for owner: Principal, _ use: ResourceUse) -> Int {
+        let rest = max(self[resource] - (use.total - use.own), 0)
+        return hasShare(owner) ? (rest + 1) / 2 : rest
+    }
+
     /// Error if `owner` may not add `amount` to the resource; otherwise nil.
     package func refusal(_ amount: Int, of resource: Resource, for owner: Principal, _ use: ResourceUse) -> BrokerError?
     {
-        let (free, isShare) = (self[resource] - use.total, hasShare(owner))
-        if amount <= 0 || amount <= (isShare ? (free - use.own + 1) / 2 : free) { return nil }
-        return .exhausted(resource, limit: self[resource], isShare: isShare)
+        if amount <= 0 || amount <= share(of: resource, for: owner, use) - use.own { return nil }
+        return .exhausted(resource, limit: self[resource], isShare: hasShare(owner))
     }
 }

@@ -28,11 +28,9 @@ package struct QueueDeclaration: Equatable, Sendable {
     /// Size of the encoded arguments, in bytes.
     package var argumentBytes: Int { packedArguments.byteCount }
     /// Memory charged for the queue, in bytes. This includes the leader's state for the queue, but not its messages.
-    /// A long topic name costs more, so that all queues together take about half of Kafka's largest Metadata response.
-    package var memoryBytes: Int {
-        let longName = 16 * max(name.topicName.count - 64, 0)
-        return 2_048 + 4 * (name.host.count + name.name.count) + longName + argumentBytes + owner.count
-    }
+    package var memoryBytes: Int { 2_048 + 4 * (name.host.count + name.name.count) + argumentBytes + owner.count }
+    /// Size of the queue's topic in Kafka's Metadata response, in bytes. Exclusive queues are not listed there.
+    package var metadataBytes: Int { MetadataSize.ofTopic(name.topicName, partitions: 1) }
 }
 
 /// Replicated state of a queue. Its messages are the records of its topic, which has one partition. A message is

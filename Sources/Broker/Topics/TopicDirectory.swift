@@ -48,6 +48,8 @@ struct TopicDirectory: Sendable {
     var sourceUsage = Tally<Principal>()
     /// Memory of the queues, in bytes.
     private(set) var queueUsage = Tally<Principal>()
+    /// `MetadataSize` of the topics and queues that have a name.
+    private(set) var metadataUsage = Tally<Principal>()
     /// Number of the producers' states in all partitions, by `ProducerRegistry.ownerNumber`.
     var producerStates = Tally<UInt32>()
     /// Number of queues in each virtual host.
@@ -117,6 +119,7 @@ struct TopicDirectory: Sendable {
         topicUsage.add(sign, to: topic.owner)
         if TopicName.isOfGroup(topic.name) { groupTopicUsage.add(sign, to: topic.owner) }
         partitionUsage.add(sign * topic.partitions.count, to: topic.owner)
+        metadataUsage.add(sign * MetadataSize.ofTopic(topic.name, partitions: topic.partitions.count), to: topic.owner)
         sourceUsage.add(sign * Topic.memoryBytes(ofSources: topic.sources), to: topic.owner)
     }
 
@@ -135,7 +138,9 @@ struct TopicDirectory: Sendable {
         queueCount += sign
         attemptTotal += sign * queue.attempts.ranges.count
         if queue.marks.contains(.isInternal) { return }
-        queueUsage.add(sign * queue.declaration.memoryBytes, to: Principal(declaredBy: queue.declaration.owner))
+        let owner = Principal(declaredBy: queue.declaration.owner)
+        queueUsage.add(sign * queue.declaration.memoryBytes, to: owner)
+        if queue.session == nil { metadataUsage.add(sign * queue.declaration.metadataBytes, to: owner) }
         queuesOfHost.add(sign, to: queue.declaration.name.host)
     }
 
@@ -167,6 +172,7 @@ struct TopicDirectory: Sendable {
         topics[slot].partitions.append(contentsOf: repeatElement(PartitionState(), count: count))
         partitionTotal += count
         partitionUsage.add(count, to: topics[slot].owner)
+        metadataUsage.add(count * MetadataSize.ofPartition, to: topics[slot].owner)
     }
 
     /// True if a topic with this name was deleted, and producers that wrote to it may still be remembered.

@@ -52,12 +52,16 @@ package struct Transaction: Equatable, Sendable {
 
     package var isOngoing: Bool { phase == .ongoing }
 
+    /// Memory charged for a transactional id alone, in bytes. A long name costs more, so that all ids fit into one
+    /// response to Kafka's ListTransactions.
+    static func baseBytes(of name: ByteString) -> Int { baseBytes + name.count + max(name.count - 255, 0) }
+
     /// Memory charged for the transactional id and its transaction, in bytes.
     var memoryBytes: Int {
         let contents = groups.reduce(MemoryLayout<PartitionKey>.stride * partitions.count) { sum, part in
             part.offsets.reduce(sum + 64 + part.group.count) { $0 + 64 + $1.metadata.count }
         }
-        return Self.baseBytes + name.count + max(contents - Self.includedBytes, 0)
+        return Self.baseBytes(of: name) + max(contents - Self.includedBytes, 0)
     }
 
     package func contains(_ key: PartitionKey) -> Bool {

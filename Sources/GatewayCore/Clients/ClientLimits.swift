@@ -1,4 +1,6 @@
+import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 
 /// Recent activity of one client. Requests only set flags, and `ClientLimits` converts the flags to times.
 struct ClientActivity {
@@ -11,13 +13,13 @@ struct ClientActivity {
     var behindSince: Instant?
 }
 
-/// Closes idle connections, and keeps the unread responses of all clients near `GatewaySettings.maximumUnreadBytes`.
+/// Closes idle connections, and keeps the unread responses of each user near its share of `Resource.unreadResponses`.
 ///
-/// Above that limit, the node stops reading requests from clients with more than `guaranteedBytes` unread. Clients that
+/// Above the share, the node stops reading from its clients that have more than `guaranteedBytes` unread. Clients that
 /// do not catch up within `interval` are disconnected, largest backlog first. Disconnecting them at once would also hit
 /// healthy consumers when many fetch the same large batch.
 struct ClientLimits {
-    /// Size of unread responses that each client may have even when the node is over its total limit, in bytes.
+    /// Size of unread responses that each client may have even when its user is above its share, in bytes.
     static let guaranteedBytes = 64 << 10
     /// Interval between checks, and time that a client has to catch up.
     private static let interval = Duration.milliseconds(500)
@@ -38,7 +40,7 @@ struct ClientLimits {
             link.abort(reason: "the client \(what) for \(Self.idleMilliseconds(of: link)) ms")
         }
         if silent.count <= Self.maximumClosesPerTick { nextCheck = now + Self.interval }
-        if hub.responseBudget < 0 { closeSlowReaders(hub, now: now) }
+        closeSlowReaders(hub, now: now)
     }
 
     /// Time for which the client may be silent, in milliseconds.
@@ -48,12 +50,16 @@ struct ClientLimits {
     }
 
     private func closeSlowReaders(_ hub: GatewayHub, now: Instant) {
+        let (ledger, limit) = (hub.replica.ledger, hub.replica.ledger.limits[.unreadResponses])
+        // No user is above its share while half of the limit is free.
+        guard ledger.localTotal(of: .unreadResponses) > limit / 2 else { return }
         let behind = hub.clients { now - ($0.activity.behindSince ?? now) >= Self.interval }
-        for link in behind.sorted(by: { $0.unreadBytes > $1.unreadBytes }) where hub.responseBudget < 0 {
+            .sorted { $0.unreadBytes > $1.unreadBytes }
+        ledger.reclaim(.unreadResponses, from: behind, owner: \.client.principal) { link in
             hub.metrics.closedUnread += 1
             link.abort(
-                reason: "the client has not read \(link.unreadBytes) bytes, and all clients together exceed "
-                    + "unread-answer-bytes \(hub.settings.maximumUnreadBytes)")
+                reason: "the client has not read \(link.unreadBytes) bytes, and its user exceeds the share of "
+                    + "unread-answer-bytes \(limit)")
         }
     }
 }

@@ -14,6 +14,8 @@ package final class ClientLink {
     package let isForwarded: Bool
     package private(set) var client: ClientIdentity
     package private(set) var rights: Rights
+    /// Account of the client's user.
+    package private(set) var account: LedgerAccount
     /// State of the login; nil if the client has logged in or need not log in.
     var login: Login?
     var usage = QuotaUsage()
@@ -49,7 +51,14 @@ package final class ClientLink {
     /// Frames that wait until a leader is known, or until earlier requests of this client have completed.
     private var held: [ByteSlice] = []
     /// Size of the frame that waits for another thread or for its turn to write, in bytes; 0 if none does.
-    private var offloadedBytes = 0 { didSet { hub.offloadedBytes += offloadedBytes - oldValue } }
+    private var offloadedBytes = 0 {
+        didSet {
+            hub.offloadedBytes += offloadedBytes - oldValue
+            account.add(offloadedBytes - oldValue, of: .largeRequests)
+        }
+    }
+    /// Size of the large frame that the server is receiving, in bytes; 0 if there is none.
+    package var arrivingBytes = 0 { didSet { account.add(arrivingBytes - oldValue, of: .largeRequests) } }
 
     init(
         _ hub: GatewayHub, _ protocolID: ProtocolID, _ connection: any ClientConnection, _ client: ClientIdentity,
@@ -64,6 +73,7 @@ package final class ClientLink {
         self.client = client
         self.isForwarded = isForwarded
         rights = Rights(hub, of: client)
+        account = hub.replica.ledger.account(of: client.principal)
     }
 
     package var replica: Replica { hub.node.replica }
@@ -82,14 +92,22 @@ package final class ClientLink {
         hub.awaitingLogin.remove(number)
         client.principal = Principal.user(user)
         rights = Rights(hub, of: client)
+        chargeAll(sign: -1)
+        account = replica.ledger.account(of: client.principal)
+        chargeAll(sign: 1)
         usage = QuotaUsage()
         connection?.loginSucceeded()
+    }
+
+    private func chargeAll(sign: Int) {
+        account.add(sign * chargedUnreadBytes, of: .unreadResponses)
+        account.add(sign * (arrivingBytes + offloadedBytes), of: .largeRequests)
     }
 
     func end() {
         isClosed = true
         held = []
-        offloadedBytes = 0
+        (offloadedBytes, arrivingBytes) = (0, 0)
         connection = nil
         session?.onEnd()
         session = nil
@@ -226,19 +244,41 @@ package final class ClientLink {
 
     // MARK: Flow control
 
+    /// Number of bytes by which the unread responses of the client's user may still grow; negative above its share.
+    /// Gateways shrink their responses when the budget is low.
+    package var responseBudget: Int { account.room(for: .unreadResponses) }
+
+    /// Whether the unread responses of the client's user take more than half of its share.
+    package var isOutputMemoryLow: Bool { account[.unreadResponses] > responseBudget }
+
+    /// Whether the user's share has room for a large frame of `bytes`. Each user may have one frame of any size. The
+    /// server enforces the limit for all users together.
+    package func mayReceive(large bytes: Int) -> Bool {
+        mustLogIn || !account.hasShare || account[.largeRequests] == 0 || bytes <= account.room(for: .largeRequests)
+    }
+
+    /// Part of `unreadBytes` that the user is charged for. The node cannot take the guaranteed part back, so a user
+    /// with many connections could use it to make the shares of the others small.
+    private var chargedUnreadBytes: Int { max(unreadBytes - ClientLimits.guaranteedBytes, 0) }
+
     /// Updates `unreadBytes`. Returns whether the backlog is so large that the link must stop reading.
     @discardableResult private func recount() -> Bool {
         guard let backlog = session?.backlog, let queued = connection?.queuedBytes else { return false }
         count(unread: backlog.bytes + queued)
         var limit = login == nil ? hub.settings.maximumQueuedBytes : hub.settings.maximumBytesBeforeLogin
-        if hub.responseBudget < 0 { limit = min(limit, ClientLimits.guaranteedBytes) }
+        if responseBudget < 0 { limit = min(limit, ClientLimits.guaranteedBytes) }
         return backlog.isFull || max(backlog.bytes, queued) > limit
     }
 
     private func count(unread bytes: Int) {
         hub.unreadBytes += bytes - unreadBytes
+        let before = chargedUnreadBytes
         unreadBytes = bytes
         if bytes <= ClientLimits.guaranteedBytes { activity.behindSince = nil }
+        guard chargedUnreadBytes != before else { return }
+        let wasLow = isOutputMemoryLow
+        account.add(chargedUnreadBytes - before, of: .unreadResponses)
+        if isOutputMemoryLow, !wasLow { hub.lowOutputMemoryCount += 1 }
     }
 
     /// Updates `activity`. A client that reads slowly, or that waits for this node, does not count as idle.

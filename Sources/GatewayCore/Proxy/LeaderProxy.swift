@@ -6,6 +6,7 @@ import HoldfastPorts
 /// Carries appends, calls and the operations on queues from the sessions of any node to the leader. They outlive a
 /// change of leader, so a session notices only a pause. The proxy checks no rights and no quotas for appends and calls.
 ///
+/// A request's memory is charged to its `account`; nil stands for the node itself.
 /// A completion is called once, on the event loop. Only a request that is refused at once completes during its call.
 package final class LeaderProxy {
     private struct Connection {
@@ -58,7 +59,7 @@ package final class LeaderProxy {
         server = ProxyServer(hub)
         writers = PartitionWriters(hub)
         (queues, lastTick) = (QueueConnections(hub), hub.now)
-        budget = ProxyBudget(limit: hub.settings.maximumProxyBytes)
+        budget = ProxyBudget(hub.replica.ledger)
         calls = PendingCalls(budget)
         (internalQueues, halfMessages) = (InternalAppender(hub), HalfMessages(hub))
         subscriptions = SubscriptionOperations(hub)
@@ -75,22 +76,25 @@ package final class LeaderProxy {
     /// be stored. With the deadline `distantFuture`, only a refusal that no retry can change is a failure. The result's
     /// `logAppendTime` is -1 if the connection to the leader was lost meanwhile.
     package func append(
-        _ records: [NewRecord], to key: PartitionKey, deadline: Instant,
+        _ records: [NewRecord], to key: PartitionKey, for account: LedgerAccount? = nil, deadline: Instant,
         completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
     ) {
         if records.isEmpty { return completion(.failure(.refused(.unreadableRecords))) }
         let size = records.reduce(0) { $0 + $1.maximumSize }
-        if let error = budget.take(size, mayRefuse: deadline != .distantFuture) { return completion(.failure(error)) }
-        writers.add(PendingAppend(records, size: size, deadline: deadline, budget, completion), to: key)
+        if let error = budget.take(size, for: account, mayRefuse: deadline != .distantFuture) {
+            return completion(.failure(error))
+        }
+        writers.add(PendingAppend(records, size: size, deadline: deadline, budget, account, completion), to: key)
         connect()
     }
 
     /// Runs a call on the leader. A node's calls begin there in order, and are repeated until they have a response. The
     /// error is `timedOut` at the deadline, and `unreadable` if the leader does not know the call.
     package func call<Call: LeaderCall>(
-        _ call: Call, deadline: Instant, completion: @escaping (Result<Call.Response, OperationError>) -> Void
+        _ call: Call, for account: LedgerAccount? = nil, deadline: Instant,
+        completion: @escaping (Result<Call.Response, OperationError>) -> Void
     ) {
-        calls.add(Call.id, call.proxyPayload, deadline: deadline) {
+        calls.add(Call.id, call.proxyPayload, for: account, deadline: deadline) {
             completion($0.flatMap { Call.Response.decode(proxyPayload: $0) })
         }
         connect()
@@ -102,7 +106,7 @@ package final class LeaderProxy {
         deadline: Instant, completion: @escaping (OperationError?) -> Void
     ) {
         let request = CreateTopicCall(name: name, partitions: Int64(partitions), configs: configs, owner: owner)
-        change(by: request, deadline: deadline, completion)
+        change(by: request, for: hub.replica.ledger.account(of: owner), deadline: deadline, completion)
     }
 
     /// Adds names to `Topic.sources`. `completion` gets nil when this node knows them.
@@ -110,14 +114,15 @@ package final class LeaderProxy {
         _ names: [ByteString], to topic: UInt32, deadline: Instant, completion: @escaping (OperationError?) -> Void
     ) {
         if names.isEmpty { return completion(nil) }
-        change(by: AddSourcesCall(topic: topic, names: names), deadline: deadline, completion)
+        change(by: AddSourcesCall(topic: topic, names: names), for: nil, deadline: deadline, completion)
     }
 
     /// Runs a call whose response is a log index, and waits until this node has applied that entry.
     private func change<Call: LeaderCall>(
-        by request: Call, deadline: Instant, _ completion: @escaping (OperationError?) -> Void
+        by request: Call, for account: LedgerAccount?, deadline: Instant,
+        _ completion: @escaping (OperationError?) -> Void
     ) where Call.Response == UInt64 {
-        call(request, deadline: deadline) { [unowned hub] result in
+        call(request, for: account, deadline: deadline) { [unowned hub] result in
             switch result {
             case .success(let index):
                 hub.acknowledgements.whenApplied(index, deadline: deadline) { completion($0 ? nil : .timedOut) }
@@ -134,9 +139,9 @@ package final class LeaderProxy {
     /// Keeps a connection to the leader from now on. Appends and calls do this, too.
     package func connect() { (isActive, hasWork) = (true, true) }
 
-    /// Whether so many appends and calls wait that sessions must stop reading. A session reports this in
+    /// Whether so many appends and calls of a user wait that its sessions must stop reading. A session reports this in
     /// `SessionBacklog.isFull`, and its link resumes by itself.
-    package var isFull: Bool { budget.isFull }
+    package func isFull(for account: LedgerAccount) -> Bool { budget.isFull(for: account) }
     /// Memory of the appends and calls that have no result yet, in bytes.
     package var pendingBytes: Int { budget.bytes }
 

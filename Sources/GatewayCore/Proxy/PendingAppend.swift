@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 import HoldfastQueues
 
 /// One call of `LeaderProxy.append`, until its completion.
@@ -18,10 +19,12 @@ final class PendingAppend {
     var isSuspect = false
     private var completion: Completion?
     private let budget: ProxyBudget
+    private let account: LedgerAccount?
 
-    /// Creates an append whose `size` was taken from `budget`.
+    /// Creates an append whose `size` was taken from `budget`, for `account`.
     init(
-        _ records: [NewRecord], size: Int, deadline: Instant, _ budget: ProxyBudget, _ completion: @escaping Completion
+        _ records: [NewRecord], size: Int, deadline: Instant, _ budget: ProxyBudget, _ account: LedgerAccount?,
+        _ completion: @escaping Completion
     ) {
         self.records = EncodedRecords(records, size: size)
         owner = records.first.flatMap { WaitingEnvelope.owner(in: $0.headers) }
@@ -29,6 +32,7 @@ final class PendingAppend {
         self.size = size
         self.deadline = deadline
         self.budget = budget
+        self.account = account
         self.completion = completion
     }
 
@@ -38,7 +42,7 @@ final class PendingAppend {
     func complete(_ result: Result<AppendedRecords, OperationError>) {
         guard let completion else { return }
         (self.completion, records) = (nil, nil)
-        budget.release(size)
+        budget.release(size, for: account)
         completion(result)
     }
 

@@ -45,19 +45,20 @@ package final class SubscriptionOperations {
         hub.proxy.call(CancelTakeCall(group: group, token: token), deadline: hub.defaultDeadline) { _ in }
     }
 
-    /// See `SubscriptionManager.settle`. Receipts of another group or topic are invalid. `user` is charged for the
-    /// dead letters of rejected messages.
+    /// See `SubscriptionManager.settle`. Receipts of another group or topic are invalid. `account` is charged for
+    /// the call, and for the dead letters of rejected messages.
     package func settle(
         _ receipts: [TakeReceipt], group: ByteString, topic: UInt32, _ type: AckType, milliseconds: Int64 = 0,
-        by user: Principal = .anonymous, deadline: Instant,
+        by account: LedgerAccount? = nil, deadline: Instant,
         completion: @escaping (Result<[Bool], OperationError>) -> Void
     ) {
         guard receipts.count <= Self.maximumMessages else {
             return completion(.failure(.refused(.tooMany("receipts in a request", limit: Self.maximumMessages))))
         }
         let call = SettleCall(
-            receipts: receipts, group: group, topic: topic, type: type, milliseconds: milliseconds, user: user)
-        hub.proxy.call(call, deadline: deadline) { result in
+            receipts: receipts, group: group, topic: topic, type: type, milliseconds: milliseconds,
+            user: account?.owner ?? .anonymous)
+        hub.proxy.call(call, for: account, deadline: deadline) { result in
             completion(result.flatMap { $0.count == receipts.count ? .success($0) : .failure(.unreadable) })
         }
     }

@@ -20,7 +20,8 @@ package struct DelayOperations {
     /// Stores a message that is appended to the partition `key` once, and not before it is due. For `deadline` and
     /// the errors, see `LeaderProxy.append`. A delay of more than a year is refused with `timestampOutOfRange`.
     package func append(
-        _ record: NewRecord, to key: PartitionKey, due: Due, deadline: Instant, completion: @escaping WaitingCompletion
+        _ record: NewRecord, to key: PartitionKey, due: Due, for account: LedgerAccount? = nil, deadline: Instant,
+        completion: @escaping WaitingCompletion
     ) {
         let now = hub.proxy.leaderMilliseconds
         let (event, time): (WaitingEnvelope.Event, Int64)
@@ -33,7 +34,8 @@ package struct DelayOperations {
         guard time <= now &+ Self.maximum.wholeMilliseconds else {
             return completion(.failure(.refused(.timestampOutOfRange(timestamp: time, now: now))))
         }
-        hub.proxy.internalQueues.append(record, to: key, event, deadline: deadline, completion: completion)
+        hub.proxy.internalQueues.append(
+            record, to: key, event, for: account, deadline: deadline, completion: completion)
     }
 }
 

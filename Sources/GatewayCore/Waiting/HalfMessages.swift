@@ -35,7 +35,7 @@ package final class HalfMessages {
     /// errors, see `LeaderProxy.append`. While the share of `owner` is used up, the error is `queueFull`.
     package func append(
         _ record: NewRecord, to key: PartitionKey, producerGroup: ByteString, transactionID: ByteString,
-        firstCheckAfter: Duration? = nil, owner: Principal, deadline: Instant,
+        firstCheckAfter: Duration? = nil, owner: Principal, for account: LedgerAccount? = nil, deadline: Instant,
         completion: @escaping WaitingCompletion
     ) {
         let size = max(producerGroup.count, transactionID.count)
@@ -45,7 +45,8 @@ package final class HalfMessages {
         let origin = WaitingEnvelope.Origin(
             producerGroup: producerGroup, transactionID: transactionID, node: hub.replica.node.rawValue,
             firstCheck: firstCheckAfter?.wholeMilliseconds, owner: owner)
-        hub.proxy.internalQueues.append(record, to: key, .end(origin), deadline: deadline, completion: completion)
+        hub.proxy.internalQueues.append(
+            record, to: key, .end(origin), for: account, deadline: deadline, completion: completion)
     }
 
     /// Commits or rolls back the open message at `offset`. The first end of a message wins. A nil `transactionID` is

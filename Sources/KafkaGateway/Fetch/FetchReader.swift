@@ -34,7 +34,7 @@ struct FetchReader {
         var ranges: Range<Int>
     }
 
-    /// Size that a response may have even if `GatewayHub.responseBudget` is used up, in bytes.
+    /// Size that a response may have even if `ClientLink.responseBudget` is used up, in bytes.
     private static let guaranteedBytes = 1 << 20
 
     private let session: KafkaSession
@@ -96,7 +96,7 @@ struct FetchReader {
     }
 
     private func limit(of request: FetchRequest) -> Int {
-        let budget = max(gateway.hub.responseBudget / 2, Self.guaranteedBytes)
+        let budget = max(session.link.responseBudget / 2, Self.guaranteedBytes)
         return min(max(Int(request.maxBytes), 1), gateway.settings.maximumFetchBytes, budget)
     }
 

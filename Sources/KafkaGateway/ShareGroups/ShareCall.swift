@@ -203,7 +203,7 @@ final class ShareCall {
     private func demand() -> Demand {
         // After a change of the rules, the client's next request checks them. So a denied client locks no record.
         guard connection.link.isOpen, !hasNewRules else { return .gone }
-        let limit = gateway.hub.responseBudget < 0 ? 0 : TakeRequest.maximumAnswerBytes
+        let limit = connection.link.responseBudget < 0 ? 0 : TakeRequest.maximumAnswerBytes
         return connection.link.queuedBytes > limit ? .paused : .ready
     }
 

@@ -5,22 +5,51 @@ import HoldfastBroker
 /// The ledger adds two parts. The broker counts the replicated tables. This node counts its own tables, and the claims
 /// of the commands that it has proposed and not applied yet.
 package final class Ledger {
+    struct Entry {
+        weak var account: LedgerAccount?
+    }
+
     package var limits: ResourceLimits
     private let machine: StateMachine
     private var local = Resource.allCases.map { _ in Tally<Principal>() }
+    /// Accounts that somebody holds. An account removes itself.
+    var accounts: [Principal: Entry] = [:]
+    /// Sum of all accounts, for each resource.
+    var accountTotals = Resource.allCases.map { _ in 0 }
 
     init(_ limits: ResourceLimits, _ machine: StateMachine) { (self.limits, self.machine) = (limits, machine) }
 
     package func usage(of resource: Resource) -> Tally<Principal> {
         var sum = machine.broker.usage(of: resource)
         sum.add(local[Int(resource.rawValue)])
+        guard accountTotals[Int(resource.rawValue)] != 0 else { return sum }
+        for (owner, entry) in accounts { sum.add(entry.account?[resource] ?? 0, to: owner) }
         return sum
     }
 
     package func use(of resource: Resource, by owner: Principal) -> ResourceUse {
         var use = machine.broker.use(of: resource, by: owner)
         use.add(local[Int(resource.rawValue)], for: owner)
+        if case let total = accountTotals[Int(resource.rawValue)], total != 0 {
+            (use.total, use.own) = (use.total + total, use.own + (accounts[owner]?.account?[resource] ?? 0))
+        }
         return use
+    }
+
+    /// Amount of all owners, without the replicated tables.
+    package func localTotal(of resource: Resource) -> Int {
+        local[Int(resource.rawValue)].total + accountTotals[Int(resource.rawValue)]
+    }
+
+    /// Whether some owner has nine tenths of its share. Large requests are refused before the share is quite used up.
+    package func isShareUsedUp(of resource: Resource) -> Bool {
+        // Such an owner leaves less than two thirds of the limit free. This check needs no walk over the owners.
+        guard use(of: resource, by: .cluster).total >= limits[resource] / 3 else { return false }
+        let usage = usage(of: resource)
+        return usage.owners.contains { owner in
+            let share = limits.share(of: resource, for: owner, .init(total: usage.total, own: usage[owner]))
+            return usage[owner] >= share - share / 10
+        }
     }
 
     /// Error if `owner` may not add `amount`; otherwise nil. `planned` counts too, but is not in the ledger.
@@ -38,7 +67,33 @@ package final class Ledger {
     }
 
     /// Frees all of a resource whose table was emptied. The resource must have no `Reservation`.
-    package func clear(_ resource: Resource) { local[Int(resource.rawValue)] = Tally() }
+    package func clear(_ resource: Resource) {
+        (local[Int(resource.rawValue)], accountTotals[Int(resource.rawValue)]) = (Tally(), 0)
+        for entry in accounts.values { entry.account?.amounts[Int(resource.rawValue)] = 0 }
+    }
+
+    // MARK: Accounts
+
+    package func account(of owner: Principal) -> LedgerAccount {
+        if let account = accounts[owner]?.account { return account }
+        let account = LedgerAccount(owner, in: self)
+        accounts[owner] = Entry(account: account)
+        return account
+    }
+
+    /// Calls `evict` for an owner's `holders`, in their order, until the owner is within its share. The largest owner
+    /// comes first. While that owner stays above its share, the others lose nothing: it has shrunk their shares.
+    package func reclaim<Holder>(
+        _ resource: Resource, from holders: [Holder], owner: (Holder) -> Principal, evict: (Holder) -> Void
+    ) {
+        guard !holders.isEmpty else { return }
+        let (usage, holdersOfOwner) = (usage(of: resource), Dictionary(grouping: holders, by: owner))
+        for owner in usage.owners.sorted(by: { usage[$0] > usage[$1] }) {
+            let account = account(of: owner)
+            for holder in holdersOfOwner[owner] ?? [] where account.room(for: resource) < 0 { evict(holder) }
+            if account.room(for: resource) < 0 { return }
+        }
+    }
 
     // MARK: Reservations
 

@@ -26,6 +26,7 @@ package final class ImportPlan {
     private var policyCount: Int
     /// Memory that the steps add, in bytes.
     private var queueUsage = Tally<Principal>()
+    private var metadataUsage = Tally<Principal>()
     private var routingUsage = Tally<Principal>()
 
     package init(_ manager: QueueManager, queueCount: Int) {
@@ -133,11 +134,14 @@ package final class ImportPlan {
         where registry.policies.match(new, in: list, steps: &cost) == .tooCostly {
             throw .costlyPolicies(.queue(name))
         }
-        guard manager.context.ledger.refusal(new.memoryBytes, of: .queues, for: .cluster, besides: queueUsage) == nil
+        let ledger = manager.context.ledger
+        guard ledger.refusal(new.memoryBytes, of: .queues, for: .cluster, besides: queueUsage) == nil,
+            ledger.refusal(new.metadataBytes, of: .metadata, for: .cluster, besides: metadataUsage) == nil
         else {
             throw .outOfMemory(.queues, user: "")
         }
         queueUsage.add(new.memoryBytes, to: .cluster)
+        metadataUsage.add(new.metadataBytes, to: .cluster)
         queues.insert(name)
         return append(.queue(new))
     }

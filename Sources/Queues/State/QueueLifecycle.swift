@@ -41,8 +41,10 @@ final class QueueLifecycle {
     // MARK: Creating queues
 
     /// Whether the queue's owner has enough memory left to declare this queue.
-    func hasCapacity(for queue: QueueDeclaration) -> Bool {
-        context.ledger.refusal(queue.memoryBytes, of: .queues, for: Principal(declaredBy: queue.owner)) == nil
+    func hasCapacity(for queue: QueueDeclaration, isExclusive: Bool = false) -> Bool {
+        let owner = Principal(declaredBy: queue.owner)
+        return context.ledger.refusal(queue.memoryBytes, of: .queues, for: owner) == nil
+            && (isExclusive || context.ledger.refusal(queue.metadataBytes, of: .metadata, for: owner) == nil)
     }
 
     /// Whether a topic blocks this name for a new queue. An auto-created topic without settings that never had a record

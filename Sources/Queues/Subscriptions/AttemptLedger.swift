@@ -22,17 +22,18 @@ final class AttemptLedger {
     private let agenda: SubscriptionAgenda
     /// Holdings, sorted by token and `SubscribedPartition.number`.
     private var holdings = ChunkedArray<Holding>()
-    /// Number of unsettled messages that the leader has examined.
-    private var examinedCount = 0
 
     init(_ context: QueueContext, _ log: QueueLog, _ writer: MessageWriter, _ agenda: SubscriptionAgenda) {
         (self.context, self.log, self.writer, self.agenda) = (context, log, writer, agenda)
     }
 
-    /// Maximum number of unsettled messages of a partition, at this moment.
-    var partitionLimit: Int {
-        let total = max(examinedCount, context.broker.subscriptions.unsettledCount)
-        return context.environment.subscriptionLimits.unsettledOfPartition(total: total)
+    /// Maximum number of unsettled messages of a partition, at this moment. `account` belongs to the subscription's
+    /// owner. It lacks the messages of earlier leaders until this leader has examined them.
+    func partitionLimit(for account: LedgerAccount) -> Int {
+        let total = max(context.ledger.localTotal(of: .unsettled), context.broker.subscriptions.unsettledCount)
+        let use = ResourceUse(total: total, own: account[.unsettled])
+        let share = context.ledger.limits.share(of: .unsettled, for: account.owner, use)
+        return context.environment.subscriptionLimits.unsettledOfPartition(own: use.own, share: share)
     }
 
     /// Monotonic time, in milliseconds. The leader's view has its due times by this clock.
@@ -108,7 +109,7 @@ final class AttemptLedger {
         case .invisible, .locked: partition.counts.inFlight += change
         case .dead, .moving: partition.counts.deadPending += change
         }
-        examinedCount += change
+        if context.isOpen { partition.owner.account.add(change, of: .unsettled) }
         if attempt.phase == .ready { sign > 0 ? partition.ready.insert(offsets) : partition.ready.remove(offsets) }
         if attempt.phase == .dead { sign > 0 ? partition.dead.insert(offsets) : partition.dead.remove(offsets) }
         let token = attempt.token
@@ -233,5 +234,8 @@ final class AttemptLedger {
         if wait < 600_000 { agenda.wake(partition, at: max(now + .milliseconds(max(wait, 1)), partition.nextScan)) }
     }
 
-    func close() { holdings = ChunkedArray() }
+    func close() {
+        holdings = ChunkedArray()
+        context.ledger.clear(.unsettled)
+    }
 }

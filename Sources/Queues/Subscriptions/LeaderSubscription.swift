@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 import HoldfastRecords
 
 /// The leader's view of a subscription: the replicated state with all changes that this leader has made since.
@@ -10,6 +11,8 @@ final class LeaderSubscription {
     let group: ByteString
     let topic: UInt32
     let kind: Subscription.Kind
+    /// Account of the subscription's owner, who is charged for its unsettled messages.
+    let account: LedgerAccount
     var settings: SubscriptionSettings
     /// Partitions that have had work in this term.
     var partitions: [UInt32: SubscribedPartition] = [:]
@@ -34,9 +37,9 @@ final class LeaderSubscription {
     var nextWarning = Instant.zero
     var isDue = false
 
-    init(_ stored: Subscription, _ broker: Broker) {
+    init(_ stored: Subscription, _ broker: Broker, _ ledger: Ledger) {
         (id, group, topic, kind) = (stored.id, stored.group, stored.topic, stored.kind)
-        lastUser = stored.owner
+        (lastUser, account) = (stored.owner, ledger.account(of: stored.owner))
         settings = SubscriptionSettings(group: group, kind, topics: [topic], broker)
     }
 

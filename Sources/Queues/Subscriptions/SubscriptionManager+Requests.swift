@@ -129,7 +129,8 @@ extension SubscriptionManager {
         guard offsets.allSatisfy((state.logStartOffset..<state.endOffset).contains) else {
             return reply(.failure(.refused(.offsetOutOfRange(logStart: state.logStartOffset, end: state.endOffset))))
         }
-        if partition.attempts.messageCount >= ledger.partitionLimit { return reply(.failure(.refused(.entryFull))) }
+        let limit = ledger.partitionLimit(for: owner.account)
+        if partition.attempts.messageCount >= limit { return reply(.failure(.refused(.entryFull))) }
         redriven[key.topic, default: []].insert(owner.id)
         for offset in offsets where offset < partition.next {
             var attempt = Attempt(offset..<offset + 1, count: 0)
@@ -165,7 +166,8 @@ extension SubscriptionManager {
 
     /// Counts the messages of a subscription in one partition, or in all if `partition` is nil.
     package func counts(of stored: Subscription, partition: UInt32? = nil) -> SubscriptionCounts {
-        let (broker, owner, limit) = (context.broker, agenda.loaded[stored.id], ledger.partitionLimit)
+        let (broker, owner) = (context.broker, agenda.loaded[stored.id])
+        let limit = ledger.partitionLimit(for: owner?.account ?? context.ledger.account(of: stored.owner))
         var sum = SubscriptionCounts()
         let count = UInt32(broker.partitionCount(ofTopic: stored.topic) ?? 0)
         for number in partition.map({ min($0, count)..<min($0, count) + 1 }) ?? 0..<count {

@@ -204,7 +204,7 @@ package final class SubscriptionManager {
             if let stored {
                 agenda.rotation.append(owner)
                 revisit(owner, stored)
-                alarms.update(owner, limit: ledger.partitionLimit, now: context.now)
+                alarms.update(owner, limit: ledger.partitionLimit(for: owner.account), now: context.now)
             } else {
                 ended += [owner.arrivals, owner.waiters, owner.unmatched].joined().map(\.take)
                 agenda.unload(owner)

@@ -96,13 +96,11 @@ package enum AckType: UInt8, Sendable, BinaryCodable {
 package struct SubscriptionLimits: Sendable {
     /// Number of unsettled messages from which a partition delivers only retries.
     package var unsettledOfPartition = 250_000
-    /// Number of unsettled messages of all subscriptions from which each partition may have only one. From half of
-    /// this number on, each may have 1,000. So one stalled group does not stop the others.
-    package var unsettled = 2_000_000
 
-    /// Maximum number of unsettled messages of a partition, while all subscriptions together have `total`.
-    func unsettledOfPartition(total: Int) -> Int {
-        min(unsettledOfPartition, total < unsettled / 2 ? .max : total < unsettled ? 1_000 : 1)
+    /// Maximum number of unsettled messages of a partition, while its owner has `own` of its `share`. It falls to 1,000
+    /// and then to one. So one stalled group does not stop the owner's other groups.
+    func unsettledOfPartition(own: Int, share: Int) -> Int {
+        min(unsettledOfPartition, own < share / 2 ? .max : own < share ? 1_000 : 1)
     }
 }
 

@@ -123,7 +123,8 @@ final class ClientRegistry {
         let registration = request.session.registration
         let asker = registration?.groups[group] == nil ? nil : registration?.client.heartbeat.clientID
         report()
-        hub.proxy.call(ListMembersCall(group: group), deadline: hub.now + settings.queryTimeout) { result in
+        let deadline = hub.now + settings.queryTimeout
+        hub.proxy.call(ListMembersCall(group: group), for: responder.account, deadline: deadline) { result in
             if case .success(let ids) = result, !ids.isEmpty, asker.map(ids.contains) != false {
                 let session = responder.session
                 // A client that does not read could otherwise fill the memory with lists.
@@ -272,7 +273,6 @@ final class ClientRegistry {
 extension RocketMQSession {
     /// Size of the messages that the client may still get, in bytes; negative if it has too many unread.
     var responseRoom: Int {
-        let hub = link.hub
-        return (hub.responseBudget > 0 ? hub.settings.maximumQueuedBytes : 64 << 10) - unsentBytes
+        (link.responseBudget > 0 ? link.hub.settings.maximumQueuedBytes : 64 << 10) - unsentBytes
     }
 }

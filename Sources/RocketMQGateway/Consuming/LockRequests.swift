@@ -31,7 +31,8 @@ final class LockRequests {
         // C++ repeats a refused request at once.
         let due = hub.now + (request.command.language == .cpp ? settings.lockRefusalHold : .zero)
         let call = Self.call(holder, keys.sorted(), releases: false, responder)
-        hub.proxy.call(call, deadline: hub.now + settings.lockTimeout) { [unowned self] result in
+        hub.proxy.call(call, for: responder.account, deadline: hub.now + settings.lockTimeout) {
+            [unowned self] result in
             var granted: Set<PartitionKey> = []
             if case .success(let keys) = result { granted = Set(keys) }
             let send = { [granted] in
@@ -51,7 +52,8 @@ final class LockRequests {
             let keys = queues.compactMap { unlocking[holder]?.remove($0.key) }
             if unlocking[holder]?.isEmpty == true { unlocking[holder] = nil }
             let call = Self.call(holder, keys, releases: true, responder)
-            hub.proxy.call(call, deadline: hub.now + gateway.settings.consumers.queryTimeout) {
+            let deadline = hub.now + gateway.settings.consumers.queryTimeout
+            hub.proxy.call(call, for: responder.account, deadline: deadline) {
                 if case .failure(let error) = $0 { responder.fail(RocketMQError(error)) } else { responder.respond() }
             }
         }

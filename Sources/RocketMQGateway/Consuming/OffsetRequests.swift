@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRecords
 import HoldfastRocketMQWire
 
@@ -43,7 +44,7 @@ final class OffsetRequests {
         {
             gateway.consumers.rewinds.onQuery(readers)
         }
-        findAfterCommits(call) { result in
+        findAfterCommits(call, for: responder.account) { result in
             switch result {
             case .success(let offset?): responder.respond(fields: OffsetResponse(offset: offset).fields)
             case .success(nil), .failure(.unknownTopic): responder.respond(.queryNotFound)
@@ -57,13 +58,14 @@ final class OffsetRequests {
     /// Asks the leader after the offsets that this node has taken. A Java consumer commits a reset without waiting for
     /// a response, and queries at once. If its offset waits for an earlier call, the leader is asked twice.
     private func findAfterCommits(
-        _ call: FindOffsetCall, _ completion: @escaping (Result<Int64?, OperationError>) -> Void
+        _ call: FindOffsetCall, for account: LedgerAccount,
+        _ completion: @escaping (Result<Int64?, OperationError>) -> Void
     ) {
         let (deadline, isFlushed) = (deadline, committer.flush(group: call.group))
-        hub.proxy.call(call, deadline: deadline) { [unowned self] result in
+        hub.proxy.call(call, for: account, deadline: deadline) { [unowned self] result in
             guard !isFlushed, case .success = result else { return completion(result) }
             _ = committer.flush(group: call.group)
-            hub.proxy.call(call, deadline: deadline, completion: completion)
+            hub.proxy.call(call, for: account, deadline: deadline, completion: completion)
         }
     }
 
@@ -96,7 +98,8 @@ final class OffsetRequests {
     func bound(_ kind: FindOffsetCall.Kind, _ request: Request) throws(RocketMQError) {
         let header = try PartitionRequest(request.command.fields)
         let responder = request.responder
-        hub.proxy.call(try makeCall(kind, header.topic, header.partition, request), deadline: deadline) { result in
+        let call = try makeCall(kind, header.topic, header.partition, request)
+        hub.proxy.call(call, for: responder.account, deadline: deadline) { result in
             switch result {
             case .success(let offset): responder.respond(fields: OffsetResponse(offset: offset ?? 0).fields)
             case .failure(let error): responder.fail(RocketMQError(error))

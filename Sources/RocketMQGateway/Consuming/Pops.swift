@@ -74,7 +74,7 @@ final class Pops {
         guard topic.holdsRetries else { return respond("POP", -1..<0) }
         // Java would acknowledge a popped retry under its original topic. So the first member pulls the retries.
         let count = hub.broker.partitionCount(ofTopic: key.topic) ?? 0
-        hub.proxy.call(ListMembersCall(group: group), deadline: deadline) { result in
+        hub.proxy.call(ListMembersCall(group: group), for: responder.account, deadline: deadline) { result in
             switch result {
             case .success(let ids): respond("PULL", 0..<(ids.first == client ? count : 0))
             case .failure(let error): responder.fail(RocketMQError(error))
@@ -126,7 +126,8 @@ final class Pops {
         }
         let isNew = hub.broker.subscriptions.id(group: group, topic: key.topic) == nil
         guard isNew, header.startsAtOldest else { return begin() }
-        hub.proxy.call(SubscribeAtOldestCall(group: group, topic: key.topic, user: take.user), deadline: deadline) {
+        let call = SubscribeAtOldestCall(group: group, topic: key.topic, user: take.user)
+        hub.proxy.call(call, for: responder.account, deadline: deadline) {
             if let error = $0.error { finish(.failure(error)) } else { begin() }
         }
     }
@@ -176,7 +177,7 @@ final class Pops {
         let end = hub.now + .seconds(10)
         hub.subscriptions.settle(
             [receipt], group: header.group, topic: key.topic, type, milliseconds: time,
-            by: responder.rights.client.principal, deadline: end
+            by: responder.account, deadline: end
         ) { result in
             switch result {
             case .success([true]): responder.respond(fields: type == .accept ? [:] : response.fields)

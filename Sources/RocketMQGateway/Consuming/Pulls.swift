@@ -182,7 +182,7 @@ private final class Pull: LongPollRequest {
     private func find(_ kind: FindOffsetCall.Kind, _ completion: @escaping (Result<Int64?, OperationError>) -> Void) {
         let call = FindOffsetCall(kind: kind, topic: topic.storedName, partition: key.partition, group: group)
         let timeout = session.gateway.settings.consumers.queryTimeout
-        hub.proxy.call(call, deadline: hub.now + timeout, completion: completion)
+        hub.proxy.call(call, for: responder.account, deadline: hub.now + timeout, completion: completion)
     }
 
     /// Whether the partition exists, and has nothing to read at `offset`.

@@ -80,7 +80,7 @@ final class Rewinds {
         }
         // Pull consumers and broadcasting consumers may read anywhere.
         guard commits || isLocked else { return completion(.success(nil)) }
-        findStart(key, of: topic) { [unowned self] result in
+        findStart(key, of: topic, for: session.link.account) { [unowned self] result in
             guard case .success(let found) = result else { return completion(result) }
             let start = min(max(found ?? offset, partitions[key]?.reach[session.number] ?? 0), offset)
             extend(key, of: session, to: start)
@@ -90,13 +90,15 @@ final class Rewinds {
 
     /// Finds the group's offset after this node's waiting offsets are stored, so that few messages repeat.
     private func findStart(
-        _ key: Key, of topic: RocketMQTopic, _ completion: @escaping (Result<Int64?, OperationError>) -> Void
+        _ key: Key, of topic: RocketMQTopic, for account: LedgerAccount,
+        _ completion: @escaping (Result<Int64?, OperationError>) -> Void
     ) {
         let call = FindOffsetCall(
             kind: .start, topic: topic.storedName, partition: key.partition.partition, group: key.group)
         committer.whenStored(group: key.group) { [unowned self] error in
             if let error { return completion(.failure(error)) }
-            hub.proxy.call(call, deadline: hub.now + gateway.settings.consumers.queryTimeout, completion: completion)
+            let deadline = hub.now + gateway.settings.consumers.queryTimeout
+            hub.proxy.call(call, for: account, deadline: deadline, completion: completion)
         }
     }
 

@@ -202,12 +202,13 @@ final class SendBacks {
             copyBytes -= bytes
             onStored(sendBack, isDead: isDead, error)
         }
+        let account = sendBack.responder.account
         if isDead || !copy.fitsDelayQueue {
-            return hub.proxy.append([copy], to: key, deadline: .distantFuture) { finish($0.error) }
+            return hub.proxy.append([copy], to: key, for: account, deadline: .distantFuture) { finish($0.error) }
         }
         let level = header.delayLevel > 0 ? Int(header.delayLevel) : 3 + Int(retries)
         let due = DelayOperations.Due.after(gateway.settings.delay(ofLevel: level))
-        hub.delays.append(copy, to: key, due: due, deadline: .distantFuture) { finish($0.error) }
+        hub.delays.append(copy, to: key, due: due, for: account, deadline: .distantFuture) { finish($0.error) }
     }
 
     private func onStored(_ sendBack: SendBack, isDead: Bool, _ error: OperationError?) {

@@ -121,7 +121,8 @@ final class GRPCConsumers {
     }
 
     private func requireRoom(_ call: GRPCCall, renews: Bool) throws(GRPCStatus) {
-        guard call.session.base.unsentBytes <= (hub.responseBudget > 0 ? Self.maximumUnsentBytes : 64 << 10) else {
+        let limit = call.session.link.responseBudget > 0 ? Self.maximumUnsentBytes : 64 << 10
+        guard call.session.base.unsentBytes <= limit else {
             throw GRPCStatus(.tooManyRequests, "the client has not read its earlier responses")
         }
         guard !renews || renewals.hasRoom(for: call) else {
@@ -211,7 +212,7 @@ final class GRPCConsumers {
         renewals.remove(receipts, of: call.session)
         hub.subscriptions.settle(
             receipts, group: group, topic: topic, type, milliseconds: milliseconds,
-            by: call.responder.rights.client.principal, deadline: call.leaderDeadline
+            by: call.responder.account, deadline: call.leaderDeadline
         ) { result in
             let invalid = GRPCStatus(.invalidReceipt, "the receipt is not that of the message's newest delivery")
             do { respond(try result.mapError { RocketMQError($0) }.get().map { $0 ? .ok : invalid }) } catch {

@@ -82,7 +82,7 @@ final class Sends {
                 send.records[0], header, to: key, of: responder.session, deadline: deadline, completion: receipt.send)
         }
         guard let delay = send.delay else {
-            return hub.proxy.append(send.records, to: key, deadline: deadline) { result in
+            return hub.proxy.append(send.records, to: key, for: responder.account, deadline: deadline) { result in
                 // This node has chosen the timestamp, so the fault is in a node's clock, and a retry may succeed.
                 if case .failure(.refused(.timestampOutOfRange)) = result {
                     return receipt.responder.fail(.unavailable("the clocks of the nodes differ"))
@@ -96,7 +96,7 @@ final class Sends {
             case .duration(let duration): .after(duration)
             case .until(let time): .at(time)
             }
-        hub.delays.append(send.records[0], to: key, due: due, deadline: deadline) {
+        hub.delays.append(send.records[0], to: key, due: due, for: responder.account, deadline: deadline) {
             receipt.send($0, transactionID: nil)
         }
     }

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRocketMQWire
 
 /// One request of a client. Its handler either throws, or ends it exactly once through `responder`.
@@ -43,6 +44,7 @@ extension Rights {
 
 extension Responder {
     var rights: Rights { heldRights ?? session.link.rights }
+    var account: LedgerAccount { heldAccount ?? session.link.account }
 
     /// Charges the `bytes` of messages to the request's signer.
     func charge(_ kind: QuotaKind, bytes: Int) { session.link.charge(kind, bytes: bytes, to: rights.client.user) }
@@ -77,6 +79,8 @@ struct Responder {
     private var heldBytes = 0
     /// Rights of a request that waits. A later request on the connection may have another signer.
     private var heldRights: Rights?
+    /// Account that is charged for `heldBytes`.
+    private var heldAccount: LedgerAccount?
 
     init(_ session: RocketMQSession, _ command: RemotingCommand) {
         self.session = session
@@ -85,19 +89,21 @@ struct Responder {
         session.openRequests += 1
     }
 
-    /// Returns a responder to use instead of this one. `bytes` count as held until it ends the request. Above
-    /// `maximumHeldBytes`, sessions that hold memory stop reading. Above twice that limit, this method throws, unless
+    /// Returns a responder to use instead of this one. `bytes` count as held until it ends the request. Above a fifth
+    /// of the user's share, its sessions that hold memory stop reading. Above two fifths, this method throws, unless
     /// the session holds little. So the large requests of some clients do not fail the small requests of others.
     func holding(_ bytes: Int) throws(RocketMQError) -> Responder {
         // Small requests have a limit, too, because they may outlive their connections.
-        let factor = session.heldBytes + bytes <= Self.littleBytes ? 5 : 2
-        guard session.gateway.heldBytes <= factor * session.gateway.settings.maximumHeldBytes else {
+        let fifths = session.heldBytes + bytes <= Self.littleBytes ? 5 : 2
+        let account = account
+        guard account[.waitingRequests] < fifths * account.share(of: .waitingRequests) / 5 else {
             throw RocketMQError(.refused(.entryFull))
         }
         var responder = self
         responder.heldBytes += bytes
-        responder.heldRights = rights
+        (responder.heldRights, responder.heldAccount) = (rights, account)
         session.heldBytes += bytes
+        account.add(bytes, of: .waitingRequests)
         return responder
     }
 
@@ -122,7 +128,10 @@ struct Responder {
     /// Ends the request without a response.
     func finish() {
         session.openRequests -= 1
-        if heldBytes > 0 { session.heldBytes -= heldBytes }
+        if heldBytes > 0 {
+            session.heldBytes -= heldBytes
+            account.add(-heldBytes, of: .waitingRequests)
+        }
         if session.link.isPaused { session.link.markDirty() }
     }
 

@@ -29,7 +29,7 @@ final class RocketMQSession: ClientSession {
     /// Number of requests that have not ended yet.
     var openRequests = 0
     /// Memory that `Responder.holding` has counted for this session, in bytes.
-    var heldBytes = 0 { didSet { gateway.heldBytes += heldBytes - oldValue } }
+    var heldBytes = 0
     /// Output of this turn that comes before the bytes in `output`.
     private var pieces: [StoredBytes] = []
     /// Size of `pieces`, in bytes.
@@ -126,7 +126,7 @@ final class RocketMQSession: ClientSession {
 
     /// Whether the client has so little unread output that the node may send it a request.
     var takesRequests: Bool {
-        link.isOpen && unsentBytes <= (link.hub.responseBudget > 0 ? link.hub.settings.maximumQueuedBytes : 0)
+        link.isOpen && unsentBytes <= (link.responseBudget > 0 ? link.hub.settings.maximumQueuedBytes : 0)
     }
 
     /// Sends a oneway request to the client. Returns false and sends nothing if the client has too much unread output.
@@ -179,9 +179,11 @@ final class RocketMQSession: ClientSession {
     func onSent() {}
 
     var backlog: SessionBacklog {
-        let holdsTooMuch = heldBytes > 0 && gateway.heldBytes > gateway.settings.maximumHeldBytes
+        let account = link.account
+        let holdsTooMuch = heldBytes > 0 && account[.waitingRequests] > account.share(of: .waitingRequests) / 5
         return SessionBacklog(
-            isEmpty: openRequests == 0, isFull: holdsTooMuch || link.hub.proxy.isFull, bytes: pieceBytes + output.count)
+            isEmpty: openRequests == 0, isFull: holdsTooMuch || link.hub.proxy.isFull(for: account),
+            bytes: pieceBytes + output.count)
     }
 
     func onEnd() {

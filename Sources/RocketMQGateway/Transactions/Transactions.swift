@@ -46,7 +46,7 @@ final class Transactions {
         producers.add(session, to: group)
         hub.halfMessages.append(
             record, to: key, producerGroup: group, transactionID: id, firstCheckAfter: firstCheck,
-            owner: session.link.client.principal, deadline: deadline
+            owner: session.link.client.principal, for: session.link.account, deadline: deadline
         ) { completion($0, id) }
     }
 

@@ -22,6 +22,8 @@ extension Configuration {
         settings.rewriteCheckMilliseconds = rewriteCheckMilliseconds
         settings.tasks = tasks
         settings.dedupBytes = dedupBytes
+        settings.limits[.largeRequests] = arrivingRequestBytes
+        settings.limits[.unreadResponses] = unreadResponseBytes
         settings.commitTargetMilliseconds = commitTargetMilliseconds
         let listeners = access.listeners.compactMap { port in
             port.advertised.map { ListenerAddress(port.listener.name, $0.endpoint) }
@@ -35,7 +37,6 @@ extension Configuration {
         var settings = GatewaySettings()
         settings.access = access.settings
         settings.idleMilliseconds = idleMilliseconds
-        settings.maximumUnreadBytes = unreadResponseBytes
         return settings
     }
 }

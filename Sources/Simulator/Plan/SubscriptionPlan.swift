@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 import HoldfastQueues
 import HoldfastSimulatedIO
 
@@ -79,5 +80,8 @@ struct SubscriptionPlan: Sendable {
         return group
     }
 
-    func configure(_ limits: inout SubscriptionLimits) { (limits.unsettledOfPartition, limits.unsettled) = unsettled }
+    func configure(_ replica: Replica) {
+        replica.queueEnvironment.subscriptionLimits.unsettledOfPartition = unsettled.partition
+        replica.ledger.limits[.unsettled] = unsettled.total
+    }
 }

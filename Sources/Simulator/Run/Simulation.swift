@@ -248,7 +248,7 @@ package final class Simulation {
     }
 
     private func install(_ node: Node, on machine: Machine) {
-        plan.subscriptions?.configure(&node.replica.queueEnvironment.subscriptionLimits)
+        plan.subscriptions?.configure(node.replica)
         machine.serve(
             plan.gateways, kafka: plan.kafka, amqp: AMQPSettings(), rocketMQ: plan.rocketMQSettings,
             ticksPerGatewayTick: 3)

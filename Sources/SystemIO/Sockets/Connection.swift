@@ -17,6 +17,8 @@ package final class Connection {
     package private(set) var isReadingPaused = false
     /// Memory for large frames, shared with other connections; nil if unlimited. Set it before anything is received.
     package var receiveMemory: ReceiveMemory?
+    /// Further limit for the connection's large frames; nil if it has none.
+    package weak var receiveShare: (any ReceiveShare)?
 
     let loop: EventLoop
     let descriptor: Int32

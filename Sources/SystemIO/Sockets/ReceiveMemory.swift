@@ -1,6 +1,14 @@
 import HoldfastBytes
 import HoldfastPorts
 
+/// The part of a `ReceiveMemory` that a connection may use, together with the other connections of its user.
+package protocol ReceiveShare: AnyObject {
+    /// Whether a frame of `bytes` may begin. Call `ReceiveMemory.proceed` when this may have become true.
+    func hasRoom(for bytes: Int) -> Bool
+    /// Reports the size of the frame that is arriving; 0 when it has ended.
+    func setArriving(_ bytes: Int)
+}
+
 /// Shared memory budget for incoming frames that are larger than a connection's receive buffer. A connection stops
 /// reading while it waits for memory. For the event-loop thread only.
 package final class ReceiveMemory {
@@ -22,6 +30,8 @@ package final class ReceiveMemory {
         let bytes: Int
         /// Time at which the memory was granted.
         var since = Instant.zero
+
+        var isWithinShare: Bool { connection.receiveShare?.hasRoom(for: bytes) ?? true }
     }
 
     /// Creates a budget of `limit` bytes. A larger frame is received only while no other frame is arriving. While
@@ -35,10 +45,10 @@ package final class ReceiveMemory {
 
     package var waitingCount: Int { waiting.count }
 
-    /// Grants memory to waiting frames, in order, while there is enough.
+    /// Grants memory to waiting frames, in order, while there is enough. A frame that exceeds its share is passed over.
     package func proceed() {
-        while let next = waiting.first, hasCapacity(next.bytes) {
-            waiting.removeFirst()
+        while let index = waiting.firstIndex(where: \.isWithinShare), hasCapacity(waiting[index].bytes) {
+            let next = waiting.remove(at: index)
             grant(next)
             next.connection.memoryArrived()
         }
@@ -47,7 +57,7 @@ package final class ReceiveMemory {
     /// Claims memory for a frame. If it returns false, the connection must wait for `memoryArrived`.
     func claim(_ bytes: Int, for connection: Connection) -> Bool {
         let claim = Claim(connection: connection, bytes: bytes)
-        if waiting.isEmpty, hasCapacity(bytes) {
+        if claim.isWithinShare, hasCapacity(bytes), !waiting.contains(where: \.isWithinShare) {
             grant(claim)
             return true
         }
@@ -60,6 +70,7 @@ package final class ReceiveMemory {
     func release(_ connection: Connection) {
         if let claim = arriving.removeValue(forKey: connection.id) {
             usedBytes -= claim.bytes
+            connection.receiveShare?.setArriving(0)
         } else {
             waiting.removeAll { $0.connection === connection }
         }
@@ -72,6 +83,7 @@ package final class ReceiveMemory {
 
     private func grant(_ claim: Claim) {
         usedBytes += claim.bytes
+        claim.connection.receiveShare?.setArriving(claim.bytes)
         arriving[claim.connection.id] = Claim(
             connection: claim.connection, bytes: claim.bytes, since: loop.now)
     }

@@ -94,6 +94,21 @@ struct BoundedWorkTests {
         #expect(parts.topics.map { $0.partitions.map(\.partitionIndex) } == [Array(0..<2_000)])
     }
 
+    /// The cluster has nine nodes, and each is in all three lists of a partition.
+    @Test(arguments: Int16(0)...13) func theLargestMetadataResponseFits(version: Int16) {
+        let nodes = Array(Int32(1)...9)
+        let partition = MetadataResponse.Partition(
+            errorCode: .none, partitionIndex: 0, leaderId: 1, leaderEpoch: 1, replicaNodes: nodes, isrNodes: nodes,
+            offlineReplicas: nodes)
+        let name = ByteString(String(repeating: "n", count: 1_000))
+        for count in [1, 200] {
+            let topic = MetadataResponse.Topic(name: name, partitions: Array(repeating: partition, count: count))
+            let size = topic.encodedSize(version: version, isFlexible: version >= 9)
+            #expect(size <= MetadataSize.ofTopic(name, partitions: count))
+        }
+        #expect(ResourceLimits()[.metadata] < KafkaSettings().maximumResponseBytes)
+    }
+
     @Test func allTopicsAreDescribedInSeveralTurns() throws {
         let cluster = try Self.cluster(topics: 2_000)
         let before = cluster.gateways[0].hub.scans.exhaustedTurns

@@ -1,6 +1,8 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastNode
 import Testing
 
 struct ClientLimitsTests {
@@ -27,7 +29,7 @@ struct ClientLimitsTests {
     }
 
     @Test func unreadAnswersHaveOneLimitForAllClients() throws {
-        let cluster = try TestCluster.ready(clients: { $0.maximumUnreadBytes = 1_000_000 })
+        let cluster = try TestCluster.ready(node: { $0.limits[.unreadResponses] = 1_000_000 })
         let clients = try [400_000, 500_000, 300_000, 900_000, 1_000].map { unread in
             let client = try cluster.connect()
             client.connection.queuedBytes = unread

@@ -15,7 +15,7 @@ import HoldfastTestSupport
 final class Tenant {
     private final class Socket: ClientConnection {
         let clientHost: ByteString = "127.0.0.1"
-        let queuedBytes = 0
+        var queuedBytes = 0
         var received: [ByteSlice] = []
 
         func send(_ pieces: [StoredBytes]) { for case .memory(let slice) in pieces { received.append(slice) } }
@@ -40,7 +40,7 @@ final class Tenant {
         count += 1
         let name: ByteString = "\(user ?? "any")\(100 + count)"
         switch resource {
-        case .topics, .partitions: try create(name)
+        case .topics, .partitions, .metadata: try create(name)
         case .groupTopics: try create(".RETRY.\(name)")
         case .groups: try post(.commit(1, group: name))
         case .groupSettings:
@@ -88,11 +88,42 @@ final class Tenant {
         case .heartbeats, .producerGroups:
             try post(RemotingCommand(.heartbeat, body: Heartbeat(clientID: name, producerGroups: [name]).body))
         case .pulls: try post(.pull(from: 0, waits: true) { $0.partition = 1 })
-        // These two end when the cluster runs.
+        case .largeRequests, .amqpMemory, .unreadResponses, .unsettled: try hold(resource)
+        // These end when the cluster runs.
+        case .proxyMemory: return try post(.send("m"))
+        case .waitingRequests: return try post(RemotingCommand(.getAllTopicList))
         case .waitingOffsets: return try post(.commit(1, group: name))
         case .sendBacks: return try post(.sendBack(locator))
         }
         cluster.settle()
+    }
+
+    /// Takes a piece of a resource that refuses no request.
+    private func hold(_ resource: Resource) throws {
+        switch resource {
+        case .largeRequests:
+            // The server's sockets do this for each large frame.
+            let link = try open(Socket())
+            if link.mayReceive(large: 200_000) { link.arrivingBytes = 200_000 }
+        case .amqpMemory:
+            try call()
+            cluster.run(milliseconds: 5_500)
+        case .unreadResponses: try leaveUnread(100_000)
+        default:
+            try pop(group: user ?? "any", partition: 0)
+            cluster.settle()
+            try cluster.append(kafka: .batch(["a"]))
+        }
+    }
+
+    /// Opens a connection with unread responses, and waits until the node has judged it.
+    @discardableResult func leaveUnread(_ bytes: Int, milliseconds: Int = 1_500) throws -> ClientLink {
+        let socket = Socket()
+        socket.queuedBytes = bytes
+        let link = try open(socket)
+        link.receive(frame(of: ApiVersionsRequest(), version: 0))
+        cluster.run(milliseconds: milliseconds)
+        return link
     }
 
     // MARK: RocketMQ
@@ -103,10 +134,10 @@ final class Tenant {
         client.post(request)
     }
 
-    /// Waits for a message in the empty partition of "t".
-    private func pop(group: ByteString) throws {
+    /// Waits for one message of "t", by default in its empty partition.
+    private func pop(group: ByteString, partition: Int32 = 1) throws {
         var header = PopRequest()
-        (header.group, header.topic, header.partition) = (group, "t", 1)
+        (header.group, header.topic, header.partition, header.maxMessages) = (group, "t", partition, 1)
         (header.invisibleMilliseconds, header.waitMilliseconds) = (60_000, 60_000)
         try post(RemotingCommand(.popMessage, fields: header.fields))
     }
@@ -115,15 +146,22 @@ final class Tenant {
 
     /// Returns the bytes that have come in response.
     @discardableResult private func call(_ request: some KafkaRequestBody, version: Int16? = nil) throws -> ByteSlice {
-        guard let gateway = cluster.leader.kafka else { throw TestError("the node is down") }
-        var writer = ByteWriter()
-        request.encodeFrame(into: &writer, version: version ?? request.newestVersion, correlationId: 1)
         let socket = Socket()
-        connections.append(socket)
-        gateway.hub.open(socket, by: KafkaListener.plain.listener, of: gateway, user: user)
-            .receive(writer.finish().dropFirst(4).detached())
+        try open(socket).receive(frame(of: request, version: version ?? request.newestVersion))
         cluster.settle()
         return .joined(socket.received)
+    }
+
+    private func open(_ socket: Socket) throws -> ClientLink {
+        guard let gateway = cluster.leader.kafka else { throw TestError("the node is down") }
+        connections.append(socket)
+        return gateway.hub.open(socket, by: KafkaListener.plain.listener, of: gateway, user: user)
+    }
+
+    private func frame(of request: some KafkaRequestBody, version: Int16) -> ByteSlice {
+        var writer = ByteWriter()
+        request.encodeFrame(into: &writer, version: version, correlationId: 1)
+        return writer.finish().dropFirst(4).detached()
     }
 
     private func create(_ name: ByteString, configs: [CreateTopicsRequest.Config] = []) throws {

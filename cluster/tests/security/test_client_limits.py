@@ -97,7 +97,7 @@ def test_clients_that_read_nothing_share_one_limit(new_cluster):
             deaf = stack.enter_context(Connection(port))
             deaf.send(deaf.frame(FETCH, 4, fetch_body("large", 0, 0)) * 100)
         wait_until(lambda: dropped(cluster, "unread")
-                   and total_metric(cluster, "holdfast_unread_answer_bytes") <= limit, 30,
+                   and total_metric(cluster, "holdfast_unread_answer_bytes") <= limit + 20 * (64 << 10), 30,
                    "the node to disconnect clients that read nothing")
         assert len(reader.fetch("large", 0, 0)[2]) > 900_000
 

@@ -63,7 +63,7 @@ package final class QueueConnections {
     /// Whether the connection's user has memory for another batch. If not, the connection is woken later. A connection
     /// without pending messages has twice the limit, so that bulk publishers cannot shut it out.
     func hasMemory(for connection: QueueConnection, isIdle: Bool) -> Bool {
-        let limit = hub.settings.maximumProxyBytes * (isIdle ? 2 : 1)
+        let limit = hub.settings.maximumPublishBytes * (isIdle ? 2 : 1)
         // The rule of `ResourceLimits`. It holds for the anonymous user too, because this memory only makes them wait.
         if usage.total < limit / 2 || usage[connection.user] < limit - usage.total - 1 { return true }
         if !connection.awaitsMemory { awaitingMemory.append(connection) }

@@ -1,0 +1,33 @@
+import HoldfastBroker
+
+/// One owner's amounts in the `Ledger`, for resources that change with each message. The holder keeps the reference, so
+/// a change needs no lookup. Accounts do not see the replicated tables. A holder frees all that it adds.
+package final class LedgerAccount {
+    package let owner: Principal
+    var amounts = Resource.allCases.map { _ in 0 }
+    private let ledger: Ledger
+
+    init(_ owner: Principal, in ledger: Ledger) { (self.owner, self.ledger) = (owner, ledger) }
+
+    deinit { ledger.accounts[owner] = nil }
+
+    package subscript(resource: Resource) -> Int { amounts[Int(resource.rawValue)] }
+
+    /// Whether the owner gets only a share of each limit.
+    package var hasShare: Bool { ledger.limits.hasShare(owner) }
+
+    /// Charges `amount` without a check. A negative value frees it.
+    package func add(_ amount: Int, of resource: Resource) {
+        amounts[Int(resource.rawValue)] += amount
+        ledger.accountTotals[Int(resource.rawValue)] += amount
+    }
+
+    /// Largest amount that the owner may have now.
+    package func share(of resource: Resource) -> Int {
+        ledger.limits.share(
+            of: resource, for: owner, .init(total: ledger.localTotal(of: resource), own: self[resource]))
+    }
+
+    /// Amount that the owner may still add; negative above the share.
+    package func room(for resource: Resource) -> Int { share(of: resource) - self[resource] }
+}
