@@ -42,6 +42,9 @@ static const unsigned char icons_js[] = {
 static const unsigned char index_html[] = {
 #embed "files/index.html"
 };
+static const unsigned char limits_js[] = {
+#embed "files/limits.js"
+};
 static const unsigned char message_js[] = {
 #embed "files/message.js"
 };
@@ -122,6 +125,7 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("icon.svg", icon_svg),
     FILE_OF("icons.js", icons_js),
     FILE_OF("index.html", index_html),
+    FILE_OF("limits.js", limits_js),
     FILE_OF("message.js", message_js),
     FILE_OF("messages.js", messages_js),
     FILE_OF("openapi/incidents.json", openapi_incidents_json),

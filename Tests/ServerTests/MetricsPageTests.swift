@@ -1,4 +1,6 @@
+import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastPorts
 import HoldfastSystemIO
 import Testing
 
@@ -21,6 +23,31 @@ import Testing
                 requests_total 7
 
                 """)
+    }
+
+    /// The group "small" has 3 partitions. At most 50,000 partitions have a series of their own.
+    @Test(arguments: [(49_997, 50_000), (49_998, 3)]) func largeGroupsHaveOnlySums(partitions: Int, series: Int) {
+        func lags(_ count: Int) -> [GroupMetrics.PartitionLag] {
+            (0..<UInt32(count)).map { ("t", $0, GroupLag(records: 1)) }
+        }
+        var page = MetricsPage()
+        GroupMetrics(groups: [("large", 1, nil, lags(partitions)), ("small", 1, nil, lags(3))]).add(to: &page)
+        let lines = page.text.utf8.split(separator: UInt8(ascii: "\n"))
+        #expect(lines.count { $0.starts(with: "holdfast_group_lag{".utf8) } == series)
+        let sum = #"holdfast_group_topic_lag{group="large",topic="t"} \#(partitions)"#
+        #expect(lines.contains { $0.elementsEqual(sum.utf8) })
+    }
+
+    @Test func aUsedUpShareOnAnyNodeIsAnAlarm() throws {
+        let alarm: Document = ["level": "yellow", "code": "share-used-up", "text": "Full.", "advice": "Look."]
+        let reports: [Document] = [["status": Document([])], ["status": Document([]), "limitAlarms": [alarm]]]
+        let members = reports.enumerated().map {
+            ClusterHealth.Member(id: NodeID(UInt32($0 + 1)), isConnected: true, report: $1.jsonValue, lag: 0)
+        }
+        let health = ClusterHealth(members, leader: 1, best: reports[0].jsonValue, spool: nil).document.jsonValue
+        let raised = try #require(health["alarms"]?.elements.first)
+        #expect(health["health"]?.text == "yellow" && raised["code"]?.text == "share-used-up")
+        #expect(raised["node"]?.int == 2)
     }
 
     @Test func bucketsAreCumulative() {

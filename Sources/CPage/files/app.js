@@ -7,6 +7,7 @@ import { exchangesView, exchangeView } from "./exchanges.js";
 import { brief, clock, sentence } from "./format.js";
 import { groupsView, groupView } from "./groups.js";
 import { icon } from "./icons.js";
+import { limitsView } from "./limits.js";
 import { lastSeen, overviewView, remember, TONES } from "./overview.js";
 import { button, empty, loaded, notice, state } from "./parts.js";
 import { mutedView, policiesView, vhostsView } from "./policies.js";
@@ -33,7 +34,7 @@ const SECTIONS = [
   { id: "waiting", label: "Waiting", views: { waiting: waitingView } },
   {
     id: "connections", label: "Connections",
-    views: { connections: connectionsView, channels: channelsView, users: usersView },
+    views: { connections: connectionsView, channels: channelsView, users: usersView, limits: limitsView },
   },
   { id: "trace", label: "Trace", views: { trace: traceView } },
 ];

@@ -16,7 +16,7 @@ const keyOf = (row) => JSON.stringify([row.node, row.protocol, row.listener, row
 const PROTOCOLS = { kafka: ["Kafka", "blue"], amqp: ["AMQP", "violet"], rocketmq: ["RocketMQ", "teal"] };
 const protocol = (row) => PROTOCOLS[row.protocol] ?? [row.protocol, "blue"];
 
-const login = ({ user }) => (user === "ANONYMOUS" ? muted("no login") : user);
+const login = ({ user }) => (user === "ANONYMOUS" ? muted("no login") : printable(user));
 
 const omissions = ({ missing, cut }) => [
   missing.length > 0

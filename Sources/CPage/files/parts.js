@@ -95,7 +95,8 @@ const viewTabs = (labels) => h("nav.tabs", { "aria-label": "Sections" }, Object.
 export const queueTabs = () =>
   viewTabs({ queues: "Queues", exchanges: "Exchanges", policies: "Policies", vhosts: "Virtual hosts", muted: "Muted" });
 
-export const clientTabs = () => viewTabs({ connections: "Connections", channels: "AMQP channels", users: "Users" });
+export const clientTabs = () =>
+  viewTabs({ connections: "Connections", channels: "AMQP channels", users: "Users", limits: "Limits" });
 
 /** The members of an object, one on each line. */
 export const members = (object) => (Object.keys(object).length

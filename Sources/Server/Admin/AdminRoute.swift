@@ -49,7 +49,8 @@ struct AdminRoute: Sendable {
         Credentials.proofPath: AdminRoute(.get, .peer) { $0.overview.proveKey },
         "/node/status": AdminRoute(.get, .peer) { $0.overview.reportStatus },
         "/digest": AdminRoute(.get, .local) { $0.overview.digest },
-        "/limits": AdminRoute(.get, .local) { $0.overview.listLimits },
+        "/limits": AdminRoute(.get, .allNodes) { $0.overview.listLimits },
+        "/node/limits": AdminRoute(.get, .peer) { $0.overview.listLocalLimits },
 
         "/connections": AdminRoute(.get, .allNodes, isScan: true) { $0.connections.list },
         "/clients": AdminRoute(.get, .peer, isScan: true) { $0.connections.listLocal },

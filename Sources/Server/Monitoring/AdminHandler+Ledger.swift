@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 
-/// Reports of this node's `Ledger`.
+/// Reports of the `Ledger`.
 extension AdminHandler {
     /// Adds the use of each resource. The metrics name no user, because they may be open to everybody.
     func addLedgerMetrics(to page: inout MetricsPage) {
@@ -22,16 +22,51 @@ extension AdminHandler {
         }
     }
 
+    /// An alarm for each table in which a user has reached its share. It names no user, because it needs fewer rights
+    /// than the list of limits. Message ids and half messages have alarms of their own.
+    var limitAlarms: [Document] {
+        Resource.allCases.compactMap { resource in
+            let definition = resource.definition
+            guard resource != .deduplication, resource != .halfMessages, definition.scope == .node || replica.isLeader,
+                replica.ledger.isShareUsedUp(of: resource)
+            else { return nil }
+            let place = definition.scope == .node ? " on node \(localID)" : ""
+            return [
+                "level": "yellow", "code": "share-used-up",
+                "text": "A user has used up most of its share of the limit '\(definition.name)'\(place).",
+                "advice": "'holdfast limits' names the user. Remove what is not needed, or repair that user's clients.",
+            ]
+        }
+    }
+
+    /// Lists each resource as the node with the largest use has it.
     func listLimits(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
+        let nodes = nodes
+        context.channel.gather("/node/limits", [:], from: nodes) { documents in
+            let all = documents.flatMap { $0?["limits"]?.elements ?? [] }
+            let rows = Resource.allCases.compactMap { resource in
+                all.filter { $0["name"]?.text == resource.definition.name }
+                    .max { $0["used"]?.int ?? 0 < $1["used"]?.int ?? 0 }
+            }
+            let missing = zip(nodes, documents).filter { $0.1 == nil }.map { $0.0 }
+            respond((["limits": rows, "missing": missing] as Document).response)
+        }
+    }
+
+    func listLocalLimits(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let limits = replica.ledger.limits
         let rows = Resource.allCases.map { resource -> Document in
             let (definition, usage) = (resource.definition, replica.ledger.usage(of: resource))
             let largest = usage.owners.sorted { usage[$0] > usage[$1] }.prefix(10).map { owner -> Document in
-                ["owner": owner.text, "used": usage[owner]]
+                let use = ResourceUse(total: usage.total, own: usage[owner])
+                // Message ids have no share: the largest owner loses ids when the limit is reached.
+                let share = resource == .deduplication ? nil : limits.share(of: resource, for: owner, use)
+                return ["owner": owner.text, "used": use.own, "share": share]
             }
             return [
                 "name": definition.name, "contents": definition.contents, "scope": definition.scope.rawValue,
-                "unit": definition.unit.rawValue, "limit": replica.ledger.limits[resource], "used": usage.total,
+                "unit": definition.unit.rawValue, "limit": limits[resource], "used": usage.total, "node": localID,
                 "largestOwners": largest,
             ]
         }

@@ -135,7 +135,7 @@ struct ClusterHealth {
                 : "Start it, or check the network." + removal
             return raise("yellow", "node-down", id, "Node \(id) does not answer.", advice)
         }
-        for alarm in report["credentialAlarms"]?.elements ?? [] {
+        for alarm in [report["credentialAlarms"], report["limitAlarms"]].flatMap({ $0?.elements ?? [] }) {
             let text = { alarm[$0]?.text ?? "" }
             raise(text("level"), text("code"), id, text("text"), text("advice"))
         }

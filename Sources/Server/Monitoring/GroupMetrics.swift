@@ -6,13 +6,13 @@ import HoldfastQueues
 
 /// Metrics of consumer groups. A worker thread formats them, because there may be very many.
 struct GroupMetrics: Sendable {
-    fileprivate typealias PartitionLag = (topic: ByteString, partition: UInt32, lag: GroupLag)
+    typealias PartitionLag = (topic: ByteString, partition: UInt32, lag: GroupLag)
 
     /// Maximum number of series for single partitions. Above it, large groups have only the sums of their topics.
     private static let maximumPartitions = 50_000
 
     /// Measured groups. In `lags`, the partitions of a topic are adjacent.
-    fileprivate var groups: [(name: ByteString, members: Int, report: GroupReport?, lags: [PartitionLag])] = []
+    var groups: [(name: ByteString, members: Int, report: GroupReport?, lags: [PartitionLag])] = []
 
     func add(to page: inout MetricsPage) {
         let labels = groups.map { "group=\"\(MetricsPage.escaped(ByteString($0.name)))\"" }

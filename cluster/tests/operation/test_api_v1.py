@@ -138,6 +138,16 @@ def test_limits_show_their_use(api):
     assert all(row["used"] >= sum(owner["used"] for owner in row["largestOwners"]) for row in limits.values())
 
 
+def test_the_command_line_shows_the_limits(api, cluster):
+    address = ("--admin", follower(cluster).admin)
+    text = holdfast(cluster, "limits", *address)
+    assert re.search(r"^NAME +WHERE +LIMIT +USED +LARGEST USER +HAS +SHARE$", text, re.M)
+    assert re.search(r"^topics +cluster +100,000 ", text, re.M)
+    assert re.search(r"^groups +cluster +256\.0 MiB ", text, re.M)
+    rows = json.loads(holdfast(cluster, "limits", "--json", *address))
+    assert [row["name"] for row in rows] == [row["name"] for row in api("/limits")["limits"]]
+
+
 def test_a_follower_serves_a_backup(api):
     session, index = str(2**64 - 1), api("/backup/index")
     for path, numbers in (("/backup/begin", {"index": index}), ("/backup/state", {"offset": 0})):

@@ -403,6 +403,31 @@ def test_a_queue_with_an_unprintable_name_in_the_empty_virtual_host_is_shown_and
     api("/queue", 404, name="\n\\xFF", vhost="")
 
 
+def test_invisible_characters_in_a_name_are_shown_as_escapes(cluster, tab):
+    leader, mark = cluster.leader(), "\u0301"
+    with Client(leader.amqp_port, client_properties={"connection_name": "\u200badmin\u202e"}):
+        tab.open(leader, "connections")
+        tab.sees("td", r"\xE2\x80\x8Badmin\xE2\x80\xAE")
+    shown = {
+        "caf\u00e9 \u6771": "caf\u00e9 \u6771", "": '""', "  ": r"\x20\x20", "a\u00a0b": r"a\xC2\xA0b",
+        "\ufeffa": r"\xEF\xBB\xBFa", "a\u2800": r"a\xE2\xA0\x80", "a\u3164": r"a\xE3\x85\xA4",
+        "a\U000e0041": r"a\xF3\xA0\x81\x81", mark + "a": r"\xCC\x81a", "a" + 7 * mark: "a" + 6 * mark + r"\xCC\x81",
+    }
+    script = """async (names) => {
+        const { printable } = await import(new URL("format.js", document.querySelector("script[src]").src));
+        return names.map((name) => printable(name));
+    }"""
+    assert tab.page.evaluate(script, list(shown)) == list(shown.values())
+
+
+def test_the_limits_name_their_largest_user(cluster, tab):
+    tab.open(follower(cluster))
+    tab.page.evaluate("(token) => sessionStorage.setItem('token', token)", admin_token(cluster))
+    tab.open(follower(cluster), "limits")
+    tab.sees("tr", re.compile("^topics"), "100,000", "User:ANONYMOUS")
+    tab.sees("tr", re.compile("^proxy-memory"), "128")
+
+
 def test_the_keyboard_reaches_a_message_and_polling_disturbs_nothing(cluster, tab):
     page, keys = tab.page, tab.page.keyboard
     tab.open(follower(cluster), "topics")

@@ -168,7 +168,7 @@ final class OverviewResource: AdminHandler {
             "credentialAlarms": context.credentials?.alarms, "adminTLS": context.configuration.trust.adminFiles != nil,
             "blockedTopics": lacksVoters
                 ? broker.topicCount { replica.membership.copiesBeyondMajority($0) > inTouch } : 0,
-            "blockedQueues": blockedQueues(inTouch: inTouch),
+            "blockedQueues": blockedQueues(inTouch: inTouch), "limitAlarms": limitAlarms,
         ]
     }
 
