@@ -37,7 +37,9 @@ extension QueueManager {
                 throw .tooManyExclusiveQueues(limit: Self.maximumExclusiveQueues)
             }
             if let error = lifecycle.deletionRefusal(for: declaration) { throw .broker(error) }
-            guard lifecycle.hasCapacity(for: declaration) else { throw .outOfMemory(.queues, user: declaration.owner) }
+            guard lifecycle.hasCapacity(for: declaration, isExclusive: isExclusive) else {
+                throw .outOfMemory(.queues, user: declaration.owner)
+            }
             lifecycle.create(declaration, for: isExclusive ? client : nil) { [self, declaration] result in
                 // A topic with this name was created just before. Try again: the queue may replace an empty,
                 // auto-created topic.

@@ -53,6 +53,8 @@ struct TopicDirectory: Sendable {
     var gapUsage = Tally<Principal>()
     /// Number of `deletedTopics`.
     private(set) var deletionUsage = Tally<Principal>()
+    /// `MetadataSize` of the topics and queues that have a name.
+    private(set) var metadataUsage = Tally<Principal>()
     /// Number of the producers' states in all partitions, by `ProducerRegistry.ownerNumber`.
     var producerStates = Tally<UInt32>()
     /// Number of queues in each virtual host.
@@ -125,6 +127,7 @@ struct TopicDirectory: Sendable {
         topicUsage.add(sign, to: topic.owner)
         if TopicName.isOfGroup(topic.name) { groupTopicUsage.add(sign, to: topic.owner) }
         partitionUsage.add(sign * topic.partitions.count, to: topic.owner)
+        metadataUsage.add(sign * MetadataSize.ofTopic(topic.name, partitions: topic.partitions.count), to: topic.owner)
         for source in topic.sources {
             sourceUsage.add(sign * Topic.memoryBytes(ofSource: source.name), to: source.user.principal)
         }
@@ -145,8 +148,10 @@ struct TopicDirectory: Sendable {
         queueCount += sign
         attemptTotal += sign * queue.attempts.ranges.count
         if queue.marks.contains(.isInternal) { return }
-        queueUsage.add(sign * queue.declaration.memoryBytes, to: Principal(declaredBy: queue.declaration.owner))
-        gapUsage.add(sign * queue.gapBytes, to: Principal(declaredBy: queue.declaration.owner))
+        let owner = Principal(declaredBy: queue.declaration.owner)
+        queueUsage.add(sign * queue.declaration.memoryBytes, to: owner)
+        gapUsage.add(sign * queue.gapBytes, to: owner)
+        if queue.session == nil { metadataUsage.add(sign * queue.declaration.metadataBytes, to: owner) }
         queuesOfHost.add(sign, to: queue.declaration.name.host)
     }
 
@@ -179,6 +184,7 @@ struct TopicDirectory: Sendable {
         topics[slot].partitions.append(contentsOf: repeatElement(PartitionState(), count: count))
         partitionTotal += count
         partitionUsage.add(count, to: topics[slot].owner)
+        metadataUsage.add(count * MetadataSize.ofPartition, to: topics[slot].owner)
     }
 
     /// True if a topic with this name was deleted, and producers that wrote to it may still be remembered.

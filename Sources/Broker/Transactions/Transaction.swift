@@ -58,12 +58,16 @@ package struct Transaction: Equatable, Sendable {
 
     package var isOngoing: Bool { phase == .ongoing }
 
+    /// Memory charged for a transactional id alone, in bytes. A long name costs more, so that all ids fit into one
+    /// response to Kafka's ListTransactions.
+    static func baseBytes(of name: ByteString) -> Int { baseBytes + name.count + max(name.count - 255, 0) }
+
     /// Memory charged for the transactional id and its transaction, in bytes.
     var memoryBytes: Int {
         let contents =
             MemoryLayout<PartitionKey>.stride * partitions.count + MemoryLayout<UInt32>.stride * committedTopics.count
             + groupBytes
-        return Self.baseBytes + name.count + max(contents - Self.includedBytes, 0)
+        return Self.baseBytes(of: name) + max(contents - Self.includedBytes, 0)
     }
 
     mutating func sumGroupBytes() {
