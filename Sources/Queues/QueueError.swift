@@ -46,8 +46,12 @@ package enum QueueError: Error, Equatable, Sendable {
     case standardExchange(QueueName)
     /// An internal exchange takes no messages from clients.
     case internalExchange(QueueName)
-    /// The user has lost its right while the request has waited.
+    /// The user lacks a right on the queue or exchange.
     case accessRefused(QueueResource, user: ByteString)
+    /// A rule denies `delete` to the user, and the request would remove messages or keep them from arriving.
+    case deletionDenied(QueueResource, user: ByteString)
+    /// A new queue has an argument that only the broker may give.
+    case reservedArgument(ByteString)
     case inUse(QueueResource)
     case notEmpty(QueueName)
     /// A stream lacks `feature`, which other queues have.
@@ -97,7 +101,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .notFound, .broker(.unknownTopic), .broker(.unknownExchange): .notFound
         case .locked, .disconnected: .locked
         case .exclusiveConsumer, .defaultExchange, .reservedName, .standardExchange, .internalExchange: .forbidden
-        case .accessRefused: .forbidden
+        case .accessRefused, .deletionDenied, .reservedArgument: .forbidden
         case .notEnoughReplicas, .notEnoughReplicasAfterCommit: .unavailable
         default: .conflict
         }
@@ -116,6 +120,8 @@ package enum QueueError: Error, Equatable, Sendable {
         case .standardExchange(let name): "\(QueueResource.exchange(name)) is a standard one, and cannot be deleted"
         case .internalExchange(let name): "\(QueueResource.exchange(name)) takes messages only from other exchanges"
         case .accessRefused(let resource, let user): "access to \(resource) refused for user '\(user)'"
+        case .deletionDenied(let resource, let user): "a rule denies delete on \(resource) to user '\(user)'"
+        case .reservedArgument(let name): "only the broker creates queues with the argument '\(name)'"
         case .inUse(let resource): "\(resource) is in use"
         case .notEmpty(let name): "\(QueueResource.queue(name)) is not empty"
         case .notForStreams(let name, let feature): "\(feature) not supported by stream \(QueueResource.queue(name))"

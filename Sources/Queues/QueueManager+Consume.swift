@@ -10,17 +10,18 @@ extension QueueManager {
     /// Subscribes a consumer. `reply` is called before the consumer gets its first message.
     package func consume(
         _ name: QueueName, _ consumer: any QueueConsumer, _ options: ConsumerOptions, by client: QueueClient,
-        _ reply: @escaping QueueReply<QueueID>
+        permit: RequestPermit? = nil, _ reply: @escaping QueueReply<QueueID>
     ) {
-        log.perform(on: [name], reply) { [self] () throws(QueueError) in
+        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
             if options.streamStart != nil, !queue.settings.isStream { throw .notAStream(name) }
             if options.isExclusive, !queue.marks.contains(.hadExclusiveConsumer) {
                 // The mark must be committed before the client relies on being the only consumer.
                 log.add(.hadExclusiveConsumer, to: queue)
-                return consume(name, consumer, options, by: client, reply)
+                return consume(name, consumer, options, by: client, permit: permit, reply)
             }
             try dispatcher.afterServing(queue, reply) { [self] () throws(QueueError) in
+                try permit?()
                 try subscribe(consumer, options, to: queue)
                 reply(.success(queue.id))
             }
@@ -106,12 +107,12 @@ extension QueueManager {
     }
 
     /// Takes one message (`basic.get`). `reply` gets the delivery and the number of remaining ready messages; nil if
-    /// the queue is empty.
+    /// the queue is empty. The request may wait after `permit`, so the caller checks again when it gets the reply.
     package func get(
         _ name: QueueName, _ options: ConsumerOptions, by client: QueueClient,
-        _ reply: @escaping QueueReply<(delivery: Delivery, ready: Int)?>
+        permit: RequestPermit? = nil, _ reply: @escaping QueueReply<(delivery: Delivery, ready: Int)?>
     ) {
-        log.perform(on: [name], reply) { [self] () throws(QueueError) in
+        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
             try queue.refuseInStream("basic.get")
             dispatcher.enqueue(.get(options, dispatcher.timeout(for: queue), reply), for: queue)

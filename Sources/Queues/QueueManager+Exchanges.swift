@@ -6,9 +6,11 @@ import HoldfastRecords
 /// Requests that declare and delete exchanges and bindings.
 extension QueueManager {
     /// Creates the exchange, or checks that the existing exchange has an equivalent declaration.
-    package func declare(_ new: ExchangeDeclaration, _ reply: @escaping QueueReply<Void>) {
+    package func declare(
+        _ new: ExchangeDeclaration, permit: RequestPermit? = nil, _ reply: @escaping QueueReply<Void>
+    ) {
         let name = new.name
-        log.perform(on: [name], reply) { [self] () throws(QueueError) in
+        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
             if name.name.isEmpty { throw .defaultExchange }
             try requireVirtualHost(name.host)
             var new = new
@@ -36,17 +38,19 @@ extension QueueManager {
     }
 
     /// Checks that an exchange exists (a passive declaration).
-    package func inspect(exchange name: QueueName, _ reply: @escaping QueueReply<Void>) {
-        log.perform(on: [name], reply) { [self] () throws(QueueError) in
+    package func inspect(exchange name: QueueName, permit: RequestPermit? = nil, _ reply: @escaping QueueReply<Void>) {
+        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
             _ = try registry.existing(exchange: name)
             reply(.success(()))
         }
     }
 
     /// Deletes an exchange with all bindings from and to it. A missing exchange is no error.
-    package func delete(exchange name: QueueName, ifUnused: Bool, _ last: @escaping QueueReply<Void>) {
+    package func delete(
+        exchange name: QueueName, ifUnused: Bool, permit: RequestPermit? = nil, _ last: @escaping QueueReply<Void>
+    ) {
         let (cascades, reply) = cascade(before: last)
-        log.perform(on: [name], reply) { [self] () throws(QueueError) in
+        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
             if name.name.isEmpty { throw .defaultExchange }
             if name.name.hasPrefix(ExchangeDeclaration.reservedPrefix) { throw .standardExchange(name) }
             guard context.broker.routing[name] != nil else { return reply(.success(())) }
@@ -65,9 +69,13 @@ extension QueueManager {
 
     // MARK: Bindings
 
-    package func bind(_ request: BindingRequest, by client: QueueClient, _ reply: @escaping QueueReply<Void>) {
+    package func bind(
+        _ request: BindingRequest, by client: QueueClient, permit: RequestPermit? = nil,
+        _ reply: @escaping QueueReply<Void>
+    ) {
         let source = request.source
-        log.perform(on: [source, source.sibling(request.destination)], reply) { [self] () throws(QueueError) in
+        log.perform(on: [source, source.sibling(request.destination)], permit: permit, reply) {
+            [self] () throws(QueueError) in
             try requireVirtualHost(source.host)
             let exchange = try registry.existing(exchange: source)
             let binding = try makeBinding(for: request, by: client)
@@ -80,14 +88,18 @@ extension QueueManager {
     }
 
     /// Removes a binding. It is no error if the binding, its exchange or its destination is missing.
-    package func unbind(_ request: BindingRequest, by client: QueueClient, _ last: @escaping QueueReply<Void>) {
+    package func unbind(
+        _ request: BindingRequest, by client: QueueClient, permit: RequestPermit? = nil,
+        _ last: @escaping QueueReply<Void>
+    ) {
         let (cascades, reply) = cascade(before: last)
         let source = request.source
         let unbound: QueueReply<Void> = { result in
             if case .failure(let error) = result, error.kind != .notFound { return reply(result) }
             reply(.success(()))
         }
-        log.perform(on: [source, source.sibling(request.destination)], unbound) { [self] () throws(QueueError) in
+        log.perform(on: [source, source.sibling(request.destination)], permit: permit, unbound) {
+            [self] () throws(QueueError) in
             let sources = try registry.existing(exchange: source).isAutoDelete ? [source] : []
             let binding = try makeBinding(for: request, by: client)
             guard context.broker.routing.bindings.contains(binding, from: source) else { return reply(.success(())) }

@@ -11,10 +11,10 @@ extension QueueManager {
     /// Creates the queue, or checks that the existing queue has an equivalent declaration.
     package func declare(
         _ declaration: QueueDeclaration, isExclusive: Bool, by client: QueueClient,
-        _ reply: @escaping QueueReply<QueueCounts>
+        permit: RequestPermit? = nil, _ reply: @escaping QueueReply<QueueCounts>
     ) {
         let name = declaration.name
-        log.perform(on: [name], reply) { [self] () throws(QueueError) in
+        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
             try requireVirtualHost(name.host)
             var declaration = declaration
             var arguments = try validated(declaration.arguments, of: .queue(name))
@@ -46,7 +46,7 @@ extension QueueManager {
                 guard case .failure(.broker(.topicExists(name: name.topicName))) = result else {
                     return reply(result.map { empty })
                 }
-                declare(declaration, isExclusive: isExclusive, by: client, reply)
+                declare(declaration, isExclusive: isExclusive, by: client, permit: permit, reply)
             }
         }
     }
@@ -80,8 +80,11 @@ extension QueueManager {
     }
 
     /// Replies with the counts of an existing queue (a passive declaration).
-    package func inspect(queue name: QueueName, by client: QueueClient, _ reply: @escaping QueueReply<QueueCounts>) {
-        log.perform(on: [name], reply) { [self] () throws(QueueError) in
+    package func inspect(
+        queue name: QueueName, by client: QueueClient, permit: RequestPermit? = nil,
+        _ reply: @escaping QueueReply<QueueCounts>
+    ) {
+        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
             try count(try registry.existing(queue: name, for: client), reply)
         }
     }
@@ -96,13 +99,14 @@ extension QueueManager {
     /// Removes the ready messages, and the dead letters that have waited long enough for an alarm. Replies with the
     /// number of removed messages. Unacked messages stay.
     package func purge(
-        queue name: QueueName, by client: QueueClient, as operation: OperationID? = nil, check: RemovalCheck? = nil,
-        _ reply: @escaping QueueReply<Int>
+        queue name: QueueName, by client: QueueClient, as operation: OperationID? = nil, permit: RequestPermit? = nil,
+        check: RemovalCheck? = nil, _ reply: @escaping QueueReply<Int>
     ) {
-        log.perform(on: [name], reply) { [self] () throws(QueueError) in
+        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
             try queue.refuseInStream("queue.purge")
             try dispatcher.afterServing(queue, reply) { [self] () throws(QueueError) in
+                try permit?()
                 try check?(queue.id)
                 purge(queue, as: operation, reply)
             }
@@ -133,15 +137,16 @@ extension QueueManager {
     /// Deletes a queue with its bindings. Replies with the number of its ready messages; 0 if the queue does not exist.
     package func delete(
         queue name: QueueName, ifUnused: Bool, ifEmpty: Bool, by client: QueueClient, as operation: OperationID? = nil,
-        check: RemovalCheck? = nil, _ last: @escaping QueueReply<Int>
+        permit: RequestPermit? = nil, check: RemovalCheck? = nil, _ last: @escaping QueueReply<Int>
     ) {
         let (cascades, reply) = cascade(before: last)
         let deleted: QueueReply<Int> = { result in
             reply(result.flatMapError { $0.kind == .notFound ? .success(0) : .failure($0) })
         }
-        log.perform(on: [name], deleted) { [self] () throws(QueueError) in
+        log.perform(on: [name], permit: permit, deleted) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
             try dispatcher.afterServing(queue, deleted) { [self] () throws(QueueError) in
+                try permit?()
                 try check?(queue.id)
                 let counts = queue.counts
                 if ifUnused, counts.consumers > 0 { throw .inUse(.queue(name)) }

@@ -9,6 +9,9 @@ package struct QueueCounts: Equatable, Sendable {
     package let consumers: Int
 }
 
+/// Throws if the client may not make its request. The manager calls it after each wait, before the request acts.
+package typealias RequestPermit = () throws(QueueError) -> Void
+
 /// Called just before a purge or a deletion takes effect. It can throw to prevent that.
 package typealias RemovalCheck = (QueueID) throws(QueueError) -> Void
 
@@ -141,6 +144,8 @@ package struct Publication: Sendable {
 
     /// Target queues; empty if the message is unroutable, or only delayed.
     package var queues: [QueueID]
+    /// Targets that the default exchange has found by their names; empty if `routingKey` alone has led there.
+    package internal(set) var namedQueues: [QueueID] = []
     var message: QueueMessage
     /// Key of the message's record.
     let key: ByteSlice?
@@ -165,7 +170,7 @@ package struct Publication: Sendable {
 
     package var isUnroutable: Bool { queues.isEmpty && delayed == nil }
     /// Memory of the message's routes, in bytes.
-    package var routeBytes: Int { 8 * queues.count + (delayed?.headerBytes ?? 0) }
+    package var routeBytes: Int { 8 * (queues.count + namedQueues.count) + (delayed?.headerBytes ?? 0) }
     var copyCount: Int { queues.count + (delayed?.envelopes.count ?? 0) }
     private var delayedBytes: Int { delayed.map { size * $0.envelopes.count + $0.headerBytes } ?? 0 }
 

@@ -37,13 +37,15 @@ final class QueueLog: CommitWaiter {
 
     /// Runs a client's request once all earlier changes are committed (`whenStored`), and no command is creating or
     /// deleting one of `names`. So the request sees the effects of all earlier requests. `body` must call `reply` or
-    /// throw.
+    /// throw. It does not run if `permit` throws.
     func perform<Value>(
-        on names: [QueueName], _ reply: @escaping QueueReply<Value>, _ body: @escaping () throws(QueueError) -> Void
+        on names: [QueueName], permit: RequestPermit? = nil, _ reply: @escaping QueueReply<Value>,
+        _ body: @escaping () throws(QueueError) -> Void
     ) {
         whenStored { [self] _ in
             guard context.isOpen else { return reply(.failure(.notLeading)) }
-            if names.contains(where: changing.contains) { return perform(on: names, reply, body) }
+            if names.contains(where: changing.contains) { return perform(on: names, permit: permit, reply, body) }
+            do throws(QueueError) { try permit?() } catch { return reply(.failure(error)) }
             run(body, reply)
         }
     }

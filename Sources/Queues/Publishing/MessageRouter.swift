@@ -26,6 +26,7 @@ final class MessageRouter {
         }
         guard let found else { throw .tooCostlyToRoute(maximumQueues: context.settings.maximumQueuesPerMessage) }
         var publication = Publication(given.message, given.attributes, key: given.recordKey, to: found.queues)
+        publication.namedQueues = found.named
         publication.history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host, for: found.queues)
         if !found.delaying.isEmpty {
             let history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host)
@@ -95,17 +96,19 @@ final class MessageRouter {
     ///
     /// The default exchange can reach every queue, so it requires the right to write to the queue. `isAllowed` checks
     /// this for the sender. If the default exchange is reached as an alternate exchange, the first exchange's owner
-    /// needs the right, too. `isDenied` is true if a queue was left out for lack of rights.
+    /// needs the right, too. `isDenied` is true if a queue was left out for lack of rights. `named` is the value
+    /// for `Publication.namedQueues`.
     func targets(
         of exchange: ExchangeDeclaration?, keys: [ByteString], properties: @autoclosure () -> (any ProtocolProperties)?,
         host: ByteString, isAllowed: (QueueName) -> Bool
-    ) -> (queues: [QueueID], isDenied: Bool, delaying: [QueueName], delay: Int64)? {
+    ) -> (queues: [QueueID], named: [QueueID], isDenied: Bool, delaying: [QueueName], delay: Int64)? {
         let found = exchange.map { [policies = registry.policies] in
             registry.router.route(
                 from: $0, keys: keys, headers: properties()?.headers, properties: properties()?.routing ?? .init(),
                 context.broker.routing, alternate: policies.alternate)
         }
         var (queues, steps, isDenied) = (found?.queues ?? [], found?.steps ?? 0, false)
+        var named: [QueueID] = []
         defer { context.charge(steps) }
         if found?.isOverBudget == true { return nil }
         let owners = found.map { $0.ownersUsingDefault.isEmpty ? [] : Set($0.ownersUsingDefault).sorted() }
@@ -117,11 +120,13 @@ final class MessageRouter {
                 guard let id = registry.queue(named: name)?.id, !isBeingDeleted(id) else { continue }
                 let mayWrite = isAllowed(name) && owners?.contains { context.mayWrite($0, to: name) } ?? true
                 if mayWrite { queues.append(id) } else { isDenied = true }
+                if mayWrite, exchange != nil || keys.count > 1 { named.append(id) }
             }
+            if named.count > 1 { named.sortUniquely() }
             queues.sortUniquely()
         }
         if queues.count > context.settings.maximumQueuesPerMessage { return nil }
-        return (queues, isDenied, found?.delaying ?? [], found?.delay ?? 0)
+        return (queues, named, isDenied, found?.delaying ?? [], found?.delay ?? 0)
     }
 
     func isBeingDeleted(_ id: QueueID) -> Bool {
