@@ -4,6 +4,8 @@ import HoldfastBytes
 import HoldfastQueues
 
 extension AMQPError {
+    init(_ error: QueueError) { self.init(QueueRefusal(error.kind, AMQPProperties.text(for: error))) }
+
     init(_ refusal: QueueRefusal) {
         switch refusal.kind {
         case .notFound: self.init(.notFound, refusal.text)

@@ -85,7 +85,7 @@ package final class AMQPGateway: Gateway {
             lowOutputMemoryCount = hub.lowOutputMemoryCount
             for session in sessions where session.link.isOutputMemoryLow { session.updateCredit() }
         }
-        if case let index = hub.broker.virtualHosts.deletedAt, index != hostDeletedAt {
+        if case let index = hub.proxy.queues.hostDeletedAt, index != hostDeletedAt {
             hostDeletedAt = index
             for session in sessions { session.checkVirtualHost() }
         }

@@ -6,7 +6,7 @@ package struct AMQPSettings: Sendable {
     /// Server version reported to clients. Some clients enable features by this version, so it names a RabbitMQ release
     /// with the same features.
     package var productVersion = "4.3.0"
-    /// Heartbeat interval that the server proposes. The value in the client's `tune-ok` decides; 0 disables heartbeats.
+    /// Heartbeat interval that the server offers. The value in the client's `tune-ok` decides; 0 disables heartbeats.
     package var heartbeatSeconds: UInt16 = 60
     /// Maximum size of a frame that a client may ask for, in bytes.
     package var maximumFrame = 128 << 10

@@ -28,6 +28,11 @@ package struct BrokerView {
     package func topicNumber(id: TopicID) -> UInt32? { broker.topicNumber(id: id) }
     package func hasTopic(_ number: UInt32) -> Bool { broker.hasTopic(number) }
 
+    // MARK: Virtual hosts
+
+    /// `VirtualHost.createdAt`; nil if the log has no such virtual host. This is not filtered: it reaches no client.
+    package func creationIndex(ofVirtualHost name: ByteString) -> UInt64? { broker.virtualHosts[name]?.createdAt }
+
     // MARK: Topics
 
     package func topic(number: UInt32) -> Topic? { sees(topic: number) ? broker.topic(number: number) : nil }

@@ -15,5 +15,5 @@ extension QueueName {
         return ByteString("\(replyPrefix).\(halves[0])-\(halves[1])")
     }
 
-    var isForReplies: Bool { name.hasPrefix(Self.replyPrefix) }
+    package var isForReplies: Bool { name.hasPrefix(Self.replyPrefix) }
 }

@@ -1,4 +1,5 @@
 import HoldfastAMQPWire
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore

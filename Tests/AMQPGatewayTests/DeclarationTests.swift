@@ -164,7 +164,7 @@ struct DeclarationTests {
         cluster.turn()
         let creation = TopicCommand.create(
             name: "raced", id: TopicID(high: 9, low: 9), partitionCount: 1, configs: [], isAutomatic: true)
-        cluster.gateway.hub.propose([.topics(creation)]) { _ in }
+        cluster.propose(.topics(creation))
         try racing.expect([.queueDeclareOk(name: "raced", messages: 0, consumers: 0)])
     }
 }

@@ -1,5 +1,6 @@
 import HoldfastAMQPGateway
 import HoldfastAMQPWire
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore

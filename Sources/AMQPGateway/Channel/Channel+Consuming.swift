@@ -28,7 +28,6 @@ extension Channel {
         let noWait = options.contains(.noWait)
         if name == Self.replyQueue { return try consumeReplies(tag, consumerOptions, noWait: noWait) }
         let queue = named(try queueName(name))
-        try require(.read, .queue, queue.name)
         consumerOptions.streamStart = try streamStart(in: arguments)
         consumerOptions.timeout = arguments.consumerTimeout
         if let value = arguments["x-priority"] {
@@ -37,7 +36,7 @@ extension Channel {
             }
             consumerOptions.priority = priority
         }
-        authorize(.noDenialOfDelete, on: queue) { [self] in subscribe(to: queue, tag, consumerOptions, noWait: noWait) }
+        subscribe(to: queue, tag, consumerOptions, noWait: noWait)
     }
 
     private func subscribe(to queue: QueueName, _ tag: ByteString, _ options: ConsumerOptions, noWait: Bool) {
@@ -45,10 +44,18 @@ extension Channel {
             consumers[tag] = subscription
             updateConsumerBytes()
             if !noWait { send(.consumeOk(consumer: tag)) }
-            // The access rules may have changed during the wait.
+            // The access rules may have changed since the leader's check.
             check(subscription)
         }
         queues.consume(queue, tag: tag, options, prefetch: consumerPrefetch, completion)
+    }
+
+    /// Closes the channel if the access rules no longer allow one of its consumers. Unacked messages are requeued.
+    func checkConsumers() { consumers.values.sorted { $0.queueName < $1.queueName }.forEach(check) }
+
+    private func check(_ subscription: ChannelConsumer) {
+        guard state == .open else { return }
+        do { try subscription.check(session.link.rights) } catch { fail(AMQPError(error), method: 0) }
     }
 
     /// Subscribes to direct replies. They pass through an exclusive queue, so they outlive a change of leader.
@@ -97,11 +104,10 @@ extension Channel {
 
     func get(_ name: ByteString, acknowledges: Bool) throws(AMQPError) {
         let queue = named(try queueName(name))
-        try require(.read, .queue, queue.name)
         try session.requireMemory(0)
         var options = ConsumerOptions()
         (options.acknowledges, options.maximumPropertyBytes) = (acknowledges, session.maximumPropertyBytes)
-        authorize(.noDenialOfDelete, on: queue) { [self] in request(.get(queue, options), respondToGet) }
+        request(.get(queue, options), respondToGet)
     }
 
     private func respondToGet(_ response: QueueResponse) {

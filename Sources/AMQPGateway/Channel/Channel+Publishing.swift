@@ -89,7 +89,7 @@ extension Channel {
         guard let head = dropIncoming(), let bytes = head.properties else { return }
         var message = QueueMessage(exchange: head.exchange, routingKey: head.key, properties: bytes, body: body)
         var properties = try Self.decode(bytes)
-        try checkPublisher(message, properties)
+        try checkUserID(properties)
         let asksForReply = properties.replyTo == Self.replyQueue
         if asksForReply {
             guard let replyAddress else { throw AMQPError(.preconditionFailed, "fast reply consumer does not exist") }
@@ -123,22 +123,11 @@ extension Channel {
         }
     }
 
-    /// Checks the `user-id` property and the client's right to publish. The default exchange reaches every queue, so
-    /// publishing to it requires the right to write to each target queue.
-    private func checkPublisher(_ message: QueueMessage, _ properties: MessageProperties) throws(AMQPError) {
+    private func checkUserID(_ properties: MessageProperties) throws(AMQPError) {
         if let claimed = properties.userID, claimed != session.parameters.user {
             throw AMQPError(
                 .preconditionFailed,
                 "user_id property set to '\(claimed)' but authenticated user was '\(session.parameters.user)'")
-        }
-        if session.link.rights.areUnlimited || Self.isReply(message) { return }
-        guard message.exchange.isEmpty else { return try require(.write, .exchange, message.exchange) }
-        try require(.publishByName, .queue, message.routingKey)
-        for field in properties.headers?.fields ?? [] where field.name == "CC" || field.name == "BCC" {
-            // A key over 255 bytes cannot name a queue, so it needs no check.
-            for key in field.value.array?.compactMap(\.text) ?? [] where key.count <= 255 {
-                try require(.publishByName, .queue, key)
-            }
         }
     }
 

@@ -153,7 +153,6 @@ final class Channel {
     }
 
     func request(_ request: QueueRequest, _ use: @escaping (QueueResponse) -> Void) {
-        audit(request)
         queues.request(request, awaitValue(use))
     }
 

@@ -198,7 +198,7 @@ extension AMQPSession {
     /// Closes the connection if its virtual host was deleted.
     func checkVirtualHost() {
         guard phase == .open else { return }
-        let createdAt = gateway.hub.broker.virtualHosts[parameters.host]?.createdAt
+        let createdAt = link.rights.view.creationIndex(ofVirtualHost: parameters.host)
         let isSame = parameters.hostCreatedAt == nil || parameters.hostCreatedAt == createdAt
         if isSame, gateway.replica.hasVirtualHost(parameters.host) { return }
         fail(AMQPError(.connectionForced, "vhost '\(parameters.host)' is deleted"))
@@ -209,7 +209,7 @@ extension AMQPSession {
         if gateway.settings.isSpool, let error = error(opening: host) { throw error }
         let outbox = gateway.settings.isSpool ? Outbox.name(of: host) : nil
         // A spool that has just started may not have created its outbox yet. Try again later.
-        if let outbox, gateway.hub.broker.number(ofQueue: outbox) == nil { return postpone(frame) }
+        if let outbox, !gateway.hub.proxy.queues.hasOutbox(outbox) { return postpone(frame) }
         parameters.host = host
         connection = gateway.hub.proxy.queues.open(for: link, host: host, outbox: outbox, delegate: self)
         beginWait()
@@ -221,7 +221,7 @@ extension AMQPSession {
             currentMethod = AMQPMethod.connectionOpen(host: "").id
             return fail(error)
         }
-        parameters.hostCreatedAt = gateway.hub.broker.virtualHosts[parameters.host]?.createdAt
+        parameters.hostCreatedAt = link.rights.view.creationIndex(ofVirtualHost: parameters.host)
         endWait()
         phase = .open
         timeLeft = nil

@@ -1,4 +1,5 @@
 import HoldfastAMQPGateway
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -67,8 +68,14 @@ final class AMQPCluster {
     /// Ends a turn of the leader's event loop. Time, disks and links stand still, so nothing is committed.
     func turn() { leader.endTurn() }
 
-    func apply(_ command: Command) {
-        gateway.hub.propose([command]) { _ in }
+    /// Proposes a command at the first leader, unless a test names another node. The cluster does not run.
+    func propose(_ command: Command, at machine: Machine? = nil) {
+        let hub = machine?.gateways ?? gateway.hub
+        hub.submit([command], for: hub.authorizer.nodeRights) { _ in }
+    }
+
+    func apply(_ command: Command, at machine: Machine? = nil) {
+        propose(command, at: machine)
         settle()
     }
 

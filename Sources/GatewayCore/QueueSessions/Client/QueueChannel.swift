@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastQueues
@@ -48,10 +49,16 @@ package final class ChannelConsumer {
     package var prefetch: UInt16 { description.prefetch }
     package var readsStream: Bool { description.options.streamStart != nil }
     /// Whether the queue is exclusive to the consumer's connection.
-    package var ownsQueue: Bool { queue >= ExclusiveQueues.firstNumber }
+    private var ownsQueue: Bool { queue >= ExclusiveQueues.firstNumber }
+
+    /// Throws if the consumer may not go on. The leader checks only its beginning, so call this when the rules change.
+    package func check(_ rights: Rights) throws(QueueError) {
+        try rights.requireTaking(from: queueName, isOwner: ownsQueue)
+    }
 }
 
-/// One channel of a `QueueConnection`: its consumers, its unacked deliveries and its transaction. It checks no rights.
+/// One channel of a `QueueConnection`: its consumers, its unacked deliveries and its transaction. The leader checks
+/// the client's rights when it carries out a request, a publish or a commit.
 package final class QueueChannel {
     package typealias Completion<Value> = (Result<Value, QueueRefusal>) -> Void
 

@@ -33,6 +33,12 @@ package final class QueueConnections {
     /// Memory of the messages that have no outcome yet, in bytes.
     package var pendingBytes: Int { usage.total }
 
+    /// Log index of the last deletion of a virtual host. When it changes, sessions must check their virtual hosts.
+    package var hostDeletedAt: UInt64 { hub.broker.virtualHosts.deletedAt }
+
+    /// Whether a spool has created this outbox.
+    package func hasOutbox(_ name: QueueName) -> Bool { hub.broker.number(ofQueue: name) != nil }
+
     /// Opens a session in a virtual host. With an `outbox`, all messages
     /// go to that queue.
     package func open(

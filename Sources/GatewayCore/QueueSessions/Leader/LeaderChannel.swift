@@ -140,11 +140,9 @@ final class LeaderChannel {
     /// Adds the whole transaction to the pending log entry, or nothing of it. Returns its outcome.
     func commit(_ settlements: [Settlement], isFromSpool: Bool) throws(QueueError) -> OperationOutcome.Kind? {
         defer { rollBack() }
-        session.publisher.forgetRights()
-        for (publication, options) in staged {
-            try session.publisher.requireRight(exchange: publication.exchange, key: publication.routingKey, options)
-        }
         var publications = try manager.withoutDeletedQueues(staged.map(\.publication))
+        session.publisher.forgetRights()
+        for (publication, options) in staged { try session.publisher.requireRights(toCommit: publication, options) }
         var copies = manager.neededCopies(of: publications.lazy.compactMap { $0 })
         var progress: UInt32?
         if isFromSpool, case var last?? = publications.last {

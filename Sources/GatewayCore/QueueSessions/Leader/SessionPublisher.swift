@@ -11,7 +11,7 @@ final class SessionPublisher: Publisher {
     unowned let replica: Replica
     private unowned let hub: GatewayHub
     private let manager: QueueManager
-    private let rights: Rights
+    let rights: Rights
     private let host: ByteString
     private let outbox: QueueName?
     private var quota: QuotaBucket?
@@ -37,30 +37,52 @@ final class SessionPublisher: Publisher {
     /// Call this before each run of messages. The rules may have changed since the last one.
     func forgetRights() { allowed = nil }
 
-    /// Repeats the check of the client's node. The message may have waited for a quota, a leader or a commit since.
-    func requireRight(exchange: ByteString, key: ByteString, _ options: PublishOptions) throws(QueueError) {
-        guard !rights.areUnlimited, outbox == nil, !options.contains(.reply) else { return }
-        let (name, isExchange) = (!exchange.isEmpty ? exchange : key.isEmpty ? "amq.default" : key, !exchange.isEmpty)
+    /// Throws unless the user may publish to the exchange. The default exchange reaches every queue, so it needs the
+    /// right on the queue that `key` names.
+    private func requireRight(exchange: ByteString, key: ByteString) throws(QueueError) {
+        let (name, isExchange) = (exchange.isEmpty ? key : exchange, !exchange.isEmpty)
         if let allowed, allowed.isExchange == isExchange, allowed.name == name { return }
-        try require(isExchange ? .write : .publishByName, on: QueueName(host: host, name: name), isExchange: isExchange)
+        let target = QueueName(host: host, name: name)
+        try rights.require(isExchange ? .write : .publishByName, on: target, isExchange: isExchange)
         allowed = (name, isExchange)
     }
 
-    func require(_ action: QueueAction, on name: QueueName, isExchange: Bool = false) throws(QueueError) {
-        guard rights.mustRefuse(action, on: name, isExchange: isExchange) else { return }
-        throw .accessRefused(isExchange ? .exchange(name) : .queue(name), user: rights.client.user)
+    private func requireRights(toRoute given: RoutableMessage, _ options: PublishOptions) throws(QueueError) {
+        guard !rights.areUnlimited, !options.contains(.reply) else { return }
+        try requireRight(exchange: given.message.exchange, key: given.message.routingKey)
+        guard given.message.exchange.isEmpty, !given.extraKeys.isEmpty || !given.hiddenKeys.isEmpty else { return }
+        let keys = given.extraKeys + given.hiddenKeys
+        manager.charge(items: keys.count)
+        for key in keys { try rights.require(.publishByName, on: QueueName(host: host, name: key)) }
+    }
+
+    /// Checks a transaction's message again, because the rules may have changed since it was routed. Only the keys
+    /// that have found a queue count here. Their number is limited for the whole transaction.
+    func requireRights(toCommit publication: Publication, _ options: PublishOptions) throws(QueueError) {
+        guard !rights.areUnlimited, outbox == nil, !options.contains(.reply) else { return }
+        try requireRight(exchange: publication.exchange, key: publication.routingKey)
+        for id in publication.namedQueues {
+            manager.charge(items: 1)
+            guard let name = replica.broker.queue(ofTopic: UInt32(id))?.declaration.name else { continue }
+            if publication.exchange.isEmpty {
+                try rights.require(.publishByName, on: name)
+            } else if !mayWrite(to: name) {
+                throw .accessRefused(.queue(name), user: rights.client.user)
+            }
+        }
     }
 
     var isThrottled: Bool { quota != nil && hub.now < throttledUntil }
 
     /// Finds the queues for a message. The result has none if the message is unroutable.
     func route(_ given: RoutableMessage, _ options: PublishOptions) throws(QueueError) -> Publication {
+        // A spool has no access rules. The cluster checks the spool's user when it gets the message.
         if let outbox { return try manager.address(given.message, key: given.recordKey ?? .empty, to: outbox) }
         let isLimited = !options.contains(.reply) && (!rights.areUnlimited || quota != nil)
         // One message can name many queues.
         rights.beginRequest()
         defer { rights.hasLoggedRefusal = nil }
-        try requireRight(exchange: given.message.exchange, key: given.message.routingKey, options)
+        try requireRights(toRoute: given, options)
         let publication = try manager.route(
             given, host: host, by: isLimited ? self : nil, isMandatory: options.contains(.mandatory))
         guard let quota else { return publication }

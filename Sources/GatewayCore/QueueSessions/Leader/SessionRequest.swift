@@ -10,42 +10,44 @@ struct SessionRequest {
     private let number: UInt64
     private let session: LeaderSession
     private let channel: LeaderChannel?
+    private let rights: RequestRights
 
     init(_ request: QueueRequest, number: UInt64, of session: LeaderSession, _ channel: LeaderChannel?) {
         (self.request, self.number, self.session, self.channel) = (request, number, session, channel)
+        rights = RequestRights(request, of: session)
     }
 
     private var manager: QueueManager { session.manager }
+    private var permit: RequestPermit { { [rights] () throws(QueueError) in try rights.permit() } }
 
     func run() {
         guard session.isAttached else { return }
+        do { try rights.check() } catch { return finish(.failure(error)) }
         if needsAllConsumers, manager.awaitsSessions { return retry() }
         let client = session.id
         switch request {
         case .declareQueue(let queue, let isExclusive):
             if isExclusive { announceClaims() }
-            manager.declare(queue, isExclusive: isExclusive, by: client) { result in
+            manager.declare(queue, isExclusive: isExclusive, by: client, permit: permit) { result in
                 if case .failure(.locked) = result, isEnding(manager.owner(of: queue.name)) { return retry() }
                 respond(result.map(QueueResponse.init))
             }
-        case .inspectQueue(let name): manager.inspect(queue: name, by: client) { respond($0.map(QueueResponse.init)) }
-        case .checkOwner(let name):
-            manager.inspect(queue: name, by: client) { result in
-                let isOwner = manager.owner(of: name) == client
-                finish(result.flatMap { _ in isOwner ? .success(()) : .failure(.locked(name)) })
-            }
+        case .inspectQueue(let name):
+            manager.inspect(queue: name, by: client, permit: permit) { respond($0.map(QueueResponse.init)) }
         case .purge(let name):
-            manager.purge(queue: name, by: client, as: OperationID(client, number), check: check(nil, name)) {
+            let operation = OperationID(client, number)
+            manager.purge(queue: name, by: client, as: operation, permit: permit, check: check(nil, name)) {
                 respond($0.map { QueueResponse(messages: UInt32(clamping: $0)) })
             }
         case .deleteQueue(let name, let ifUnused, let ifEmpty): delete(name, nil, ifUnused: ifUnused, ifEmpty: ifEmpty)
         case .resumeDeletion(let name, let removal, let ifUnused, let ifEmpty):
             delete(name, removal, ifUnused: ifUnused, ifEmpty: ifEmpty)
-        case .declareExchange(let exchange): manager.declare(exchange, finish)
-        case .inspectExchange(let name): manager.inspect(exchange: name, finish)
-        case .deleteExchange(let name, let ifUnused): manager.delete(exchange: name, ifUnused: ifUnused, finish)
-        case .bind(let binding): manager.bind(binding, by: client, finish)
-        case .unbind(let binding): manager.unbind(binding, by: client, finish)
+        case .declareExchange(let exchange): manager.declare(exchange, permit: permit, finish)
+        case .inspectExchange(let name): manager.inspect(exchange: name, permit: permit, finish)
+        case .deleteExchange(let name, let ifUnused):
+            manager.delete(exchange: name, ifUnused: ifUnused, permit: permit, finish)
+        case .bind(let binding): manager.bind(binding, by: client, permit: permit, finish)
+        case .unbind(let binding): manager.unbind(binding, by: client, permit: permit, finish)
         case .consume(let name, let description): consume(name, description)
         case .cancel(let consumer): cancel(channel?.consumers[consumer])
         case .get(let name, let options): get(name, options)
@@ -90,7 +92,7 @@ struct SessionRequest {
     private func delete(_ name: QueueName, _ begun: QueueRemoval?, ifUnused: Bool, ifEmpty: Bool) {
         manager.delete(
             queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: session.id, as: OperationID(session.id, number),
-            check: check(begun, name)
+            permit: permit, check: check(begun, name)
         ) { respond($0.map { QueueResponse(messages: begun?.messages ?? UInt32(clamping: $0)) }) }
     }
 
@@ -100,7 +102,7 @@ struct SessionRequest {
         guard let channel, !channel.isClosed else { return finish(.failure(.disconnected)) }
         announceClaims()
         let consumer = LeaderConsumer(description, of: channel)
-        manager.consume(name, consumer, description.options, by: session.id) { result in
+        manager.consume(name, consumer, description.options, by: session.id, permit: permit) { result in
             switch result {
             case .success(let queue) where !session.isAttached: manager.suspend(consumer, of: queue)
             case .success(let queue):
@@ -132,10 +134,15 @@ struct SessionRequest {
     private func get(_ name: QueueName, _ options: ConsumerOptions) {
         guard let channel, !channel.isClosed else { return finish(.failure(.disconnected)) }
         guard !session.link.isOverloaded else { return retry() }
-        // The rules may have changed while the request has waited.
-        do { try session.publisher.require(.read, on: name) } catch { return finish(.failure(error)) }
         announceClaims()
-        manager.get(name, options, by: session.id) { result in
+        manager.get(name, options, by: session.id, permit: permit) { result in
+            // The request may have waited for its queue.
+            if case .success(let taken) = result {
+                do throws(QueueError) { try rights.check() } catch {
+                    if let taken { manager.unclaim(taken.delivery.receipt) }
+                    return finish(.failure(error))
+                }
+            }
             guard case .success(let (delivery, ready)?) = result else { return finish(result.map { _ in }) }
             guard session.isAttached, !channel.isClosed, !session.link.isOverloaded else {
                 manager.unclaim(delivery.receipt)

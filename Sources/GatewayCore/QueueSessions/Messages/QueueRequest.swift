@@ -14,12 +14,10 @@ package struct ConsumerDescription: Equatable {
 }
 
 /// Request of a `QueueChannel`. It sees the effects of all earlier operations of its connection. A request without a
-/// response is repeated at the next leader.
+/// response is repeated at the next leader. `RequestRights` has the rights that each request needs.
 package enum QueueRequest: Equatable {
     case declareQueue(QueueDeclaration, isExclusive: Bool)
     case inspectQueue(QueueName)
-    /// Succeeds only if the queue is exclusive to this connection.
-    case checkOwner(QueueName)
     case purge(QueueName)
     case deleteQueue(QueueName, ifUnused: Bool, ifEmpty: Bool)
     /// Finishes a deletion that an earlier leader has begun. A newer queue with the same name stays.
@@ -73,7 +71,7 @@ extension ConsumerDescription: BinaryCodable {
 extension QueueRequest: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
         case declareQueue = 1
-        case inspectQueue, checkOwner, purge, deleteQueue, resumeDeletion, declareExchange
+        case inspectQueue, purge, deleteQueue, resumeDeletion, declareExchange
         case inspectExchange, deleteExchange, bind, unbind, consume, cancel, get, sync, close
     }
 
@@ -81,7 +79,6 @@ extension QueueRequest: BinaryCodable {
         switch self {
         case .declareQueue(let queue, let isExclusive): writer.write(Tag.declareQueue, queue, isExclusive)
         case .inspectQueue(let name): writer.write(Tag.inspectQueue, name)
-        case .checkOwner(let name): writer.write(Tag.checkOwner, name)
         case .purge(let name): writer.write(Tag.purge, name)
         case .deleteQueue(let name, let ifUnused, let ifEmpty): writer.write(Tag.deleteQueue, name, ifUnused, ifEmpty)
         case .resumeDeletion(let name, let removal, let ifUnused, let ifEmpty):
@@ -103,7 +100,6 @@ extension QueueRequest: BinaryCodable {
         switch try Tag(from: &reader) {
         case .declareQueue: self = .declareQueue(try reader.read(), isExclusive: try reader.read())
         case .inspectQueue: self = .inspectQueue(try reader.read())
-        case .checkOwner: self = .checkOwner(try reader.read())
         case .purge: self = .purge(try reader.read())
         case .deleteQueue:
             self = .deleteQueue(try reader.read(), ifUnused: try reader.read(), ifEmpty: try reader.read())
