@@ -56,16 +56,16 @@ let package = Package(
             name: "KafkaGateway",
             dependencies: [
                 "KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node",
-                "Queues",
+                "Queues", "Access",
             ]),
         .target(
             name: "AMQPGateway",
-            dependencies: ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node"]),
+            dependencies: ["AMQPWire", "GatewayCore", "Bytes", "Ports", "Records", "Broker", "Node", "Access"]),
         .target(
             name: "RocketMQGateway",
             dependencies: [
                 "RocketMQWire", "GatewayCore", "Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node",
-                "Queues",
+                "Queues", "Access",
             ]),
         .systemLibrary(
             name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
@@ -138,7 +138,7 @@ let package = Package(
             name: "GatewayCoreTests",
             dependencies: [
                 "GatewayCore", "Queues", "KafkaGateway", "KafkaWire", "Node", "Raft", "Simulator", "SimulatedIO",
-                "Broker", "Records", "Bytes", "Ports", "TestSupport",
+                "Access", "Broker", "Records", "Bytes", "Ports", "TestSupport",
             ]),
         .testTarget(
             name: "KafkaGatewayTests",

@@ -12,8 +12,12 @@ package struct Grant {
     package let topic: UInt32?
     /// Log index of the last rule change when the grant was made; nil if the decision depends on more than the rules.
     private let rulesVersion: UInt64?
+    /// Whether the right comes from a permission for the topic's queue, and not from an access rule.
+    package fileprivate(set) var isByPermission = false
 
-    fileprivate init(_ rights: Rights, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString, topic: UInt32?) {
+    fileprivate init(
+        _ rights: Rights, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString, topic: UInt32?
+    ) {
         (self.rights, self.operation, self.type, self.name, self.topic) = (rights, operation, type, name, topic)
         let isByRules = !rights.areUnlimited && (type != .topic || rights.dependOnlyOnRules(forTopic: name))
         rulesVersion = isByRules ? rights.broker.acls.changedAt : nil
@@ -21,7 +25,11 @@ package struct Grant {
 
     /// Whether the client still has the right. If it has not, this counts and logs a refusal.
     package var isValid: Bool {
-        rights.areUnlimited || rulesVersion == rights.broker.acls.changedAt || !rights.mustRefuse(operation, type, name)
+        if isByPermission {
+            return rights.allow(operation, onQueueOf: name) || !rights.mustRefuse(operation, type, name)
+        }
+        return rights.areUnlimited || rulesVersion == rights.broker.acls.changedAt
+            || !rights.mustRefuse(operation, type, name)
     }
 
     /// Error unless this is a valid grant for `operation` on the topic with this number.
@@ -63,5 +71,15 @@ extension Rights {
     package func grant(_ operation: AclOperation, onTopic number: UInt32) -> Grant? {
         guard let name = broker.name(ofTopic: number), !mustRefuse(operation, .topic, name) else { return nil }
         return Grant(self, operation, .topic, name, topic: number)
+    }
+
+    /// Like `grant(_:onTopic:)`, but a permission for a queue also covers the messages in its topic.
+    package func grant(_ operation: AclOperation, onTopicOrQueue number: UInt32) -> Grant? {
+        guard let name = broker.name(ofTopic: number), !allow(operation, .topic, name),
+            allow(operation, onQueueOf: name)
+        else { return grant(operation, onTopic: number) }
+        var permitted = Grant(self, operation, .topic, name, topic: number)
+        permitted.isByPermission = true
+        return permitted
     }
 }

@@ -49,6 +49,14 @@ extension Rights {
         }
     }
 
+    /// Whether the topic is a queue, and the client may do there what `operation` does to a topic's messages.
+    package func allow(_ operation: AclOperation, onQueueOf topic: ByteString) -> Bool {
+        let actions: [AclOperation: QueueAction] = [.describe: .inspect, .read: .read, .write: .publishByName]
+        guard let action = actions[operation], let queue = broker.topicNumber(named: topic).flatMap(broker.queue)
+        else { return false }
+        return allow(action, on: queue.declaration.name)
+    }
+
     /// Whether the action is forbidden. If so, this counts and logs a refusal.
     package func mustRefuse(_ action: QueueAction, on name: QueueName, isExchange: Bool = false) -> Bool {
         if allow(action, on: name, isExchange: isExchange) { return false }

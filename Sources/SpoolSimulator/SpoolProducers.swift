@@ -1,5 +1,6 @@
 import HoldfastAMQPGateway
 import HoldfastAMQPWire
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -62,7 +63,7 @@ final class SpoolProducers {
             let id = TopicID(high: 1, low: UInt64(number) + 1)
             return Command.topics(.create(name: topic.0, id: id, partitionCount: topic.1, configs: []))
         }
-        process.kafka.hub.propose(creations) { _ in }
+        process.kafka.hub.submit(creations, for: process.kafka.hub.authorizer.nodeRights) { _ in }
         output.protocolHeader()
         let handshake: [AMQPMethod] = [
             .connectionStartOk(properties: [:], mechanism: "PLAIN", response: "\0guest\0guest", locale: "en_US"),

@@ -28,12 +28,12 @@ final class NoteCluster {
     var notes: [NoteGateway] = []
     var kafka: [KafkaGateway] = []
 
-    init() throws {
+    init(_ gatewaySettings: GatewaySettings = GatewaySettings()) throws {
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 << 10
         cluster = try SimulatedCluster(count: 3, seed: 5, settings: settings)
         for member in cluster.members {
-            let served = member.serve()
+            let served = member.serve(gatewaySettings)
             hubs.append(served.gateways)
             kafka.append(served.kafka)
             notes.append(NoteGateway(served.gateways))

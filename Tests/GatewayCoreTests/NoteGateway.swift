@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -41,7 +42,9 @@ private final class NoteSession: ClientSession {
     func receive(_ frame: ByteSlice) {
         let words = frame.text.split(separator: " ").map(String.init)
         switch (words.first, words.count) {
-        case ("list", 1): answer(hub.broker.topics.map(\.name.description).sorted().joined(separator: " "))
+        case ("list", 1):
+            let view = link.rights.view
+            answer(view.topicNumbers.compactMap { view.name(ofTopic: $0)?.description }.joined(separator: " "))
         case ("poll", 4):
             poll(ByteString(words[1]), from: Int64(words[2]) ?? 0, wait: .milliseconds(Int(words[3]) ?? 0))
         case ("create", 2), ("produce", 3), ("commit", 4), ("fetch", 2):
@@ -51,17 +54,21 @@ private final class NoteSession: ClientSession {
     }
 
     private func runOnLeader(_ words: [String]) {
+        let (rights, name) = (link.rights, ByteString(words[1]))
         switch words[0] {
         case "create":
-            hub.topics.create(ByteString(words[1]), partitions: 1) { self.answer($0.map { "\($0)" } ?? "created") }
+            hub.topics.create(name, partitions: 1, for: rights) { self.answer($0.map { "\($0)" } ?? "created") }
         case "produce":
-            hub.partitions.append(noteBatch(words[2], hub), to: partition(of: ByteString(words[1])), level: .quorum) {
+            guard let grant = rights.grant(.write, .topic, name) else { return answer("not allowed") }
+            hub.partitions.append(noteBatch(words[2], hub), to: partition(of: name), with: grant, level: .quorum) {
                 self.answer($0.map { "stored at \($0.baseOffset)" })
             }
         case "commit":
-            let offset = CommittedOffset(key: partition(of: ByteString(words[1])), offset: Int64(words[3]) ?? 0)
-            hub.offsets.reset([offset], group: ByteString(words[2])) { self.answer($0.map { "\($0)" } ?? "committed") }
-        default: hub.offsets.fetch(groups: [ByteString(words[1])]) { self.answer($0.map { "\($0[0].map(\.offset))" }) }
+            let offset = CommittedOffset(key: partition(of: name), offset: Int64(words[3]) ?? 0)
+            hub.offsets.reset([offset], group: ByteString(words[2]), for: rights) {
+                self.answer($0.map { "\($0)" } ?? "committed")
+            }
+        default: hub.offsets.fetch(groups: [name], for: rights) { self.answer($0.map { "\($0[0].map(\.offset))" }) }
         }
     }
 
@@ -75,7 +82,7 @@ private final class NoteSession: ClientSession {
     }
 
     private func partition(of topic: ByteString) -> PartitionKey {
-        PartitionKey(topic: hub.broker.topicNumber(named: topic) ?? .max, partition: 0)
+        PartitionKey(topic: link.rights.view.topicNumber(named: topic) ?? .max, partition: 0)
     }
 
     private func answer(_ result: Result<String, OperationError>) {

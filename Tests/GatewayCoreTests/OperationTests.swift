@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -18,11 +19,15 @@ struct OperationTests {
         nodes.cluster.run(milliseconds: 500)
     }
 
+    private var rights: Rights { nodes.hubs[leader].authorizer.nodeRights }
+
     private func crash(_ position: Int) { nodes.cluster.crash(nodes.cluster.members[position], losesPower: false) }
 
     private func configure(_ name: ByteString, _ value: ByteString?) -> [OperationError?] {
         var results: [OperationError?] = []
-        nodes.hubs[leader].topics.configure("memo", [ConfigChange(name: name, value: value)]) { results.append($0) }
+        nodes.hubs[leader].topics.configure("memo", [ConfigChange(name: name, value: value)], for: rights) {
+            results.append($0)
+        }
         #expect(nodes.cluster.run(until: { !results.isEmpty }))
         return results
     }
@@ -38,11 +43,11 @@ struct OperationTests {
     @Test func aTopicGrowsAndIsDeleted() {
         let hub = nodes.hubs[leader]
         var results: [OperationError?] = []
-        hub.topics.addPartitions(to: "memo", total: 3) { results.append($0) }
+        hub.topics.addPartitions(to: "memo", total: 3, for: rights) { results.append($0) }
         #expect(nodes.cluster.run(until: { results.count == 1 }))
         #expect(hub.broker.topic(named: "memo")?.partitions.count == 3)
         for count in 2...3 {
-            hub.topics.delete("memo") { results.append($0) }
+            hub.topics.delete("memo", for: rights) { results.append($0) }
             #expect(nodes.cluster.run(until: { results.count == count }))
         }
         #expect(results == [nil, nil, .unknownTopic])
@@ -61,7 +66,8 @@ struct OperationTests {
         // The hub is called directly, because a `LeaderRequest` would already fail at its read barrier.
         var results: [Result<AppendedRecords, OperationError>] = []
         let before = hub.replica.view.flushedIndex
-        hub.partitions.append(noteBatch("one", hub), to: key, level: .quorum) { results.append($0) }
+        let grant = try #require(rights.grant(.write, .topic, "memo"))
+        hub.partitions.append(noteBatch("one", hub), to: key, with: grant, level: .quorum) { results.append($0) }
         nodes.cluster.settle()
         #expect(hub.replica.view.flushedIndex > before && results.isEmpty)
         #expect(nodes.cluster.run(until: { !results.isEmpty }))
@@ -106,7 +112,8 @@ struct OperationTests {
         let hub = nodes.hubs[leader]
         let key = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "memo")), partition: 0)
         for (offset, metadata) in [(Int64(5), CommittedOffset.permanentMetadata), (2, ByteString(given))] {
-            hub.offsets.commit([CommittedOffset(key: key, offset: offset, metadata: metadata)], group: "g") { _ in }
+            let committed = CommittedOffset(key: key, offset: offset, metadata: metadata)
+            hub.offsets.commit([committed], group: "g", for: rights) { _ in }
             nodes.cluster.run(milliseconds: 200)
         }
         #expect(hub.broker.offsets(ofGroup: "g").map { "\($0.offset) \($0.metadata)" } == ["2 \(stored)"])

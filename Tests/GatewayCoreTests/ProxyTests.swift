@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -109,7 +110,8 @@ struct ProxyTests {
         #expect(producers().isEmpty)
         try store("e")
         #expect(try nodes.stored() == ["a", "b", "c", "d", "e"])
-        nodes.hub(try nodes.leader()).topics.delete("t") { #expect($0 == nil) }
+        let leading = nodes.hub(try nodes.leader())
+        leading.topics.delete("t", for: leading.authorizer.nodeRights) { #expect($0 == nil) }
         nodes.cluster.settle()
         nodes.append("f", at: follower, timeout: nil)
         #expect(try nodes.result("f") == .failure(.refused(.unknownPartition)))

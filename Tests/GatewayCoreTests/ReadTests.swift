@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -43,7 +44,7 @@ final class ReadTests {
     }
 
     private func propose(_ command: TransactionCommand) {
-        hub.propose([.transactions(command)]) { _ in }
+        hub.submit([.transactions(command)], for: hub.authorizer.nodeRights) { _ in }
         nodes.cluster.run(milliseconds: 200)
     }
 
@@ -56,7 +57,8 @@ final class ReadTests {
             producerId: producer.id, producerEpoch: producer.epoch, baseSequence: 0,
             attributes: RecordBatch.transactionalBit)
         batch.append(key: nil, value: ByteSlice(utf8: "one"), timestamp: hub.node.clock.wallMilliseconds)
-        hub.partitions.append(batch.finish(), to: key, level: .quorum) { _ in }
+        let writing = try #require(hub.authorizer.nodeRights.grant(.write, .topic, "memo"))
+        hub.partitions.append(batch.finish(), to: key, with: writing, level: .quorum) { _ in }
         nodes.cluster.run(milliseconds: 200)
         return producer
     }
@@ -69,8 +71,7 @@ final class ReadTests {
         #expect(results.isEmpty)
         read(.readUncommitted)
         #expect(results == ["2 batches, next 2"])
-        hub.propose(TransactionEnd(name: "writer", producer: producer, commits: commits, next: .keep)) { _ in }
-        nodes.cluster.run(milliseconds: 200)
+        propose(.end(TransactionEnd(name: "writer", producer: producer, commits: commits, next: .keep)))
         read(.readUncommitted)
         read(.readCommitted, from: 2)
         let visible = commits ? 2 : 1

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -29,7 +30,9 @@ struct SubscriptionTests {
         return try #require(value)
     }
 
-    private func run(_ command: Command) throws { _ = try result { try hub.propose([command], completion: $0) } }
+    private func run(_ command: Command) throws {
+        _ = try result { try hub.submit([command], for: hub.authorizer.nodeRights, completion: $0) }
+    }
 
     private func set(_ name: ByteString, _ value: ByteString) throws {
         try run(.configuration(.set(.group("g"), changes: [.init(name: name, value: value)], replacesAll: false)))
@@ -101,7 +104,10 @@ struct SubscriptionTests {
 
     @Test func aRejectedMessageWaitsWhileItsDeadLetterIsRefused() throws {
         let small = [ConfigChange(name: "max.message.bytes", value: "10")]
-        _ = try result { try hub.topics.create(".DLQ.g", partitions: 1, configs: small, completion: $0) }
+        _ = try result {
+            try hub.topics.create(
+                ".DLQ.g", partitions: 1, configs: small, for: hub.authorizer.nodeRights, completion: $0)
+        }
         #expect(try take(1) == "a1 b1 c1" && settle(1, 1, .reject) && settle(1, 1))
         try changeLeader()
         #expect(try take(2) == "" && manager.counts(of: stored).deadLetterProblem != nil)
@@ -129,7 +135,10 @@ struct SubscriptionTests {
         try result { try manager.redeliver([1], group: "g", at: nodes.key, $0) }.get()
         #expect(try take(2) == "b1")
         try changeLeader()
-        _ = try result { try hub.topics.configure("t", [.init(name: "retention.ms", value: "1")], completion: $0) }
+        _ = try result {
+            try hub.topics.configure(
+                "t", [.init(name: "retention.ms", value: "1")], for: hub.authorizer.nodeRights, completion: $0)
+        }
         nodes.cluster.run(milliseconds: 4_000)
         #expect(try hub.broker.partition(nodes.key)?.logStartOffset == 3)
         #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 1 && manager.counts(of: stored).deleted == 1)

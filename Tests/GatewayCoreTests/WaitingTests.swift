@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -57,7 +58,8 @@ extension ProxyCluster {
     }
 
     fileprivate func run(_ command: Command) throws {
-        hub(try leader()).propose([command]) { #expect(OperationError($0[0]) == nil) }
+        let leading = hub(try leader())
+        leading.submit([command], for: leading.authorizer.nodeRights) { #expect(OperationError($0[0]) == nil) }
         cluster.run(milliseconds: 100)
     }
 
@@ -405,8 +407,11 @@ struct WaitingTests {
         #expect(manager.registry.queue(named: name) == nil && manager.registry.queue(QueueID(key.topic)) == nil)
         var builder = RecordBatchBuilder()
         builder.append(key: nil, value: nil, timestamp: 0)
+        let writing = try #require(hub.authorizer.nodeRights.grant(.write, .topic, "half"))
         #expect(throws: OperationError.unknownTopic) {
-            try nodes.ask { hub.partitions.append(builder.finish(), to: key, level: .quorum, completion: $0) }
+            try nodes.ask {
+                hub.partitions.append(builder.finish(), to: key, with: writing, level: .quorum, completion: $0)
+            }
         }
         let record = NewRecord(value: nil, timestamp: 0)
         #expect(throws: OperationError.refused(.unknownPartition)) {

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -66,7 +67,8 @@ struct KeptRecordTests {
         func setMinimum(_ minimum: Int) {
             guard let cluster, let topic = cluster.broker.topicNumber(named: "spooled") else { return }
             let change = ConfigChange(name: "min.insync.replicas", value: "\(minimum)")
-            cluster.propose([.topics(.configure(topic: topic, changes: [change], replacesAll: false))]) { _ in }
+            let command = Command.topics(.configure(topic: topic, changes: [change], replacesAll: false))
+            cluster.submit([command], for: cluster.authorizer.nodeRights) { _ in }
         }
 
         /// Breaks each connection of the spool once, at its first use for which `isDue` returns true.

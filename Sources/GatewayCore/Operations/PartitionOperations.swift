@@ -1,26 +1,30 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// Appends to and reads from one partition. The caller checks the client's rights.
+/// Appends to and reads from one partition. Each operation checks its `Grant`, and again after each wait.
 ///
 /// A protocol that writes many partitions in one request uses `Write` and `WriteTracker` directly.
 package struct PartitionOperations {
     let hub: GatewayHub
 
-    /// Appends record batches on the leader. Calls `completion` when they may be acknowledged at `level`.
+    /// Appends record batches on the leader, and charges them to the quota of `grant`, which is a grant to write. Calls
+    /// `completion` when they may be acknowledged at `level`.
     package func append(
-        _ batches: ByteSlice, to key: PartitionKey, level: AcknowledgementLevel, deadline: Instant? = nil,
-        completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
+        _ batches: ByteSlice, to key: PartitionKey, with grant: Grant, level: AcknowledgementLevel,
+        deadline: Instant? = nil, completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
     ) {
         do throws(OperationError) {
             if let error = Write.error(on: hub.replica) { throw error }
             guard let name = hub.broker.name(ofTopic: key.topic) else { throw .unknownTopic }
             try hub.topics.checkNotReserved(name)
+            if let error = grant.refusal(.write, onTopic: key.topic) { throw .refused(error) }
         } catch {
             return completion(.failure(error))
         }
-        let write = SingleWrite(hub, key, deadline: deadline ?? hub.defaultDeadline, completion)
+        grant.charge(bytes: batches.count)
+        let write = SingleWrite(hub, key, grant, deadline: deadline ?? hub.defaultDeadline, completion)
         guard let rules = RecordRules(for: batches, topic: key.topic, hub) else {
             return write.start(batches, level: level, check: nil)
         }
@@ -35,13 +39,17 @@ package struct PartitionOperations {
 
     /// Finds the offset of the first record that is not older than `timestamp`, in milliseconds since 1970. The result
     /// is nil if there is no such record. Leadership is confirmed first, because a deposed leader may lack records.
+    /// `grant` is a grant to read.
     package func findOffset(
-        in key: PartitionKey, at timestamp: Int64, completion: @escaping (Result<Int64?, OperationError>) -> Void
+        in key: PartitionKey, at timestamp: Int64, with grant: Grant,
+        completion: @escaping (Result<Int64?, OperationError>) -> Void
     ) {
         hub.replica.readBarrier { [unowned hub] isCurrent in
             guard isCurrent else { return completion(.failure(.notLeader)) }
             guard hub.broker.partition(key) != nil else { return completion(.failure(.refused(.unknownPartition))) }
+            if let error = grant.refusal(.read, onTopic: key.topic) { return completion(.failure(.refused(error))) }
             TimestampLookup(hub.replica, key, reaching: timestamp) { outcome in
+                if let error = grant.refusal(.read, onTopic: key.topic) { return completion(.failure(.refused(error))) }
                 switch outcome {
                 case .found(let record): completion(.success(record.offset))
                 case .none: completion(.success(nil))
@@ -60,6 +68,7 @@ extension GatewayHub {
 private final class SingleWrite: WriteTrackerDelegate {
     private unowned let hub: GatewayHub
     private let key: PartitionKey
+    private let grant: Grant
     private let deadline: Instant
     private let completion: (Result<AppendedRecords, OperationError>) -> Void
     private let tracker: WriteTracker
@@ -67,17 +76,19 @@ private final class SingleWrite: WriteTrackerDelegate {
     private var pending: (records: AppendedRecords, condition: AcknowledgementCondition)?
 
     init(
-        _ hub: GatewayHub, _ key: PartitionKey, deadline: Instant,
+        _ hub: GatewayHub, _ key: PartitionKey, _ grant: Grant, deadline: Instant,
         _ completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
     ) {
         self.hub = hub
         self.key = key
+        self.grant = grant
         self.deadline = deadline
         self.completion = completion
         tracker = WriteTracker(hub)
     }
 
     func start(_ batches: ByteSlice, level: AcknowledgementLevel, check: RecordCheck?) {
+        if let error = grant.refusal(.write, onTopic: key.topic) { return completion(.failure(.refused(error))) }
         if let job = check?.compressionJob(hub) {
             return hub.replica.compute(job) { [self] in start(batches, level: level, check: $0) }
         }

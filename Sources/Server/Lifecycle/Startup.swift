@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastFounding
@@ -79,7 +80,8 @@ final class Startup {
                 isCreatingUser = false
                 return
             }
-            hub.propose(credentials.map { $0 + user.rights(in: hub) } ?? [.access(.add([]))]) { [self] outcomes in
+            let commands = credentials.map { $0 + user.rights(in: hub) } ?? [.access(.add([]))]
+            hub.submit(commands, for: hub.authorizer.nodeRights) { [self] outcomes in
                 context.loop.schedule(after: .seconds(1)) { self.isCreatingUser = false }
                 if let error = outcomes.compactMap({ OperationError($0) }).first {
                     context.logger.warning("the first user is not created yet", ["reason": AdminError(error).message])

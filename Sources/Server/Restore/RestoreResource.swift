@@ -29,7 +29,8 @@ final class RestoreResource: AdminHandler {
             throw .badRequest("'\(name)' is the name of a group's retries or dead letters; choose another with --as")
         }
         let event = parameters.caller.event(.change, "restore", AclResourceType.topic.label(name), "")
-        try readQueues(parameters, respond) { [self] manager throws(AdminError) in
+        try readQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
+            let rights = try caller.nodeRights(in: hub)
             if let number = broker.topicNumber(named: name) {
                 guard progress(of: number)?.source == plan.source else {
                     let message = "'\(name)' exists, and is never overwritten; delete it, or choose a name with --as"
@@ -46,24 +47,26 @@ final class RestoreResource: AdminHandler {
                 // No record is stored without the progress. So the group's right alone never opens one.
                 let sources = Command.topics(.addSources(topic: number, names: plan.sources))
                 let progress = Command.backups(.saveRestore(RestoreProgress(topic: number, source: plan.source)))
-                propose(TopicName.isOfGroup(name) ? [sources, progress] : [progress], for: number, respond)
+                propose(TopicName.isOfGroup(name) ? [sources, progress] : [progress], for: number, rights, respond)
             }
             if let queue = plan.queue {
                 return manager.declare(queue, isExclusive: false, by: operatorClient, completion(created))
             }
             let configs = plan.settings.map { ConfigChange(name: $0.name, value: $0.value) }
             hub.topics.create(
-                name, partitions: Int(plan.partitionCount), configs: configs, by: .cluster,
+                name, partitions: Int(plan.partitionCount), configs: configs, for: rights, by: .cluster,
                 completion: acknowledge(created))
         }
     }
 
     /// Proposes each command after the one before has succeeded, and then sends the position of the topic's restore.
-    private func propose(_ commands: ArraySlice<Command>, for topic: UInt32, _ respond: @escaping Responder) {
+    private func propose(
+        _ commands: ArraySlice<Command>, for topic: UInt32, _ rights: Rights, _ respond: @escaping Responder
+    ) {
         guard let command = commands.first else { return sendPosition(of: topic, respond) }
-        hub.propose([command], by: .cluster) { [self] in
+        hub.submit([command], for: rights, by: .cluster) { [self] in
             if let error = OperationError($0[0]) { return respond(AdminError(error).response) }
-            propose(commands.dropFirst(), for: topic, respond)
+            propose(commands.dropFirst(), for: topic, rights, respond)
         }
     }
 
@@ -96,8 +99,9 @@ final class RestoreResource: AdminHandler {
 
     func end(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.required("name")
-        try changeQueues(parameters, respond) { [self] _ throws(AdminError) in
-            hub.propose([.backups(.endRestore(topic: try topic(named: name).number))]) { [self] in
+        try changeQueues(parameters, respond) { [self, caller = parameters.caller] _ throws(AdminError) in
+            let rights = try caller.nodeRights(in: hub)
+            hub.submit([.backups(.endRestore(topic: try topic(named: name).number))], for: rights) { [self] in
                 acknowledge(respond)(OperationError($0[0]))
             }
         }

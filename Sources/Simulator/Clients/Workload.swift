@@ -191,7 +191,7 @@ final class Workload {
             }
             for name in names { manager.delete(queue: name, ifUnused: false, ifEmpty: false, by: 0) { _ in } }
             let topic = replica.broker.topicNumber(named: MixedStore.topic.name)
-            if let topic { machine.gateways?.propose([.topics(.delete(topic))]) { _ in } }
+            if let topic { machine.submit([.topics(.delete(topic))]) }
             simulation.finishTurn(machine)
             return names.isEmpty && topic == nil ? nil : "I17: a topic or the queues \(names) cannot be deleted"
         }

@@ -1,4 +1,6 @@
 import HoldfastAMQPGateway
+import HoldfastAccess
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
@@ -115,6 +117,11 @@ package final class Machine {
         }
         guard let hub, let kafka else { fatalError("node \(id) is down") }
         return (hub, kafka)
+    }
+
+    /// Proposes commands with the node's own rights, if the node serves clients. Their outcomes are ignored.
+    package func submit(_ commands: [Command]) {
+        if let gateways { gateways.submit(commands, for: gateways.authorizer.nodeRights) { _ in } }
     }
 
     /// Ends a turn of the event loop: the node proposes its collected records, and the gateways send their responses.

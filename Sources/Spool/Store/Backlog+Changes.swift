@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -38,7 +39,7 @@ extension Backlog {
         }
         let deadTopic = broker.topicNumber(named: Self.deadLetterTopic)
         if !letters.isEmpty, deadTopic == nil {
-            return hub.propose([deadLetterTopicCreation], deadline: .distantFuture) { [unowned self] outcomes in
+            return submit([deadLetterTopicCreation]) { [unowned self] outcomes in
                 if broker.topicNumber(named: Self.deadLetterTopic) != nil { return settle(results, completion) }
                 completion(SpoolError("the topic for dead letters cannot be created: \(outcomes[0])", isOutage: false))
             }
@@ -51,11 +52,16 @@ extension Backlog {
             return completion(SpoolError("a dead letter cannot be stored: \(reason)", isOutage: false))
         }
         let deletions = results.map { Command.records(.delete($0.key, before: $0.end)) }
-        hub.propose(deletions, deadline: .distantFuture) { [unowned self] outcomes in
+        submit(deletions) { [unowned self] outcomes in
             for case .notLeading in outcomes { return completion(SpoolError("the spool's node does not lead")) }
             for result in results { count(result) }
             completion(nil)
         }
+    }
+
+    /// Proposes the spool's own commands, and waits for their outcomes without a deadline.
+    func submit(_ commands: [Command], completion: @escaping ([CommandBatch.Outcome]) -> Void) {
+        hub.submit(commands, for: hub.authorizer.nodeRights, deadline: .distantFuture, completion: completion)
     }
 
     private var deadLetterTopicCreation: Command {
@@ -81,7 +87,7 @@ extension Backlog {
                     .topics(.create(name: name, id: newTopicID(), partitionCount: UInt32(partitions), configs: [])))
             }
         }
-        hub.propose(commands, deadline: .distantFuture) { [unowned self] _ in
+        submit(commands) { [unowned self] _ in
             proceedWithCreations(requests)
             completion(())
         }

@@ -117,7 +117,7 @@ package final class Backlog {
             loop.after(.milliseconds(5)) { [unowned self] in start(launch) }
             return
         }
-        hub.propose(preparations, deadline: .distantFuture) { [unowned self] _ in
+        submit(preparations) { [unowned self] _ in
             let outboxes = broker.topicNumbers.compactMap(route(ofTopic:)).filter { $0 != .topics }
             for route in [.topics] + outboxes {
                 routes[route] = RouteState()

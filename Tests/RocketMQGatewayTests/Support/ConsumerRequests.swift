@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -77,7 +78,8 @@ extension RocketMQCluster {
     /// Appends a batch as a Kafka client does.
     func append(kafka batch: ByteSlice, to topic: ByteString = "t", _ partition: UInt32 = 0) throws {
         var isStored = false
-        try hub.partitions.append(batch, to: try key(topic, partition), level: .quorum) {
+        let grant = try #require(try hub.authorizer.nodeRights.grant(.write, .topic, topic))
+        try hub.partitions.append(batch, to: try key(topic, partition), with: grant, level: .quorum) {
             if case .success = $0 { isStored = true }
         }
         settle()

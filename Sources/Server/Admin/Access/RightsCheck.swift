@@ -99,13 +99,7 @@ struct RightsCheck {
     /// A permission for a queue also covers the messages in its topic.
     func require(_ operation: AclOperation, topic: ByteString) throws(AdminError) {
         if operation == .create, rights.allowCreating(topic: topic) { return }
-        let actions: [AclOperation: QueueAction] = [.describe: .inspect, .read: .read, .write: .publishByName]
-        if let action = actions[operation], let queue = broker.topicNumber(named: topic).flatMap(broker.queue),
-            rights.allow(action, on: queue.declaration.name)
-        {
-            return
-        }
-        try require(operation, .topic, topic)
+        if !rights.allow(operation, onQueueOf: topic) { try require(operation, .topic, topic) }
     }
 
     private func require(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) throws(AdminError) {

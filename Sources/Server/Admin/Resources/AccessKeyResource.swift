@@ -25,7 +25,7 @@ final class AccessKeyResource: AdminHandler {
         guard ScramMechanism.allCases.contains(where: { broker.users.credential(of: name, $0) != nil }) else {
             throw AdminError(404, "not-found", "there is no user '\(name)'; create it with 'holdfast user set'")
         }
-        propose(ByteSlice(secret), for: name, respond)
+        try store(ByteSlice(secret), for: name, by: parameters.caller, respond)
     }
 
     func delete(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -34,11 +34,13 @@ final class AccessKeyResource: AdminHandler {
         guard broker.accessKey(of: name) != nil else {
             throw AdminError(404, "not-found", "user '\(name)' has no access key")
         }
-        propose(nil, for: name, respond)
+        try store(nil, for: name, by: parameters.caller, respond)
     }
 
-    private func propose(_ secret: ByteSlice?, for user: ByteString, _ respond: @escaping Responder) {
-        let finish = acknowledge(respond)
-        hub.propose([.access(.setAccessKey(user: user, secret: secret))]) { finish(OperationError($0[0])) }
+    private func store(
+        _ secret: ByteSlice?, for user: ByteString, by caller: AdminCaller, _ respond: @escaping Responder
+    ) throws(AdminError) {
+        let (rights, finish) = (try caller.rights(in: hub), acknowledge(respond))
+        hub.submit([.access(.setAccessKey(user: user, secret: secret))], for: rights) { finish(OperationError($0[0])) }
     }
 }

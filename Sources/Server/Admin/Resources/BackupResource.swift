@@ -56,7 +56,7 @@ final class BackupResource: AdminHandler {
         try beginChange(parameters)
         let start = max(context.loop.wallMilliseconds - elapsed, 0)
         let backup = CompletedBackup(cluster: "\(node.identity.cluster)", startedAt: start)
-        hub.propose([.backups(.recordBackup(backup))]) { [self] in
+        hub.submit([.backups(.recordBackup(backup))], for: try parameters.caller.nodeRights(in: hub)) { [self] in
             acknowledge(respond)(OperationError($0[0]))
         }
     }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -245,7 +246,10 @@ final class GroupResource: AdminHandler {
         }
         let completion = acknowledge(respond)
         let command = ConfigCommand.set(.group(name), changes: changes, replacesAll: false)
-        hub.propose([.configuration(command)], by: parameters.caller.principal) { completion(OperationError($0[0])) }
+        let rights = try parameters.caller.rights(in: hub)
+        hub.submit([.configuration(command)], for: rights, by: parameters.caller.principal) {
+            completion(OperationError($0[0]))
+        }
     }
 
     func redrive(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -276,7 +280,7 @@ final class GroupResource: AdminHandler {
     private func deleteByFullName(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.required("name")
         try beginChange(parameters)
-        hub.offsets.deleteGroup(name, completion: acknowledge(respond))
+        hub.offsets.deleteGroup(name, for: try parameters.caller.rights(in: hub), completion: acknowledge(respond))
     }
 
     private func resetOffsetsByFullName(
@@ -294,26 +298,34 @@ final class GroupResource: AdminHandler {
                 offset: try Self.offset(target ?? .string("latest"), in: topic.partitions[number], number))
         }
         if isDryRun, self.group(named: group)?.memberCount ?? 0 > 0 { throw AdminError(.refused(.groupNotEmpty)) }
+        let grant = try parameters.caller.grant(.read, on: topic, in: hub)
         let commit = { [self, user = parameters.caller.principal] (offsets: [CommittedOffset]) in
             let rows = offsets.map {
                 ["topic": name, "partition": $0.key.partition, "nextOffset": $0.offset] as Document
             }
             if isDryRun { return respond((["offsets": rows] as Document).response) }
-            reset(offsets, of: group, in: topic.number, by: user, acknowledge(respond, with: ["offsets": rows]))
+            reset(
+                offsets, of: group, in: topic.number, with: grant, by: user,
+                acknowledge(respond, with: ["offsets": rows]))
         }
         guard let time else { return commit(offsets) }
-        moveOffsets(offsets, to: Int64(time), respond, then: commit)
+        moveOffsets(offsets, to: Int64(time), with: grant, respond, then: commit)
     }
 
     /// Resets the group's subscription of the topic, its committed offsets, or both if it has both.
     private func reset(
-        _ offsets: [CommittedOffset], of group: ByteString, in topic: UInt32, by user: Principal,
+        _ offsets: [CommittedOffset], of group: ByteString, in topic: UInt32, with grant: Grant, by user: Principal,
         _ completion: @escaping (OperationError?) -> Void
     ) {
+        // The rules may have changed during a search by time.
+        if let error = grant.refusal(.read, onTopic: topic) { return completion(.refused(error)) }
+        if grant.rights.mustRefuse(.read, .group, group) { return completion(.refused(.notAllowed(.group))) }
+        // The table of commands does not accept a permission for a queue as a right on its topic.
+        let rights = grant.isByPermission ? hub.authorizer.nodeRights : grant.rights
         // A group that has only subscriptions gets one more. Share consumers would ignore committed offsets.
         let other = broker.group(named: group) == nil ? broker.subscriptions.all(ofGroup: group).first : nil
         guard let kind = (broker.subscriptions.find(group: group, topic: topic) ?? other)?.kind else {
-            return hub.offsets.reset(offsets, group: group, by: user, completion: completion)
+            return hub.offsets.reset(offsets, group: group, for: rights, by: user, completion: completion)
         }
         guard let manager = subscriptionManager else { return completion(.notLeader) }
         if hub.offsets.hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
@@ -321,13 +333,13 @@ final class GroupResource: AdminHandler {
         manager.reset(group: group, topic: topic, kind, to: .offsets(starts), by: user) { [self] result in
             if case .failure(let error) = result { return completion(OperationError(error)) }
             guard broker.offsets(ofGroup: group).contains(topic: topic) else { return completion(nil) }
-            hub.offsets.reset(offsets, group: group, by: user, completion: completion)
+            hub.offsets.reset(offsets, group: group, for: rights, by: user, completion: completion)
         }
     }
 
     /// Moves each offset to the first record that is not older than `time`, if there is one.
     private func moveOffsets(
-        _ offsets: [CommittedOffset], to time: Int64, _ respond: @escaping Responder,
+        _ offsets: [CommittedOffset], to time: Int64, with grant: Grant, _ respond: @escaping Responder,
         then completion: @escaping ([CommittedOffset]) -> Void
     ) {
         var moved = offsets
@@ -335,7 +347,7 @@ final class GroupResource: AdminHandler {
         func search(_ index: Int) {
             guard index < moved.count else { return completion(moved) }
             let key = moved[index].key
-            hub.partitions.findOffset(in: key, at: time) { [context] result in
+            hub.partitions.findOffset(in: key, at: time, with: grant) { [context] result in
                 switch result {
                 case .success(let offset):
                     if let offset { moved[index] = CommittedOffset(key: key, offset: offset) }

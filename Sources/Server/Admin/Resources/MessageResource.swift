@@ -39,8 +39,8 @@ final class MessageResource: AdminHandler {
         let target = PartitionKey(topic: topic.number, partition: UInt32(partition))
         let bytes = batch.finish()
         try requireQuota(.producerByteRate, of: parameters.caller.owner)
-        if parameters.caller.isUser { hub.quotas.charge(.producerByteRate, bytes: bytes.count, to: parameters.caller.owner) }
-        hub.partitions.append(bytes, to: target, level: .quorum) { [context] result in
+        let grant = try parameters.caller.grant(.write, on: topic, in: hub)
+        hub.partitions.append(bytes, to: target, with: grant, level: .quorum) { [context] result in
             switch result {
             case .success(let records):
                 context.apiTraffic[target.topic, default: Traffic()].recordsIn += 1
@@ -57,7 +57,7 @@ final class MessageResource: AdminHandler {
         var (from, before) = (try parameters.offsets("from"), try parameters.offsets("before"))
         var query = try MessageQuery(&parameters)
         try parameters.finish()
-        let respond = try charging(parameters.caller, respond)
+        try requireQuota(.consumerByteRate, of: parameters.caller.owner)
         // An id that encodes a place in the requested range needs no search.
         if let id = query.id, let (key, offset) = place(ofMessageID: id), let own = broker.name(ofTopic: key.topic),
             name.isEmpty || name == own, number == nil || number == Int(key.partition)
@@ -72,6 +72,7 @@ final class MessageResource: AdminHandler {
                 : AdminError(404, "not-found", "name the topic: the id is no offset message id of a stored message")
         }
         let topic = try topic(named: name)
+        let grant = try parameters.caller.grant(.read, on: topic, in: hub)
         query.topic = name
         let requested = try partitions(number, of: topic)
         var numbers = Array(requested.prefix(Self.maximumPartitions))
@@ -91,9 +92,16 @@ final class MessageResource: AdminHandler {
             return (PartitionKey(topic: topic.number, partition: UInt32(number)), lower..<upper)
         }
         searches.append(
-            MessageSearch(replica, query, ranges) { [self] found in
-                let leftOut = requested.count - bounds.count
-                send(found + ["topic": name, "partitions": bounds, "partitionsLeftOut": leftOut], respond)
+            MessageSearch(replica, query, ranges, with: grant) { [self, isUser = parameters.caller.isUser] result in
+                switch result {
+                case .success(let found):
+                    let leftOut = requested.count - bounds.count
+                    send(found + ["topic": name, "partitions": bounds, "partitionsLeftOut": leftOut]) { response in
+                        if isUser { grant.charge(bytes: response.body.count) }
+                        respond(response)
+                    }
+                case .failure(let error): respond(AdminError(.refused(error)).response)
+                }
                 // Start the next search in a later event loop turn. Searches that finish at once would recurse.
                 context.loop.soon { [self] in
                     searches.removeFirst()
@@ -101,16 +109,6 @@ final class MessageResource: AdminHandler {
                 }
             })
         if searches.count == 1 { searches[0].run() }
-    }
-
-    /// Returns a responder that charges the response to the caller's quota. Throws if that quota is used up.
-    private func charging(_ caller: AdminCaller, _ respond: @escaping Responder) throws(AdminError) -> Responder {
-        guard caller.isUser else { return respond }
-        try requireQuota(.consumerByteRate, of: caller.owner)
-        return { [hub] response in
-            hub.quotas.charge(.consumerByteRate, bytes: response.body.count, to: caller.owner)
-            respond(response)
-        }
     }
 
     private func place(ofMessageID id: ByteString) -> (key: PartitionKey, offset: Int64)? {

@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastCompression
@@ -78,7 +79,8 @@ final class MessageSearch {
     private let replica: Replica
     private let query: MessageQuery
     private let ranges: [(key: PartitionKey, offsets: Range<Int64>)]
-    private let done: (Document) -> Void
+    private let grant: Grant
+    private let done: (Result<Document, BrokerError>) -> Void
     /// For each partition that was scanned, the part of its range that the response does not cover.
     private var remainders: [Range<Int64>] = []
     private var best: [PartitionScan.Found] = []
@@ -87,17 +89,18 @@ final class MessageSearch {
 
     init(
         _ replica: Replica, _ query: MessageQuery, _ ranges: [(key: PartitionKey, offsets: Range<Int64>)],
-        done: @escaping (Document) -> Void
+        with grant: Grant, done: @escaping (Result<Document, BrokerError>) -> Void
     ) {
         self.replica = replica
         self.query = query
         self.ranges = ranges
+        self.grant = grant
         self.done = done
     }
 
     /// Scans the next partition, or finishes the search if none is left.
     func run() {
-        guard remainders.count < ranges.count else { return done(document) }
+        guard remainders.count < ranges.count else { return done(.success(document)) }
         let (key, offsets) = ranges[remainders.count]
         var scan = PartitionScan(
             query: query, key: key, index: remainders.count, rest: offsets, budget: Self.budget / ranges.count,
@@ -115,6 +118,8 @@ final class MessageSearch {
     }
 
     private func proceed(_ scan: PartitionScan) {
+        // Each wait of the search ends here.
+        if let error = grant.refusal(.read, onTopic: scan.key.topic) { return done(.failure(error)) }
         var scan = scan
         scan.skip(before: replica.broker.partition(scan.key)?.logStartOffset ?? .max)
         if scan.rest.isEmpty || scan.isFinished { return merge(scan) }

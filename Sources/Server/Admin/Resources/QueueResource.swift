@@ -140,9 +140,9 @@ final class QueueResource: AdminHandler {
 
     /// Lets the queues and messages of a restored backup expire again.
     func resumeExpiry(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        try changeQueues(parameters, respond) { [self] _ in
+        try changeQueues(parameters, respond) { [self, caller = parameters.caller] _ throws(AdminError) in
             let document: Document = ["wasHeld": broker.backups.expiryHold != nil]
-            hub.propose([.backups(.resumeExpiry)]) { [self] _ in
+            hub.submit([.backups(.resumeExpiry)], for: try caller.nodeRights(in: hub)) { [self] _ in
                 respond(broker.backups.expiryHold != nil ? AdminError.noLeader(localID).response : document.response)
             }
         }

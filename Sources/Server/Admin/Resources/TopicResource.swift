@@ -112,13 +112,15 @@ final class TopicResource: AdminHandler {
         try beginChange(parameters)
         hub.topics.create(
             name, partitions: count ?? context.configuration.defaultPartitions, configs: settings,
-            by: parameters.caller.principal, completion: acknowledge(respond))
+            for: try parameters.caller.rights(in: hub), by: parameters.caller.principal,
+            completion: acknowledge(respond))
     }
 
     func configure(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (name, settings) = (try parameters.required("name"), try parameters.settings())
         try beginChange(parameters)
-        hub.topics.configure(name, settings, completion: acknowledge(respond))
+        hub.topics.configure(
+            name, settings, for: try parameters.caller.rights(in: hub), completion: acknowledge(respond))
     }
 
     func grow(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -127,7 +129,8 @@ final class TopicResource: AdminHandler {
             throw .badRequest("'partitions' is missing")
         }
         try beginChange(parameters)
-        hub.topics.addPartitions(to: name, total: count, completion: acknowledge(respond))
+        hub.topics.addPartitions(
+            to: name, total: count, for: try parameters.caller.rights(in: hub), completion: acknowledge(respond))
     }
 
     func delete(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -136,7 +139,7 @@ final class TopicResource: AdminHandler {
             throw AdminError(409, "conflict", "'\(name)' is a queue; use \(AdminAPI.prefix)/queue/delete")
         }
         try beginChange(parameters)
-        hub.topics.delete(name, completion: acknowledge(respond))
+        hub.topics.delete(name, for: try parameters.caller.rights(in: hub), completion: acknowledge(respond))
     }
 }
 

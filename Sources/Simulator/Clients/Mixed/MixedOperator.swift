@@ -79,8 +79,7 @@ final class MixedOperator {
                 replica.broker.settings(ofTopic: topic).minimumInsyncReplicas > 1
             else { return }
             let change = ConfigChange(name: "min.insync.replicas", value: nil)
-            machine.gateways?.propose([.topics(.configure(topic: topic, changes: [change], replacesAll: false))]) { _ in
-            }
+            machine.submit([.topics(.configure(topic: topic, changes: [change], replacesAll: false))])
         } else if policies.contains(where: { $0.name == Self.strictPolicyName }) {
             workload.strictStores = [.topic, .queue]
         } else {

@@ -66,7 +66,7 @@ final class Tenants {
     private func addRules() {
         if let machine = workload.leader {
             if machine.node?.replica.broker.acls.entries.isEmpty == false { return }
-            machine.gateways?.propose([.access(.add(Self.rules))]) { _ in }
+            machine.submit([.access(.add(Self.rules))])
             simulation.finishTurn(machine)
         }
         simulation.after(50_000) { [unowned self] in addRules() }

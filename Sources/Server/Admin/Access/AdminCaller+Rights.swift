@@ -1,0 +1,30 @@
+import HoldfastAccess
+import HoldfastBroker
+import HoldfastGatewayCore
+
+extension AdminCaller {
+    /// Rights with which the hub's operations act for this caller. They are the node's own if no access rule applies.
+    /// What such a caller makes belongs to the author that the operation gets, usually `principal`.
+    func rights(in hub: GatewayHub) throws(AdminError) -> Rights {
+        switch authority {
+        case .nothing: throw .wrongLogin
+        case .unlimited: return hub.authorizer.nodeRights
+        case .user(let rights), .anonymous(let rights): return rights
+        }
+    }
+
+    /// The node's own rights, for commands that only nodes make. Throws unless this caller may alter the cluster.
+    func nodeRights(in hub: GatewayHub) throws(AdminError) -> Rights {
+        if try rights(in: hub).mustRefuse(.alter, .cluster, AclResource.clusterName) {
+            throw AdminError(.refused(.notAllowed(.cluster)))
+        }
+        return hub.authorizer.nodeRights
+    }
+
+    func grant(_ operation: AclOperation, on topic: Topic, in hub: GatewayHub) throws(AdminError) -> Grant {
+        guard let grant = try rights(in: hub).grant(operation, onTopicOrQueue: topic.number) else {
+            throw AdminError(.refused(.notAllowed(.topic)))
+        }
+        return grant
+    }
+}
