@@ -39,6 +39,11 @@ import Testing
         expectNone(repository.files.flatMap(StructureRule.checkGateway))
     }
 
+    @Test func rightsAreMadeInFewPlaces() {
+        expectNone(repository.files.flatMap(StructureRule.checkRights))
+        expectNone(StructureRule.checkNodeRights(repository.files))
+    }
+
     @Test func theServerNamesProtocolsOnlyInItsListOfGateways() {
         expectNone(repository.files.flatMap(StructureRule.checkServer))
     }

@@ -8,6 +8,17 @@ enum StructureRule {
         86_400e9,
     ]
     private static let protocols = ["kafka", "amqp", "rocketmq"]
+    /// Names by which a gateway would read or change the state without a check of rights.
+    private static let uncheckedNames: Set<String> = [
+        "Broker", "Leader", "propose", "TimestampLookup", "RangeReader", "SubscriptionManager", "QueueManager",
+    ]
+    /// Like `uncheckedNames`, for members with their receivers. Alone, these words have other meanings in protocols.
+    private static let uncheckedMembers: Set<String> = [
+        "hub.broker", "replica.broker", "gateway.broker", "replica.leader", "replica.reader", "subscriptions.manager",
+        "leader.admit", "users.rights",
+    ]
+    /// Files of gateways that may use `nodeRights`, each with the work that no client has requested.
+    static let usersOfNodeRights: [String: String] = [:]
 
     /// Finds a ratio between units of time as a factor or divisor. Where it is no time, give the number a name.
     static func checkTimeUnits(_ file: SourceFile) -> [Violation] {
@@ -39,11 +50,48 @@ enum StructureRule {
         return calls.count == 1 ? [] : calls
     }
 
-    /// Gateways use the node's operations, and not the parts behind them.
+    /// Gateways use the node's operations, and not the parts behind them. They reach the state only through `Rights`.
     static func checkGateway(_ file: SourceFile) -> [Violation] {
         guard let module = file.module, module.hasSuffix("Gateway") || module == "GatewayCore" else { return [] }
-        return file.tokens.filter { ["raft", "log", "admission"].contains($0.text) }.map {
+        let found = file.tokens.filter { ["raft", "log", "admission"].contains($0.text) }.map {
             file.violation($0.line, "gateway", "names `\($0.text)`")
+        }
+        guard module != "GatewayCore" else { return found }
+        let unchecked =
+            file.tokens.filter { uncheckedNames.contains($0.text) }
+            + members(in: file).filter { uncheckedMembers.contains($0.text) }
+        return found
+            + unchecked.map {
+                file.violation($0.line, "gateway", "names `\($0.text)`: use a grant, `submit` or `rights.view`")
+            }
+    }
+
+    /// Only `GatewayCore` makes `Rights` from an identity, because it knows who has logged in.
+    static func checkRights(_ file: SourceFile) -> [Violation] {
+        guard let module = file.module, module != "Access", module != "GatewayCore" else { return [] }
+        return members(in: file).filter { $0.text == "authorizer.rights" }.map {
+            file.violation($0.line, "rights", "only GatewayCore may call `authorizer.rights`")
+        }
+    }
+
+    /// A gateway uses `nodeRights` in exactly the `listed` files.
+    static func checkNodeRights(_ files: [SourceFile], listed: [String: String] = usersOfNodeRights) -> [Violation] {
+        let uses = files.filter { $0.module?.hasSuffix("Gateway") == true }.flatMap { file in
+            file.tokens.filter { $0.text == "nodeRights" }.map {
+                file.violation($0.line, "rights", "use the client's rights, or add the file to `usersOfNodeRights`")
+            }
+        }
+        let needless = Set(listed.keys).subtracting(uses.map(\.path)).sorted().map {
+            Violation(path: $0, line: 0, rule: "rights", words: "remove this needless entry of `usersOfNodeRights`")
+        }
+        return uses.filter { listed[$0.path] == nil } + needless
+    }
+
+    /// Each use of a member whose receiver is a name, as one token such as "hub.broker".
+    private static func members(in file: SourceFile) -> [Token] {
+        let tokens = file.tokens.filter { !["\n", "?", "!"].contains($0.text) }
+        return tokens.indices.dropFirst(2).filter { tokens[$0 - 1].text == "." && tokens[$0 - 2].isWord }.map {
+            Token(text: "\(tokens[$0 - 2].text).\(tokens[$0].text)", line: tokens[$0].line, isWord: false)
         }
     }
 

@@ -35,6 +35,48 @@ import Testing
         #expect(StructureRule.checkGateway(file(text)).isEmpty)
     }
 
+    @Test(arguments: [
+        "hub.broker.topics", "session.replica.broker", "gateway?.broker", "link.hub\n    .broker", "var state: Broker",
+        "hub.propose([command])", "replica.leader?.term", "func store(on leader: Leader)", "leader.admit(batch)",
+        "replica.reader.locate(key)", "TimestampLookup(replica)", "RangeReader.Stretch", "let a: SubscriptionManager",
+        "let a: QueueManager", "try hub.subscriptions.manager()", "hub.users.rights(of: name)",
+    ])
+    func gatewaysReachTheStateOnlyThroughRights(text: String) {
+        for module in ["KafkaGateway", "AMQPGateway", "RocketMQGateway"] {
+            #expect(StructureRule.checkGateway(file(text, module + "/A.swift")).count == 1)
+        }
+        #expect(StructureRule.checkGateway(file(text, "GatewayCore/A.swift")).isEmpty)
+        #expect(StructureRule.checkGateway(file(text, "Server/A.swift")).isEmpty)
+    }
+
+    @Test(arguments: [
+        "import HoldfastBroker", "ConfigResource.broker", "let broker = node.id", "rights.view.topic(named: name)",
+        "let error: BrokerError", "replica.isLeader", "replica.leaderID", "response.leader", "level = .leader",
+        "pulls.reader.read(key)", "link.rights", "hub.submit(commands, for: rights)", "// hub.broker",
+        "authenticator.admit(request)",
+    ])
+    func theWordsOfProtocolsAreAccepted(text: String) {
+        #expect(StructureRule.checkGateway(file(text, "KafkaGateway/A.swift")).isEmpty)
+    }
+
+    @Test func onlyTheCoreMakesRights() {
+        let call = "hub.authorizer.rights(of: client)"
+        for module in ["AMQPGateway", "Server", "Simulator"] {
+            #expect(StructureRule.checkRights(file(call, module + "/A.swift")).count == 1)
+        }
+        #expect(StructureRule.checkRights(file(call, "GatewayCore/A.swift")).isEmpty)
+        #expect(StructureRule.checkRights(file("hub.authorizer.nodeRights", "Server/A.swift")).isEmpty)
+    }
+
+    @Test func theListHasExactlyTheFilesThatUseTheRightsOfTheNode() {
+        let (use, path) = ("hub.authorizer.nodeRights", "KafkaGateway/A.swift")
+        let listed = ["Sources/" + path: "timeouts"]
+        #expect(StructureRule.checkNodeRights([file(use, path)], listed: listed).isEmpty)
+        #expect(StructureRule.checkNodeRights([file(use, "GatewayCore/A.swift")], listed: [:]).isEmpty)
+        #expect(StructureRule.checkNodeRights([file(use, path)], listed: [:]).map(\.line) == [1])
+        #expect(StructureRule.checkNodeRights([file("// " + use, path)], listed: listed).map(\.line) == [0])
+    }
+
     @Test(arguments: ["let kafkaPort = 1", "AMQPSettings()", "import HoldfastMQTTWire", "name == \"RocketMQ\""])
     func theServerNamesProtocolsInOneFolder(text: String) {
         #expect(StructureRule.checkServer(file(text, "Server/A.swift")).count == 1)
