@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastAccess
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode

@@ -1,4 +1,5 @@
 import HoldfastAMQPGateway
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
