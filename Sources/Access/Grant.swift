@@ -11,7 +11,7 @@ package struct Grant {
     /// Number that the topic had when the grant was made; nil if it did not exist, or if the resource is no topic.
     package let topic: UInt32?
     /// Log index of the last rule change when the grant was made; nil if the decision depends on more than the rules.
-    private let rulesVersion: UInt64?
+    fileprivate var rulesVersion: UInt64?
     /// Whether the right comes from a permission for the topic's queue, and not from an access rule.
     package fileprivate(set) var isByPermission = false
 
@@ -25,9 +25,7 @@ package struct Grant {
 
     /// Whether the client still has the right. If it has not, this counts and logs a refusal.
     package var isValid: Bool {
-        if isByPermission {
-            return rights.allow(operation, onQueueOf: name) || !rights.mustRefuse(operation, type, name)
-        }
+        if isByPermission, rights.allow(operation, onQueueOf: name) { return true }
         return rights.areUnlimited || rulesVersion == rights.broker.acls.changedAt
             || !rights.mustRefuse(operation, type, name)
     }
@@ -79,7 +77,7 @@ extension Rights {
             allow(operation, onQueueOf: name)
         else { return grant(operation, onTopic: number) }
         var permitted = Grant(self, operation, .topic, name, topic: number)
-        permitted.isByPermission = true
+        (permitted.isByPermission, permitted.rulesVersion) = (true, nil)
         return permitted
     }
 }

@@ -51,7 +51,8 @@ final class HTTPLogins: AdminHandler {
         if let proof = cachedProof(of: login, from: host) { return completion(proof) }
         hub.users.check(login.password, of: login.user, from: host, isAbandoned: { !reply.isConnected }) { [self] in
             guard let proof = $0 else {
-                hub.authorizer.auditRefusedLogin(of: login.user, host: host, listener: listener, reason: "wrong name or password")
+                hub.authorizer.auditRefusedLogin(
+                    of: login.user, host: host, listener: listener, reason: "wrong name or password")
                 context.loop.schedule(after: Self.refusalDelay) { completion(nil) }
                 return
             }
