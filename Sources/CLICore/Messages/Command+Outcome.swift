@@ -17,9 +17,9 @@ extension Command {
             Use this if a producer has not received the acknowledgement of a record. Name the record by
             --message-id, or by --producer-id, --epoch, --sequence and --partition. The answer is one of:
 
-            committed  The record is stored by a majority of the nodes. The answer names its offset.
+            committed  A majority has the record, and so do min.insync.replicas nodes. The answer names its offset.
             pending    The record is not committed yet, but still can be: it waits for a majority in the leader's log,
-                       or would be accepted if the producer sent it again.
+                       or would be accepted if the producer sent it again. Or it may still lack some of its copies.
             never      The record is not committed and will not be, even if the producer sends it again: the producer
                        has a newer epoch, or later records in the partition. This is true until the cluster forgets
                        the producer, one day after its last record in the partition.
@@ -80,6 +80,7 @@ private struct OutcomeQuery {
         case "search-bytes": parts.append("records below offset \(from) were not looked at")
         case "unreadable": parts.append("offset \(from) cannot be read now")
         case "open-transaction": parts.append("its transaction is open")
+        case "too-few-copies": parts.append("a majority has it, but perhaps fewer nodes than min.insync.replicas")
         case "dedup-off": parts.append("deduplication is off; set holdfast.dedup.window.ms for later messages")
         case "window-shortened": parts.append("the memory limit has shortened the window")
         default: break

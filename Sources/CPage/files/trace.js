@@ -48,13 +48,14 @@ function traceFound({ topic, messages: [message] }) {
 const REASONS = {
   "dedup-off": "The topic remembers no ids. Set holdfast.dedup.window.ms.",
   "window-shortened": "The memory limit has shortened the deduplication window.",
+  "too-few-copies": "A majority has it, but perhaps fewer nodes than min.insync.replicas. Keep your copy.",
 };
 
 function outcome({ outcome, offset, reason, windowMilliseconds }, topic, partition) {
   const trace = h("a", { href: link("trace", { topic, partition, offset }) }, `Trace offset ${offset}`);
   switch (outcome) {
     case "committed": return notice("ok", "Yes, it has committed.", "Do not send it again.", trace);
-    case "pending": return notice("warning", "Not yet.", "It has not committed, but it still can.");
+    case "pending": return notice("warning", "Not yet.", REASONS[reason] ?? "It has not committed, but it still can.");
     case "never": return notice("critical", "No.", "It has not committed, and late copies will be refused.");
     case "absent":
       return notice("critical", `Not in the last ${duration(windowMilliseconds)}.`, "If you send it, it is stored.");

@@ -87,6 +87,28 @@ def test_three_replicas_need_three_nodes(new_cluster):
 
 
 @pytest.mark.slow
+def test_an_outcome_is_pending_while_copies_are_missing(new_cluster):
+    cluster = new_cluster()
+    create(cluster, "three", 3)
+    leader, lost = cluster.leader(), followers(cluster)[0]
+    lost.kill()
+    in_touch(cluster, 2)
+    with Connection(leader.kafka_port) as connection:
+        _, producer_id, epoch = connection.init_producer_id()
+        assert connection.produce("three", 0, batch([b"r"], producer_id, epoch, 0), acks=1) == (0, 0)
+
+    def outcome():
+        code, out, err = run("outcome", "--admin", leader.admin, "--producer-id", producer_id, "--epoch", epoch,
+                             "--sequence", 0, "--topic", "three", "--partition", 0, "--json")
+        assert code == 0, err
+        return json.loads(out)
+
+    assert outcome().items() >= {"outcome": "pending", "reason": "too-few-copies"}.items()
+    lost.start()
+    wait_until(lambda: outcome()["outcome"] == "committed", SECONDS, "the third copy")
+
+
+@pytest.mark.slow
 def test_a_paused_node_delays_acknowledgements(new_cluster):
     """The leader waits for the missing copy, then returns an error. The record stays, and a later retry succeeds."""
     cluster = new_cluster()

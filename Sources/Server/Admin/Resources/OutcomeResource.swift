@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
@@ -19,15 +20,9 @@ final class OutcomeResource: AdminHandler {
         replica.outcome(
             topic: request.topic, partition: request.partition, producer: request.producer, sequence: request.sequence,
             searchBytes: request.searchBytes
-        ) { result in
+        ) { [self] result in
             switch result {
-            case .known(let outcome, let commit):
-                let members =
-                    outcome.members + [
-                        ("commit", JSONValue.integer(Int64(clamping: commit))),
-                        ("leader", .integer(Int64(own.rawValue))),
-                    ]
-                respond(.json(JSONValue.object(members).encoded + "\n"))
+            case .known(let outcome, let commit): report(outcome.members, in: request.topic, commit: commit, respond)
             case .unknownPartition: respond(missing.response)
             case .notLeading: respond(AdminError.noLeader(own).response)
             }
@@ -40,9 +35,23 @@ final class OutcomeResource: AdminHandler {
         replica.readBarrier { [self] isCurrent in
             respondToErrors(respond) { () throws(AdminError) in
                 guard isCurrent, let leader = replica.leader else { throw .noLeader(localID) }
-                let source: Document = ["commit": replica.appliedIndex, "leader": localID]
-                respond((outcome(of: id, in: try topic(named: name).number, leader) + source).response)
+                let found = outcome(of: id, in: try topic(named: name).number, leader)
+                report(found, in: name, commit: replica.appliedIndex, respond)
             }
+        }
+    }
+
+    /// Responds with an outcome. An application drops its own copy after "committed". So that outcome waits for the
+    /// topic's `min.insync.replicas`, as the acknowledgement of a repeat does.
+    private func report(_ outcome: Document, in topic: ByteString, commit: UInt64, _ respond: @escaping Responder) {
+        let source: Document = ["commit": commit, "leader": localID]
+        guard outcome.jsonValue["outcome"]?.text == "committed", let number = broker.topicNumber(named: topic) else {
+            return respond((outcome + source).response)
+        }
+        hub.acknowledgements.whenCommitIsCopied(topics: [number]) { [localID] error in
+            if error == .notLeader { return respond(AdminError.noLeader(localID).response) }
+            let pending: Document = ["outcome": "pending", "reason": "too-few-copies"]
+            respond(((error == nil ? outcome : pending) + source).response)
         }
     }
 
@@ -62,29 +71,26 @@ final class OutcomeResource: AdminHandler {
 
 extension RecordOutcome {
     /// Members of the JSON response. Unknown values are left out.
-    fileprivate var members: [(ByteString, JSONValue)] {
+    fileprivate var members: Document {
         switch self {
         case .committed(let offset, let entry):
-            [
-                ("outcome", .string("committed")), ("offset", .integer(offset)),
-                ("index", .integer(Int64(clamping: entry.index))), ("term", .integer(Int64(clamping: entry.term))),
-            ]
-        case .committedSomewhere(let offset, let end):
-            [("outcome", .string("committed"))] + (offset.map { [("offset", .integer($0))] } ?? []) + end.members
-        case .pending(let entry):
-            [("outcome", .string("pending"))] + (entry.map { [("index", .integer(Int64(clamping: $0)))] } ?? [])
-        case .never: [("outcome", .string("never"))]
-        case .unknown(let end): [("outcome", .string("unknown"))] + end.members
+            ["outcome": "committed", "offset": offset, "index": entry.index, "term": entry.term]
+        case .committedSomewhere(let offset?, let end): ["outcome": "committed", "offset": offset] + end.members
+        case .committedSomewhere(nil, let end): ["outcome": "committed"] + end.members
+        case .pending(let entry?): ["outcome": "pending", "index": entry]
+        case .pending(nil): ["outcome": "pending"]
+        case .never: ["outcome": "never"]
+        case .unknown(let end): ["outcome": "unknown"] + end.members
         }
     }
 }
 
 extension SearchEnd {
-    fileprivate var members: [(ByteString, JSONValue)] {
+    fileprivate var members: Document {
         switch self {
-        case .deleted(let start): [("reason", .string("deleted")), ("from", .integer(start))]
-        case .bound(let offset): [("reason", .string("search-bytes")), ("from", .integer(offset))]
-        case .unreadable(let offset): [("reason", .string("unreadable")), ("from", .integer(offset))]
+        case .deleted(let start): ["reason": "deleted", "from": start]
+        case .bound(let offset): ["reason": "search-bytes", "from": offset]
+        case .unreadable(let offset): ["reason": "unreadable", "from": offset]
         }
     }
 }
