@@ -254,6 +254,14 @@ groups:
           summary: "The memory limit has shortened {{ $value }} deduplication windows"
           description: "A late repeat is stored again. Raise dedup-bytes, or lower holdfast.dedup.window.ms."
 
+      - alert: HoldfastShareUsedUp
+        expr: max by (job, resource) (holdfast_resource_share_used_up) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A user has used up most of its share of the limit {{ $labels.resource }}"
+          description: "'holdfast limits' names the user. Remove what is not needed, or repair that user's clients."
+
       - alert: HoldfastGroupMakesDeadLetters
         expr: max by (job, group) (delta(holdfast_group_dead_letters[15m])) > 0
         labels: {severity: info}

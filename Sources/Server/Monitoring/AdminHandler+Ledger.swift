@@ -20,16 +20,22 @@ extension AdminHandler {
         add("holdfast_resource_largest_use", "largest amount of one user") { _, usage in
             usage.owners.map { usage[$0] }.max() ?? 0
         }
+        add("holdfast_resource_share_used_up", "1 if the limit raises the alarm share-used-up") { resource, _ in
+            hasAlarm(resource) ? 1 : 0
+        }
+    }
+
+    /// Whether a user has reached its share of a table. Message ids and half messages have alarms of their own.
+    private func hasAlarm(_ resource: Resource) -> Bool {
+        resource != .deduplication && resource != .halfMessages
+            && (resource.definition.scope == .node || replica.isLeader) && replica.ledger.isShareUsedUp(of: resource)
     }
 
     /// An alarm for each table in which a user has reached its share. It names no user, because it needs fewer rights
-    /// than the list of limits. Message ids and half messages have alarms of their own.
+    /// than the list of limits.
     var limitAlarms: [Document] {
-        Resource.allCases.compactMap { resource in
+        Resource.allCases.filter(hasAlarm).map { resource in
             let definition = resource.definition
-            guard resource != .deduplication, resource != .halfMessages, definition.scope == .node || replica.isLeader,
-                replica.ledger.isShareUsedUp(of: resource)
-            else { return nil }
             let place = definition.scope == .node ? " on node \(localID)" : ""
             return [
                 "level": "yellow", "code": "share-used-up",

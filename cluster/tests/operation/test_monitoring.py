@@ -178,6 +178,13 @@ def test_alerts_fire_only_where_backups_are_expected(age, limit, firing, prometh
     assert_firing(firing, values, 70, prometheus, scratch)
 
 
+@pytest.mark.parametrize("used_up, firing", [("000", []), ("010", ["ShareUsedUp"])])
+def test_a_used_up_share_on_any_node_fires_an_alert(used_up, firing, prometheus, scratch):
+    values = {f"holdfast_resource_share_used_up{{job='h',instance='{node}',resource='pulls'}}": value
+              for node, value in enumerate(used_up)}
+    assert_firing(firing, values, 5, prometheus, scratch)
+
+
 def assert_firing(firing, values, minutes, prometheus, scratch):
     (scratch / "test.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
         "interval": "1m",
