@@ -108,7 +108,8 @@ extension ConsumerProtocolGroup {
             }
             let current = classicMember(member.id) ?? member
             touch(current, now: now, restartsRebalanceTimeout: false)
-            return state.awaits(current) ? .rebalanceInProgress : .none
+            // Only the response to JoinGroup can tell a classic member that the group is too large.
+            return state.awaits(current) || unserved.contains(current.id) ? .rebalanceInProgress : .none
         } catch {
             return error.code
         }

@@ -55,7 +55,7 @@ extension ConsumerProtocolGroup {
         let hasNewSubscription = before.map { !$0.hasSameSubscription(as: member) } ?? true
         if hasNewSubscription, isTooLarge(next.members) {
             patterns.retain(state.members)
-            throw GroupError(code: .groupMaxSizeReached)
+            throw tooLarge
         }
         let hasOtherTopics = topicsHaveChanged(next)
         if hasNewSubscription || hasOtherTopics { computeTargets(&next) }
@@ -64,12 +64,20 @@ extension ConsumerProtocolGroup {
         }
         if next[position].held != next[position].target { catalog.gateway.hub.scans.charge(next.steps) }
         next.reconcile(position, owned: owned)
-        let after = next[position]
-        advance(to: next) { reply(after, $0) }
+        let (after, isServed) = (next[position], !unserved.contains(member.id))
+        advance(to: next) { if isServed { reply(after, $0) } }
         if state.position(of: member.id) != nil {
             touch(after, now: now, restartsRebalanceTimeout: after.revoking != before?.revoking)
         }
         if before?.id != member.id { pruneDeadlines() }
+        if !isServed { throw tooLarge }
+    }
+
+    private var tooLarge: GroupError {
+        GroupError(
+            code: .groupMaxSizeReached,
+            message: "a group may read \(settings.maximumPartitions) partitions, and its members may subscribe to "
+                + "\(settings.maximumSubscriptions) topics or \(settings.maximumBytes) bytes in sum; use more groups")
     }
 
     private func isTooLarge(_ members: [ConsumerMember]) -> Bool {

@@ -30,6 +30,8 @@ final class ConsumerProtocolGroup {
     private var lastChangeNumber: UInt64 = 0
     /// Value of `catalog.stamp` at the last check of the target assignments. It changes with the topics and the ACLs.
     private var checkedStamp: TopicCatalog.Stamp?
+    /// Members with a topic that the group's limits leave without a reader. Their requests fail.
+    private(set) var unserved: Set<ByteString> = []
     var patterns: SubscribedPatterns
     var user = Principal.anonymous
 
@@ -109,13 +111,27 @@ final class ConsumerProtocolGroup {
         next.assignor = ByteString(assignor.rawValue)
         patterns.retain(next.members)
         let subscriptions = subscriptions(of: next.members)
-        let topics = assignableTopics(in: subscriptions).topics
+        let (topics, isComplete) = assignableTopics(in: subscriptions)
+        findUnserved(next.members, subscriptions) { !isComplete && topics[$0] == nil }
         let targets = assignor.targets(of: next.members, reading: subscriptions) { topics[$0] }
         for (position, target) in targets.enumerated() where next[position].target != target {
             next[position].target = target
         }
         catalog.gateway.hub.scans.charge(next.steps)
         markChecked()
+    }
+
+    private func findUnserved(
+        _ members: [ConsumerMember], _ subscriptions: [[ByteString]], isLeftOut: (ByteString) -> Bool
+    ) {
+        unserved = []
+        for (member, names) in zip(members, subscriptions) {
+            let hasLostAll = names.isEmpty && patterns.topicCount(of: member) > 0
+            if hasLostAll || names.contains(where: { isLeftOut($0) && catalog.find($0) != nil }) {
+                unserved.insert(member.id)
+            }
+        }
+        if !unserved.isEmpty { catalog.gateway.metrics.incompleteAssignments += 1 }
     }
 
     /// Notes that the targets fit the topics, unless a pattern has not seen all topics yet.
@@ -196,9 +212,9 @@ final class ConsumerProtocolGroup {
                 if names.dropFirst(names.lowerBound { $0 < topic }).first != topic { return true }
             }
         }
-        let assignable = assignableTopics(in: subscriptions)
-        if !assignable.isComplete { catalog.gateway.metrics.incompleteAssignments += 1 }
-        for topic in assignable.topics.values { wanted[topic.number] = topic.partitions }
+        let (topics, isComplete) = assignableTopics(in: subscriptions)
+        findUnserved(next.members, subscriptions) { !isComplete && topics[$0] == nil }
+        for topic in topics.values { wanted[topic.number] = topic.partitions }
         var covered: [UInt32: Int] = [:]
         for member in next.members {
             for key in member.target { covered[key.topic, default: 0] += 1 }
