@@ -88,6 +88,22 @@
         return normalized(chunk, position.offset)
     }
 
+    /// Removes consecutive elements. This is much faster than removing one after the other.
+    @inlinable package mutating func removeSubrange(_ range: Range<Index>) {
+        guard !range.isEmpty else { return }
+        let (first, last) = (range.lowerBound, index(before: range.upperBound))
+        for chunk in first.chunk...last.chunk {
+            let start = chunk == first.chunk ? first.offset + 1 : 0
+            let end = chunk == last.chunk ? last.offset + 1 : chunks[chunk].count
+            chunks[chunk].removeSubrange(start..<end)
+            total -= end - start
+        }
+        let emptied = chunks[first.chunk...last.chunk].count { $0.isEmpty }
+        chunks.removeSubrange(first.chunk + 1..<first.chunk + 1 + emptied)
+        // The first element goes last, because its removal merges small chunks.
+        remove(at: first)
+    }
+
     @inlinable func areSmall(_ first: Int, _ second: Int) -> Bool {
         chunks[first].count + chunks[second].count <= Self.maximumChunk / 2
     }

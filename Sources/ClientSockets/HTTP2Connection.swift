@@ -15,20 +15,18 @@ package protocol HTTP2Gateway: Gateway {
 ///
 /// A paused link stops the client by HTTP/2's windows. The socket is still read: the link may wait for its responses to
 /// be sent, and those may wait for a WINDOW_UPDATE.
-package final class HTTP2Connection: ConnectionHandler, ClientConnection {
+package final class HTTP2Connection: ConnectionHandler, ClientConnection, HTTP2Holder {
     /// State that all HTTP/2 connections of a node share.
     package final class Shared {
         let loop: EventLoop
         let hub: GatewayHub
         let logger: LineLogger
-        package let memory: HTTP2Memory
-        /// Memory for clients that have not logged in yet. Strangers cannot take it from users.
-        let loginMemory = HTTP2Memory()
+        let memory = HTTP2Memory()
         /// Number of connections that were closed for a flood, or for an error in HTTP/2.
         package fileprivate(set) var failedConnections: UInt64 = 0
 
-        package init(_ loop: EventLoop, _ hub: GatewayHub, _ logger: LineLogger, memory: HTTP2Memory) {
-            (self.loop, self.hub, self.logger, self.memory) = (loop, hub, logger, memory)
+        package init(_ loop: EventLoop, _ hub: GatewayHub, _ logger: LineLogger) {
+            (self.loop, self.hub, self.logger) = (loop, hub, logger)
         }
     }
 
@@ -40,7 +38,6 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection {
     private let connection: Connection
     private let shared: Shared
     private let maximumMessageBytes: Int
-    private var memory: HTTP2Memory
     /// The state of HTTP/2; nil once the connection is closing.
     private var session: HTTP2Session?
     private var link: ClientLink?
@@ -54,7 +51,6 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection {
         let session = HTTP2Session()
         (self.connection, self.shared, self.session) = (connection, shared, session)
         maximumMessageBytes = session.maximumMessageBytes
-        memory = listener.needsLogin ? shared.loginMemory : shared.memory
         if listener.needsLogin { session.maximumMessageBytes = gateway.descriptor.maximumLoginFrame }
         flush()
         link = shared.hub.open(self, by: listener, of: gateway, user: user)
@@ -78,7 +74,7 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection {
         if isReading, !isDeliveryQueued { session?.grantWindows() }
         flush()
         guard let session else { return }
-        memory.update(self, bytes: session.heldBytes, since: session.heldSince)
+        if let link { shared.memory.update(self, of: link, bytes: session.heldBytes, since: session.heldSince) }
         guard isReading, session.heldBytes > 0, stallTimer == nil else { return }
         let timeout = min(Self.stallTimeout, .milliseconds(shared.hub.settings.idleMilliseconds))
         stallTimer = shared.loop.schedule(after: timeout / 2) { [self] in
@@ -101,15 +97,14 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection {
         if enabled { deliverSoon() } else if let timer = stallTimer.take() { shared.loop.cancel(timer) }
     }
 
-    func refuseHeldCalls(reason: String) {
+    package func refuseHeldCalls(reason: String) {
         shared.logger.warning("refusing gRPC calls", ["peer": connection.peer, "reason": reason])
         session?.refuseHeldCalls(reason: reason)
         deliverSoon()
     }
 
     package func loginSucceeded() {
-        memory.release(self)
-        memory = shared.memory
+        link.map(shared.memory.release)
         session?.maximumMessageBytes = maximumMessageBytes
         deliverSoon()
     }
@@ -172,7 +167,7 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection {
 
     private func releaseSession() {
         session = nil
-        memory.release(self)
+        link.map(shared.memory.release)
         setReading(false)
     }
 

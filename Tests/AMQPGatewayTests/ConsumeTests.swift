@@ -1,7 +1,9 @@
 import HoldfastAMQPWire
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
@@ -167,5 +169,15 @@ struct ConsumeTests {
         #expect(try client.replies().delivered == ["answer"])
         client.disconnect()
         try server.expect([returned], for: answer)
+    }
+
+    /// Each change visits the channel's consumers.
+    @Test func manyChangesOfAGlobalPrefetchTakeSeveralTurns() throws {
+        let cluster = try AMQPCluster(node: { $0.stepsPerTurn = 10_000 })
+        let client = try cluster.connect(declaring: "q")
+        for number in 0..<100 { try client.call(.methods(.consume(queue: "q", consumer: "c\(number)", options: []))) }
+        for number in 0..<UInt16(50) { client.send(Self.qos(1 + number, isGlobal: true)) }
+        cluster.gateway.hub.endTurn()
+        #expect(cluster.gateway.hub.node.renewBudget().isCutShort)
     }
 }

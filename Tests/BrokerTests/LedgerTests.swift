@@ -30,6 +30,17 @@ struct LedgerTests {
         #expect(ResourceLimits()[.transactions] / Transaction.baseBytes(of: name) * (length + 40) < 64 << 20)
     }
 
+    @Test func aLongNameCountsAsSeveralSubscriptions() throws {
+        var leader = Leader()
+        let (topic, name) = (try leader.createTopic(), ByteString(String(repeating: "a", count: 4_096)))
+        let start = Command.subscriptions(.start(group: name, topic: topic, .kafka, offsets: [0], resets: false))
+        #expect(leader.broker.claims(of: start, by: .anonymous).map(\.amount) == [33, 1])
+        try leader.run(start)
+        #expect(leader.broker.usage(of: .subscriptions).total == 33)
+        try leader.run(.groups(.delete(name)))
+        #expect(leader.broker.usage(of: .subscriptions).total == 0)
+    }
+
     /// A restored broker counts its tables anew.
     @Test(arguments: UInt64(10)..<14) func theSumsEqualTheTablesAfterEveryEntry(seed: UInt64) throws {
         var (broker, random) = (Broker(), SplitMix64(seed: seed))

@@ -30,6 +30,17 @@ struct RoutingTests {
         return router.route(from: try #require(table[Self.name(exchange)]), keys: keys, headers: nil, table).queues
     }
 
+    @Test mutating func aFullIndexFreesOnlyAsManyBindingsAsItMust() throws {
+        try declare("x", .direct)
+        try declare("y", .direct)
+        for number in 0..<100 { try bind("x", "k\(number)", to: .exchange("y")) }
+        var index = leader.broker.routing.bindings
+        let hadRoom = index.makeRoom(limit: 100)
+        index.remove(exchange: Self.name("x"))
+        let hasRoom = index.makeRoom(limit: 100)
+        #expect(!hadRoom && hasRoom && index.count == 99)
+    }
+
     /// The rule of topic exchanges, written as its definition.
     private func matches(_ pattern: ArraySlice<String>, _ words: ArraySlice<String>) -> Bool {
         guard let part = pattern.first else { return words.isEmpty }

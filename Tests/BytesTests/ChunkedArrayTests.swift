@@ -24,6 +24,17 @@ struct ChunkedArrayTests {
         }
     }
 
+    @Test(arguments: [0..<0, 5..<6, 0..<128, 100..<129, 128..<256, 127..<900, 300..<1_000, 0..<1_000])
+    func aRangeIsRemovedAtOnce(range: Range<Int>) {
+        var chunked = ChunkedArray<Int>()
+        for value in 0..<1_000 { chunked.insert(value, at: chunked.endIndex) }
+        let start = chunked.lowerBound { $0 < range.lowerBound }
+        let end = chunked.lowerBound { $0 < range.upperBound }
+        chunked.removeSubrange(start..<end)
+        let twin = (0..<1_000).filter { !range.contains($0) }
+        #expect(Array(chunked) == twin && chunked.count == twin.count && Array(chunked.reversed()) == twin.reversed())
+    }
+
     @Test func textsAreOrderedByTheirBytes() {
         let texts = ["", "a", "abcdefgh", "abcdefgha", "abcdefghb", "abcdefgi", "b", "\u{e9}"].map { ByteString($0) }
         for (place, text) in texts.enumerated() {

@@ -1,6 +1,8 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRecords
@@ -207,5 +209,17 @@ struct AdminTests {
         try cluster.allow("u", .create, .topic, "t")
         try cluster.allow("u", .describe, .group, "g")
         #expect(try refused() == changes && text(client, .getAllTopicList) == #"{"topicList":["t"]}"#)
+    }
+
+    @Test func theSettingsOfManyTopicsAreListed() throws {
+        let cluster = try RocketMQCluster(count: 1, node: { $0.log.segmentBytes = 8 << 20 })
+        let hub = try cluster.hub
+        let commands = try (0..<20_000).map {
+            try hub.topics.planCreation("n\($0)", partitions: 1, configs: []).command
+        }
+        hub.submit(commands, for: hub.authorizer.nodeRights) { _ in }
+        #expect(cluster.nodes.run(until: { hub.broker.topicCount > 20_000 }))
+        let table = try text(cluster.connect(), .getAllTopicConfig)
+        #expect(table.utf8.count { $0 == UInt8(ascii: "{") } == 2 + hub.broker.topicCount)
     }
 }

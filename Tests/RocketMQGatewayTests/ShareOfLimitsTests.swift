@@ -96,4 +96,23 @@ struct ShareOfLimitsTests {
         cluster.run(milliseconds: 1_500)
         #expect(!reader.isClosed && reader.responseBudget > 0 && links.count(where: \.isClosed) == 8)
     }
+
+    /// Ann has the oldest and the largest request, but Eve has the most.
+    @Test func aUserLosesOnlyHerOwnIncompleteCalls() throws {
+        let (cluster, memory) = (try RocketMQCluster(count: 1), HTTP2Memory())
+        let (eve, ann) = (Tenant("eve", in: cluster), Tenant("ann", in: cluster))
+        let slow = try ann.upload(16 << 20, into: memory)
+        let flood = try (0..<40).map { _ in try eve.upload(10 << 20, into: memory) }
+        #expect(!slow.isRefused && flood.map(\.isRefused) == (0..<40).map { $0 < 28 })
+        #expect(try !ann.upload(16 << 20, into: memory).isRefused)
+    }
+
+    @Test func beforeALoginTheLargestHostLosesItsIncompleteCalls() throws {
+        let (cluster, memory) = (try RocketMQCluster(count: 1), HTTP2Memory())
+        let stranger = Tenant(nil, in: cluster)
+        let slow = try stranger.upload(4 << 20, into: memory, withoutLoginFrom: "10.0.0.1")
+        let flood = try (0..<20).map { _ in try stranger.upload(2 << 20, into: memory, withoutLoginFrom: "10.0.0.2") }
+        #expect(!slow.isRefused && flood.map(\.isRefused) == (0..<20).map { $0 < 6 })
+        #expect(try stranger.use(of: .grpcRequests).total == 0)
+    }
 }

@@ -242,6 +242,13 @@ package struct BindingIndex: Sendable {
         }
     }
 
+    /// Frees removed bindings until fewer than `limit` bindings are left. Returns false if that many are not removed.
+    /// So the result is the same on all nodes, however far they have swept.
+    mutating func makeRoom(limit: Int) -> Bool {
+        while count >= limit, needsSweep { sweep(limit: 1) }
+        return count < limit
+    }
+
     /// Frees about `limit` bindings of removed queues and exchanges. Each takes a few microseconds.
     mutating func sweep(limit: Int) {
         var left = limit

@@ -88,9 +88,9 @@ package struct RoutingTable: Sendable {
             if case .queue = binding.destination { return .refused(.unknownTopic) }
             return .refused(.unknownExchange)
         }
-        // Nodes may differ in how far they have swept. So sweep fully first: all nodes must refuse at the same count.
-        if bindings.count >= Self.maximumBindings { sweep(limit: .max) }
-        if bindings.count >= Self.maximumBindings { return .refused(.tooMany("bindings", limit: Self.maximumBindings)) }
+        guard bindings.makeRoom(limit: Self.maximumBindings) else {
+            return .refused(.tooMany("bindings", limit: Self.maximumBindings))
+        }
         guard let exchange = self[source] else { return .refused(.unknownExchange) }
         if stored(source) == nil, case .refused(let error) = add(exchange) { return .refused(error) }
         bindings.insert(binding, from: exchange, payer: payer)

@@ -14,7 +14,8 @@ package struct ConsumerGroup: Equatable, Sendable, Charged {
     package var memberCount: Int { membership?.members.count ?? generation.members.count }
     /// Approximate size in memory, in bytes.
     var memoryBytes: Int {
-        let own = 512 + name.count + generation.protocolType.count + (generation.protocolName?.count ?? 0)
+        let listed = name.count + generation.protocolType.count
+        let own = 512 + listed + GroupListSize.surcharge(length: listed) + (generation.protocolName?.count ?? 0)
         let classic = generation.members.reduce(own) { $0 + $1.memoryBytes }
         return membership?.members.reduce(classic) { $0 + $1.memoryBytes } ?? classic
     }

@@ -62,7 +62,7 @@ extension Broker {
         case .producerIDs, .producerStates: break
         case .groupMembers, .halfMessages, .locks, .waitingTakes, .transactionRoutes, .shareSessions, .heartbeats,
             .producerGroups, .pulls, .takeMemory, .waitingOffsets, .sendBacks, .patternMatches, .renewals,
-            .offsetWaiters:
+            .offsetWaiters, .grpcRequests:
             break
         }
     }
@@ -88,7 +88,8 @@ extension Broker {
             let count = min(offsets.count, partitionCount(ofTopic: topic) ?? 0)
             guard let old = subscriptions.find(group: group, topic: topic) else {
                 return [
-                    Claim(1, of: .subscriptions, for: author), Claim(count, of: .subscribedPartitions, for: author),
+                    Claim(GroupListSize.subscriptionCount(length: group.count), of: .subscriptions, for: author),
+                    Claim(count, of: .subscribedPartitions, for: author),
                 ]
             }
             // A reset gives a position to each partition that the topic has got meanwhile.
@@ -150,7 +151,7 @@ extension Broker {
     private func claims(committing offsets: [CommittedOffset], in group: ByteString, by author: Principal) -> [Claim] {
         let old = state.offsets[group]
         let growth = (old ?? GroupOffsets(name: group, createdAt: 0)).growth(by: offsets)
-        return claims(adding: growth + (old == nil ? GroupOffsets.baseBytes + group.count : 0), to: old, by: author)
+        return claims(adding: growth + (old == nil ? GroupOffsets.baseBytes(of: group) : 0), to: old, by: author)
     }
 
     private func claims(of command: GroupCommand, by author: Principal) -> [Claim] {

@@ -6,7 +6,7 @@ package enum Resource: UInt8, CaseIterable, Sendable {
     case groupMembers, halfMessages, locks, waitingTakes, transactionRoutes, patternMatches
     case shareSessions, heartbeats, producerGroups, pulls, takeMemory, waitingOffsets, offsetWaiters
     case sendBacks, renewals
-    case largeRequests, waitingRequests, proxyMemory, amqpMemory, unreadResponses, unsettled, metadata
+    case largeRequests, waitingRequests, proxyMemory, amqpMemory, unreadResponses, unsettled, metadata, grpcRequests
 
     package enum Unit: String, Sendable {
         case count, bytes
@@ -93,6 +93,9 @@ package enum Resource: UInt8, CaseIterable, Sendable {
                 setting: "unread-answer-bytes")
         case .unsettled: count("unsettled", .leader, 2_000_000, "unsettled messages of subscriptions")
         case .metadata: memory("metadata", .cluster, mebibytes: 60, "topics and queues in Kafka's Metadata response")
+        case .grpcRequests:
+            memory(
+                "grpc-requests", .node, mebibytes: 256, "incomplete gRPC requests", setting: "arriving-request-bytes")
         }
     }
 }

@@ -2,7 +2,6 @@ import HoldfastBytes
 
 /// Offsets that a consumer group has committed. Clients can commit offsets for a group without being members.
 package struct GroupOffsets: Sendable, Charged {
-    static let baseBytes = 512
     private static let offsetBytes = 64
 
     package let name: ByteString
@@ -19,7 +18,9 @@ package struct GroupOffsets: Sendable, Charged {
 
     init(name: ByteString, createdAt: Int64) { (self.name, self.createdAt, latestTime) = (name, createdAt, createdAt) }
 
-    var memoryBytes: Int { name.count + Self.baseBytes + offsets.count * Self.offsetBytes + metadataBytes }
+    static func baseBytes(of name: ByteString) -> Int { 512 + name.count + GroupListSize.surcharge(length: name.count) }
+
+    var memoryBytes: Int { Self.baseBytes(of: name) + offsets.count * Self.offsetBytes + metadataBytes }
 
     /// Commits offsets at `time`, in milliseconds since 1970. Of equal keys, the last counts.
     mutating func put(_ committed: [CommittedOffset], at time: Int64) {
@@ -45,11 +46,13 @@ package struct GroupOffsets: Sendable, Charged {
 
     /// Removes the offsets from partition `first` on, up to the first one for which `isRemoved` is false.
     private mutating func remove(from first: PartitionKey, while isRemoved: (PartitionKey) -> Bool) {
-        var position = offsets.lowerBound { $0.key < first }
-        while let old = offsets.element(at: position), isRemoved(old.key) {
+        let start = offsets.lowerBound { $0.key < first }
+        var end = start
+        while let old = offsets.element(at: end), isRemoved(old.key) {
             metadataBytes -= old.metadata.count
-            position = offsets.remove(at: position)
+            end = offsets.index(after: end)
         }
+        offsets.removeSubrange(start..<end)
     }
 
     /// Upper bound of the memory that this commit adds, in bytes.

@@ -6,7 +6,7 @@ package struct SubscriptionTable: Sendable {
     package private(set) var all = ChunkedArray<Subscription>()
     /// Number of messages that were delivered and are not settled.
     package private(set) var unsettledCount = 0
-    /// Number of subscriptions.
+    /// Number of subscriptions. One with a long name counts as several.
     private(set) var usage = Tally<Principal>()
     /// Number of their positions.
     private(set) var positionUsage = Tally<Principal>()
@@ -53,7 +53,7 @@ package struct SubscriptionTable: Sendable {
         idsOfGroup[new.group, default: [:]][new.topic] = new.id
         idsOfTopic[new.topic, default: []].insert(new.id)
         if new.positions.contains(where: { $0.redrivenEnd > 0 }) { redrivenIDs[new.topic, default: []].insert(new.id) }
-        usage.add(1, to: new.owner)
+        usage.add(GroupListSize.subscriptionCount(length: new.group.count), to: new.owner)
         positionUsage.add(new.positions.count, to: new.owner)
         for position in new.positions { unsettledCount &+= position.attempts.messageCount }
     }
@@ -72,7 +72,7 @@ package struct SubscriptionTable: Sendable {
         if !keepsUsers, !has(group: old.group) { usersOfGroup[old.group] = nil }
         idsOfTopic[old.topic]?.remove(id)
         redrivenIDs[old.topic]?.remove(id)
-        usage.add(-1, to: old.owner)
+        usage.add(-GroupListSize.subscriptionCount(length: old.group.count), to: old.owner)
         positionUsage.add(-old.positions.count, to: old.owner)
         for position in old.positions { unsettledCount &-= position.attempts.messageCount }
     }

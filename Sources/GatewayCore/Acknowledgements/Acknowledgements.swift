@@ -24,6 +24,7 @@ package final class Acknowledgements {
     private var batches: [CommandBatch] = []
     private var applyWaiters: [(index: UInt64, deadline: Instant, completion: (Bool) -> Void)] = []
     private var copyWaiters: [(wait: CopyWait, completion: (Int?) -> Void)] = []
+    let parts = PartBudget()
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
@@ -125,6 +126,7 @@ package final class Acknowledgements {
         if !awaitingFlush.isEmpty { checkFlushes() }
         if !applyWaiters.isEmpty { checkApplyWaiters() }
         if !copyWaiters.isEmpty { checkCopyWaiters() }
+        parts.endTurn()
     }
 
     func abandon() {
@@ -133,6 +135,7 @@ package final class Acknowledgements {
         batches = []
         applyWaiters = []
         copyWaiters = []
+        parts.abandon()
     }
 
     /// Wakes the writes that wait for a flush, if any node has flushed more since the last call.

@@ -47,7 +47,9 @@ extension GatewayHub {
         replica.readBarrier { [unowned self] isCurrent in
             guard isCurrent else { return completion(.notLeader) }
             do throws(OperationError) {
-                submit([try makeCommand()], for: rights, by: author) { completion(OperationError($0[0])) }
+                submitInParts(
+                    [try makeCommand()], for: rights, by: author, deadline: nil,
+                    completion: { completion(OperationError($0[0])) })
             } catch {
                 completion(error)
             }

@@ -43,7 +43,8 @@ extension ClassicGroup {
         let old = known?.memory ?? pending.first { $0.id == request.memberId }?.memory
         // The member id repeats the client id or the instance id.
         let names = 2 * (client.id.count + (request.groupInstanceId?.count ?? 0)) + request.protocolType.count
-        let bytes = memoryBytes(of: request.protocols, names: names)
+        let surcharge = GroupListSize.surcharge(length: name.count + request.protocolType.count)
+        let bytes = memoryBytes(of: request.protocols, names: names) + surcharge
         return try ledger.reserve(bytes, of: .groupMembers, for: user, replacing: old)
     }
 

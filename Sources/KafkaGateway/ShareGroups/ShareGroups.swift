@@ -34,7 +34,8 @@ final class ShareMember {
 
     init(group: ByteString, id: ByteString, client: GroupClient, rack: ByteString?, topics: [ByteString]) {
         (self.group, self.id, self.client, self.rack, self.topics) = (group, id, client, rack, topics)
-        size = (topics + [group, id, client.id, rack ?? ""]).reduce(256) { $0 + $1.count + 96 }
+        let base = 256 + GroupListSize.surcharge(length: group.count)
+        size = (topics + [group, id, client.id, rack ?? ""]).reduce(base) { $0 + $1.count + 96 }
     }
 }
 

@@ -62,7 +62,7 @@ final class AdminQueue {
 
 /// An admin request whose turn has come.
 struct AdminJob {
-    /// Maximum number of partitions, topics or groups that a response describes.
+    /// Maximum number of rows of a response that is built in one turn of the event loop.
     static let maximumRows = 20_000
 
     let responder: Responder
@@ -95,7 +95,7 @@ struct AdminJob {
     ) {
         let link = responder.session.link
         var (rest, rows, bytes) = (items[...], [(ByteString, JSONValue)](), 0)
-        let isTooLarge = { isTable && rows.count > Self.maximumRows || bytes > RemotingCommand.maximumFrameBytes }
+        let isTooLarge = { bytes > RemotingCommand.maximumFrameBytes }
         link.hub.scans.run(for: link) {
             guard let item = rest.popFirst() else { return false }
             guard let next = row(item) else { return true }
@@ -104,7 +104,7 @@ struct AdminJob {
             return !isTooLarge()
         } then: { isComplete in
             guard isComplete else { return fail(.unavailable("the connection is closed")) }
-            if isTooLarge() { return fail(Self.tooManyRows) }
+            if isTooLarge() { return fail(RocketMQError(.systemError, "the list does not fit into a frame")) }
             link.replica.compute({ [rows] in
                 let list: JSONValue = isTable ? .object(rows) : .array(Set(rows.map(\.0)).sorted().map { .name($0) })
                 return JSONValue.object([(name, list)]).body

@@ -140,7 +140,7 @@ final class TopicAdmin {
                 let position = offsets.lowerBound { $0.key.topic < number }
                 guard let first = offsets[position...].first,
                     first.key.topic == number, first.metadata == CommittedOffset.permanentMetadata,
-                    job.rights.allow(.describe, .group, group)
+                    GroupName.isValid(group), job.rights.allow(.describe, .group, group)
                 else { return nil }
                 return (group, .null)
             }

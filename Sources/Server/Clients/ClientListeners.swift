@@ -45,7 +45,7 @@ final class ClientListeners {
         memory.isOverloaded = { [limit = configuration.arrivingRequestBytes] in
             hub.replica.isCongested || hub.offloadedBytes > limit
         }
-        http2 = .init(loop, hub, logger, memory: HTTP2Memory(limit: configuration.arrivingRequestBytes))
+        http2 = .init(loop, hub, logger)
         maximumConnections = Self.connectionLimit(configuration, logger)
         hub.maximumWaitingLogins = maximumConnections / 2
         hosts = HostLimit(maximum: configuration.connectionsPerHost ?? max(maximumConnections / 2, 1), logger: logger)
@@ -238,7 +238,7 @@ final class ClientListeners {
         var metrics = ListenerMetrics()
         metrics.connections = connectionCount(of: gateway)
         (metrics.arrivingBytes, metrics.waitingConnections) = (memory.usedBytes, memory.waitingCount)
-        metrics.arrivingBytes += http2.memory.usedBytes
+        metrics.arrivingBytes += hub.replica.ledger.localTotal(of: .grpcRequests)
         return metrics
     }
 

@@ -24,6 +24,7 @@ extension Configuration {
         settings.tasks = tasks
         settings.dedupBytes = dedupBytes
         settings.limits[.largeRequests] = arrivingRequestBytes
+        settings.limits[.grpcRequests] = max(arrivingRequestBytes, HTTP2Memory.minimumBytes)
         settings.limits[.unreadResponses] = unreadResponseBytes
         settings.commitTargetMilliseconds = commitTargetMilliseconds
         let listeners = access.listeners.compactMap { port in

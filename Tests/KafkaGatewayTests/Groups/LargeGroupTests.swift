@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -64,13 +65,27 @@ struct LargeGroupTests {
         let cluster = try TestCluster.ready(kafka: { $0.groups.maximumPartitions = 4 })
         try cluster.connect().create("t", partitions: 3)
         let (first, second) = (try ConsumerClient(cluster, "a"), try ConsumerClient(cluster, "b"))
-        (first.topics, second.topics) = (["t", "u"], ["u"])
+        let other = try ConsumerClient(cluster, "c")
+        (first.topics, second.topics, other.topics) = (["t", "u"], ["u"], ["missing"])
+        #expect(try other.beat().errorCode == .none)
         #expect(try first.beat().errorCode == .none && first.partitions == [0, 1, 2])
         try cluster.connect().create("u", partitions: 2)
-        let epoch = first.epoch
-        #expect(try first.beat().errorCode == .none && first.partitions == [0, 1, 2] && first.epoch == epoch)
+        for _ in 0..<2 { #expect(try first.beat().errorCode == .groupMaxSizeReached) }
         #expect(cluster.gateways[0].metrics.incompleteAssignments > 0)
         #expect(try second.beat().errorCode == .groupMaxSizeReached)
+        #expect(try other.beat().errorCode == .none, "this member misses no topic")
+        first.topics = ["t"]
+        #expect(try first.beat().errorCode == .none && first.partitions == [0, 1, 2])
+    }
+
+    @Test func aMemberWhosePatternNoLongerFitsGetsAnError() throws {
+        let cluster = try TestCluster.ready(kafka: { $0.groups.maximumSubscriptions = 1 })
+        try cluster.connect().create("t1")
+        let member = try ConsumerClient(cluster, "a")
+        (member.topics, member.pattern) = ([], "t.*")
+        #expect(try member.beat().errorCode == .none)
+        try cluster.connect().create("t2")
+        #expect(try member.beat().errorCode == .groupMaxSizeReached)
     }
 
     @Test func largeTopicsAreDeletedInParts() throws {
@@ -84,6 +99,22 @@ struct LargeGroupTests {
             completion: { results = $0.map { OperationError($0) == nil } })
         cluster.settle()
         #expect(topicCounts == [3, 3, 1] && results == [true, true, true])
+    }
+
+    @Test func theCostlyCommandsOfManyRequestsTakeTurns() throws {
+        let cluster = try TestCluster.ready()
+        let hub = cluster.gateways[0].hub
+        for name in ["a", "b", "c"] as [ByteString] { try cluster.connect().create(name, partitions: 10_000) }
+        var (proposed, results) = (0, [Bool]())
+        for topic in hub.broker.topicNumbers {
+            hub.submitInParts(
+                [.topics(.delete(topic))], for: hub.authorizer.nodeRights, deadline: nil,
+                willPropose: { _ in proposed += 1 }, completion: { results.append(OperationError($0[0]) == nil) })
+        }
+        cluster.turn()
+        #expect(proposed == 2)
+        cluster.run(milliseconds: 100)
+        #expect(results == [true, true, true])
     }
 
     @Test func allOffsetsOfALargeGroupAreFetchedInOrder() throws {

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -107,6 +108,39 @@ struct BoundedWorkTests {
             #expect(size <= MetadataSize.ofTopic(name, partitions: count))
         }
         #expect(ResourceLimits()[.metadata] < KafkaSettings().maximumResponseBytes)
+    }
+
+    /// Each way to make a group is tried once. Its charge tells how many such groups fit into half of the limit.
+    @Test(arguments: [(2, 8), (56, 8), (127, 8), (2, 1_024), (4_096, 8)])
+    func theGroupsOfOneUserFitIntoOneList(length: Int, typeLength: Int) throws {
+        let cluster = try TestCluster.ready(node: { $0.log.segmentBytes = 4 << 20 })
+        try cluster.connect().create("t")
+        let (hub, type) = (cluster.gateways[0].hub, ByteString(String(repeating: "p", count: typeLength)))
+        let (ledger, topic) = (hub.replica.ledger, try #require(hub.broker.topicNumber(named: "t")))
+        func name(_ letter: String) -> ByteString { ByteString(String(repeating: letter, count: length)) }
+        func listed(_ charge: Int, of resource: Resource, row: Int) -> Int {
+            ledger.limits[resource] / 2 / charge * (length + row + 32)
+        }
+        func listed(_ command: Command, _ resource: Resource, row: Int = 0) -> Int {
+            let claim = hub.broker.claims(of: command, by: .anonymous).first { $0.resource == resource }
+            return listed(claim?.amount ?? 1, of: resource, row: row)
+        }
+        let offset = CommittedOffset(key: PartitionKey(topic: topic, partition: 0), offset: 0)
+        let generation = GroupGeneration(group: name("a"), number: 1, protocolType: type)
+        let stored = max(
+            listed(.offsets(.commit(group: name("a"), offsets: [offset])), .groups),
+            listed(.groups(.store(generation)), .groups, row: typeLength))
+        let start = SubscriptionCommand.start(group: name("b"), topic: topic, .kafka, offsets: [0], resets: false)
+        let join = JoinGroupRequest(
+            groupId: name("c"), sessionTimeoutMs: 60_000, rebalanceTimeoutMs: 60_000, memberId: "",
+            protocolType: type, protocols: [.init(name: "range", metadata: .empty)])
+        #expect(try cluster.connect().call(join, as: JoinGroupResponse.self).errorCode == .memberIdRequired)
+        let shared = ShareMember(group: name("d"), id: "m", client: .init(id: "", host: ""), rack: nil, topics: [])
+        let members = max(
+            listed(ledger.localTotal(of: .groupMembers), of: .groupMembers, row: typeLength),
+            listed(shared.size, of: .groupMembers, row: 0))
+        let total = stored + members + listed(.subscriptions(start), .subscriptions)
+        #expect(total < KafkaSettings().maximumResponseBytes)
     }
 
     @Test func allTopicsAreDescribedInSeveralTurns() throws {

@@ -14,7 +14,7 @@ import HoldfastTestSupport
 /// A user with clients of all protocols. Each request has a connection of its own, which stays open.
 final class Tenant {
     private final class Socket: ClientConnection {
-        let clientHost: ByteString = "127.0.0.1"
+        var clientHost: ByteString = "127.0.0.1"
         var queuedBytes = 0
         var received: [ByteSlice] = []
 
@@ -23,7 +23,14 @@ final class Tenant {
         func close(reason: String) {}
     }
 
+    final class Upload: HTTP2Holder {
+        private(set) var isRefused = false
+
+        func refuseHeldCalls(reason: String) { isRefused = true }
+    }
+
     private let cluster: RocketMQCluster
+    private let http2Memory = HTTP2Memory()
     private let user: ByteString?
     private var connections: [any ClientConnection] = []
     private var count = 0
@@ -95,6 +102,7 @@ final class Tenant {
             try post(RemotingCommand(.heartbeat, body: Heartbeat(clientID: name, producerGroups: [name]).body))
         case .pulls: try post(.pull(from: 0, waits: true) { $0.partition = 1 })
         case .largeRequests, .amqpMemory, .unreadResponses, .unsettled: try hold(resource)
+        case .grpcRequests: _ = try upload(200_000, into: http2Memory)
         // These end when the cluster runs.
         case .proxyMemory: return try post(.send("m"))
         case .waitingRequests: return try post(RemotingCommand(.getAllTopicList))
@@ -130,6 +138,17 @@ final class Tenant {
         link.receive(frame(of: ApiVersionsRequest(), version: 0))
         cluster.run(milliseconds: milliseconds)
         return link
+    }
+
+    /// Opens a connection with an incomplete request, as the server's HTTP/2 sockets report it.
+    func upload(_ bytes: Int, into memory: HTTP2Memory, withoutLoginFrom host: ByteString? = nil) throws -> Upload {
+        guard let gateway = cluster.leader.kafka else { throw TestError("the node is down") }
+        let (socket, upload) = (Socket(), Upload())
+        if let host { socket.clientHost = host }
+        let listener = host == nil ? KafkaListener.plain.listener : KafkaListener.sasl.listener
+        let link = gateway.hub.open(socket, by: listener, of: gateway, user: user)
+        memory.update(upload, of: link, bytes: bytes, since: gateway.hub.now)
+        return upload
     }
 
     // MARK: RocketMQ

@@ -171,19 +171,19 @@ def test_the_tls_port_lets_nobody_in_without_a_certificate(new_cluster, scratch)
 
 @pytest.mark.slow
 def test_half_sent_requests_and_closed_windows_cannot_fill_a_node(new_cluster):
-    limits = ("--arriving-request-bytes", str(32 << 20), "--unread-answer-bytes", str(1 << 20))
+    limits = ("--arriving-request-bytes", str(64 << 20), "--unread-answer-bytes", str(1 << 20))
     node = new_cluster(nodes=1, serve_options=limits).nodes[0]
     with Client(node.rocketmq_port) as other:
         assert other.result(other.start("QueryRoute", route("orders")))[0] == OK
         with ExitStack() as stack:
-            clients = [stack.enter_context(Client(node.rocketmq_port)) for _ in range(5)]
+            clients = [stack.enter_context(Client(node.rocketmq_port)) for _ in range(8)]
             for client in clients:
                 client.start("SendMessage", prefixed(bytes(10 << 20), 16 << 20), end=False)
                 client.ping()
-            assert 30 << 20 <= metric(node, ARRIVING) <= 32 << 20
-            assert other.result(other.start("Unknown", prefixed(bytes(4 << 20))))[0] == UNIMPLEMENTED
+            assert 60 << 20 <= metric(node, ARRIVING) <= 64 << 20
+            assert other.result(other.start("Unknown", prefixed(bytes(6 << 20))))[0] == UNIMPLEMENTED
             for client in clients[:3]:
-                assert client.result(1) == (EXHAUSTED, "the incomplete requests of all clients exceed 33554432 bytes")
+                assert client.result(1) == (EXHAUSTED, "the user's incomplete requests exceed 67108864 bytes")
         wait_until(lambda: metric(node, ARRIVING) == 0, 30, "the memory to be free")
 
         with Client(node.rocketmq_port, window=0) as deaf:

@@ -97,6 +97,11 @@ final class LeaderChannel {
         manager.settle(receipts, disposition, payer: disposition == .ack ? nil : session.publisher.currentPayer())
     }
 
+    func limit(to count: UInt16) {
+        manager.charge(items: consumers.count)
+        sharedPrefetch.change(to: Int(count))
+    }
+
     func limitConsumers(to count: UInt16) {
         manager.charge(items: consumers.count)
         for consumer in sortedConsumers {

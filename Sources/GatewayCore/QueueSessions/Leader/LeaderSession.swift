@@ -183,7 +183,7 @@ final class LeaderSession {
             }
         case .rollBack: channels[entry.channel]?.rollBack()
         case .settle(let settlements): channels[entry.channel]?.settle(settlements)
-        case .limitChannel(let count): channel(entry.channel).sharedPrefetch.change(to: Int(count))
+        case .limitChannel(let count): channel(entry.channel).limit(to: count)
         case .limitConsumers(let count): channels[entry.channel]?.limitConsumers(to: count)
         case .close(let lastTag, let hasFailed):
             // A failed channel has ignored its later acks. The node claims those messages until it learns of the
