@@ -20,7 +20,7 @@ package struct ClientListener: Hashable, Sendable {
 }
 
 /// User, host and listener of a client. Access rules and quotas depend on them.
-package struct ClientIdentity: Equatable, Sendable {
+package struct ClientIdentity: Hashable, Sendable {
     package let principal: Principal
     package let host: ByteString
     /// Listener that the client uses. The client is told the addresses of other nodes' listeners with the same name.

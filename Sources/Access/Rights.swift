@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 
 /// Decides what one client may do, by the access rules that this node has applied, like Kafka's authorizer (KIP-11).
 package final class Rights {
@@ -18,6 +19,8 @@ package final class Rights {
     package var connection: (any Throttled)?
     package let client: ClientIdentity
     package let areUnlimited: Bool
+    /// Account for the memory of the client's requests; nil for the node itself.
+    package private(set) lazy var account = isNode ? nil : authorizer.node.replica.ledger.account(of: client.principal)
     private var cache: [Query: Bool] = [:]
     /// Log index of the last rule change when `cache` was filled. After a newer change, `cache` is emptied.
     private var changedAt: UInt64 = 0

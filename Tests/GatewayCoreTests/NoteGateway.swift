@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -67,8 +68,10 @@ private final class NoteSession: ClientSession {
 
     private func poll(_ topic: ByteString, from offset: Int64, wait: Duration) {
         let (key, deadline) = (partition(of: topic), hub.now + wait)
+        guard let grant = link.rights.grant(.read, .topic, topic) else { return answer("not allowed") }
         hub.partitions.read(
-            key, from: offset, maximumBytes: 1 << 20, isolation: .readCommitted, waitingUntil: deadline, in: watches
+            key, from: offset, maximumBytes: 1 << 20, isolation: .readCommitted, with: grant, waitingUntil: deadline,
+            in: watches
         ) {
             self.answer($0.map { "\($0.batches.count) batches, next \($0.nextOffset)" })
         }

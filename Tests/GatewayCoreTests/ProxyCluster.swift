@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -7,6 +8,18 @@ import HoldfastPorts
 import HoldfastRecords
 import HoldfastSimulator
 import Testing
+
+extension GatewayHub {
+    /// The node's own grant for a topic, which need not exist.
+    func nodeGrant(_ operation: AclOperation, _ topic: ByteString = "t") -> Grant {
+        authorizer.nodeRights.grant(operation, .topic, topic)!
+    }
+
+    /// Rights of a client without a connection.
+    func clientRights(_ principal: Principal = .anonymous) -> Rights {
+        authorizer.rights(of: ClientIdentity(principal: principal, host: "h", listener: ClientListener(name: "proxy")))
+    }
+}
 
 /// Call and notice with one text. The leader's handler records it, and responds with its node id.
 struct Note: LeaderCall, LeaderNotice {
@@ -45,13 +58,15 @@ final class ProxyGateway: Gateway {
     private final class Session: ClientSession {
         private unowned let hub: GatewayHub
         private let account: LedgerAccount
+        private let rights: Rights
 
-        init(_ link: ClientLink) { (hub, account) = (link.hub, link.account) }
+        init(_ link: ClientLink) { (hub, account, rights) = (link.hub, link.account, link.rights) }
 
         func receive(_ frame: ByteSlice) {
             let key = PartitionKey(topic: hub.broker.topicNumber(named: "t") ?? 0, partition: 0)
             let record = NewRecord(value: frame, timestamp: -1)
-            hub.proxy.append([record], to: key, for: account, deadline: .distantFuture) { _ in }
+            guard let grant = rights.grant(.write, .topic, "t") else { return }
+            hub.proxy.append([record], to: key, with: grant, deadline: .distantFuture) { _ in }
         }
 
         var backlog: SessionBacklog { SessionBacklog(isFull: hub.proxy.isFull(for: account)) }
@@ -88,7 +103,9 @@ final class ProxyCluster {
     func createTopic(configs: [ConfigChange] = []) throws {
         let hub = hub(try follower())
         var errors: [OperationError?] = []
-        hub.proxy.createTopic("t", partitions: 1, configs: configs, deadline: .distantFuture) { errors.append($0) }
+        hub.proxy.createTopic(
+            "t", partitions: 1, configs: configs, for: hub.authorizer.nodeRights, deadline: .distantFuture
+        ) { errors.append($0) }
         try #require(cluster.run(until: { errors == [nil] }))
         key = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "t")), partition: 0)
     }
@@ -124,7 +141,7 @@ final class ProxyCluster {
             let value = ByteSlice(utf8: text)
             let record = NewRecord(key: hasKey ? value : nil, value: value, timestamp: hub.node.clock.wallMilliseconds)
             let deadline = timeout.map { hub.now + .milliseconds($0) } ?? .distantFuture
-            hub.proxy.append([record], to: key, deadline: deadline) { [unowned self] in
+            hub.proxy.append([record], to: key, with: hub.nodeGrant(.write), deadline: deadline) { [unowned self] in
                 #expect(results.updateValue($0.map(\.baseOffset), forKey: text) == nil)
             }
         }
@@ -143,7 +160,8 @@ final class ProxyCluster {
         while texts.count < hub.broker.partition(key)?.endOffset ?? 0 {
             var fetched: Result<FetchedRecords, OperationError>?
             hub.partitions.read(
-                key, from: Int64(texts.count), maximumBytes: 1 << 20, isolation: .readCommitted, waitingUntil: .zero,
+                key, from: Int64(texts.count), maximumBytes: 1 << 20, isolation: .readCommitted,
+                with: hub.nodeGrant(.read), waitingUntil: .zero,
                 in: WatchSet()
             ) { fetched = $0 }
             cluster.settle()

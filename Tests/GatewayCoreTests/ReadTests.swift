@@ -30,7 +30,8 @@ final class ReadTests {
 
     private func read(_ isolation: IsolationLevel, from offset: Int64 = 0, then next: @escaping () -> Void = {}) {
         hub.partitions.read(
-            key, from: offset, maximumBytes: 1 << 20, isolation: isolation, waitingUntil: hub.now + .seconds(60),
+            key, from: offset, maximumBytes: 1 << 20, isolation: isolation, with: hub.nodeGrant(.read, "memo"),
+            waitingUntil: hub.now + .seconds(60),
             in: watches
         ) { [self] result in
             switch result {
@@ -80,7 +81,8 @@ final class ReadTests {
     @Test func aReadThatAChangeOfRoleEndsCanWaitAgain() {
         read(.readCommitted) { [self] in
             hub.partitions.read(
-                key, from: 0, maximumBytes: 1, isolation: .readCommitted, waitingUntil: hub.now + .seconds(60),
+                key, from: 0, maximumBytes: 1, isolation: .readCommitted, with: hub.nodeGrant(.read, "memo"),
+                waitingUntil: hub.now + .seconds(60),
                 in: watches
             ) { [self] _ in results.append("second") }
         }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -35,14 +36,21 @@ struct SubscriptionTests {
         try run(.configuration(.set(.group("g"), changes: [.init(name: name, value: value)], replacesAll: false)))
     }
 
+    /// A follower that has just restarted may not know the topic yet, and so gets no grant before it has caught up.
+    private func grant(at hub: GatewayHub, of user: Principal = .anonymous) throws -> ConsumerGrant {
+        _ = nodes.cluster.run(until: { hub.broker.hasTopic(nodes.key.topic) })
+        return try hub.clientRights(user).grantConsuming(topic: nodes.key.topic, group: "g")
+    }
+
     /// Takes messages through a follower. The result has the text and the delivery count of each, such as "a1 b1".
     private func take(_ token: UInt64, count: Int = 9, time: Int64 = 3_600_000) throws -> String {
         let source = TakeRequest.Source(topic: nodes.key.topic)
         var request = TakeRequest(group: "g", sources: [source], token: token, invisibleTime: time)
         (request.maximumCount, request.waitMilliseconds) = (count, 300)
-        let calls = nodes.hub(try nodes.follower()).subscriptions
+        let follower = nodes.hub(try nodes.follower())
+        let (calls, grant) = (follower.subscriptions, try grant(at: follower))
         var words: [String] = []
-        for taken in try result({ calls.take(request, deadline: .distantFuture, completion: $0) }).get() {
+        for taken in try result({ calls.take(request, with: grant, deadline: .distantFuture, completion: $0) }).get() {
             for batch in taken.batches {
                 try RecordBatch.validateStored(batch)
                 for record in try RecordBatch.allRecords(of: batch) {
@@ -62,8 +70,7 @@ struct SubscriptionTests {
         return try result {
             let follower = nodes.hub(try nodes.follower())
             follower.subscriptions.settle(
-                [receipt], group: "g", topic: nodes.key.topic, type, milliseconds: time,
-                by: follower.replica.ledger.account(of: user),
+                [receipt], topic: nodes.key.topic, type, milliseconds: time, with: try grant(at: follower, of: user),
                 deadline: .distantFuture, completion: $0)
         }.get() == [true]
     }

@@ -1,6 +1,6 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
@@ -8,6 +8,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import Testing
 
+@testable import HoldfastGatewayCore
 @testable import HoldfastQueues
 @testable import HoldfastSimulator
 
@@ -27,7 +28,7 @@ extension ProxyCluster {
             // A client's header must not pass for the envelope.
             let forged = WaitingEnvelope(target: key, .time(0)).header
             let record = NewRecord(key: hasKey ? value : nil, value: value, headers: [forged], timestamp: 0)
-            hub.delays.append(record, to: key, due: due, deadline: .distantFuture) {
+            hub.delays.append(record, to: key, due: due, with: hub.nodeGrant(.write), deadline: .distantFuture) {
                 if case .success = $0 { stored += 1 }
             }
         }
@@ -40,7 +41,8 @@ extension ProxyCluster {
         let (hub, record) = (hub(try member ?? follower()), NewRecord(value: ByteSlice(utf8: text), timestamp: 0))
         return try ask {
             hub.halfMessages.append(
-                record, to: key, producerGroup: "g", transactionID: ByteString(text), owner: .anonymous,
+                record, to: key, producerGroup: "g", transactionID: ByteString(text), with: hub.nodeGrant(.write),
+                by: hub.clientRights(),
                 deadline: hub.now + .seconds(2), completion: $0)
         }.offset
     }
@@ -48,10 +50,11 @@ extension ProxyCluster {
     fileprivate func end(
         _ offset: Int64, _ decision: HalfMessageDecision, group: ByteString = "g", rights: Rights? = nil
     ) throws -> HalfMessageOutcome {
-        let halfMessages = hub(try follower()).halfMessages
+        let hub = hub(try follower())
         return try ask {
-            halfMessages.end(
-                offset: offset, producerGroup: group, transactionID: nil, decision, rights: rights,
+            hub.halfMessages.end(
+                offset: offset, producerGroup: group, transactionID: nil, decision,
+                for: rights ?? hub.authorizer.nodeRights,
                 deadline: .distantFuture, completion: $0)
         }
     }
@@ -115,7 +118,9 @@ struct WaitingTests {
         let (hub, record) = (nodes.hub(try nodes.follower()), NewRecord(value: nil, timestamp: 0))
         #expect(throws: OperationError.self) {
             try nodes.ask {
-                hub.delays.append(record, to: nodes.key, due: .at(.max), deadline: .distantFuture, completion: $0)
+                hub.delays.append(
+                    record, to: nodes.key, due: .at(.max), with: hub.nodeGrant(.write), deadline: .distantFuture,
+                    completion: $0)
             }
         }
     }
@@ -223,7 +228,8 @@ struct WaitingTests {
         let (hub, record) = (nodes.hub(leader), NewRecord(value: ByteSlice(utf8: "a"), timestamp: 0))
         _ = try nodes.ask {
             hub.delays.append(
-                record, to: nodes.key, due: .after(.seconds(1)), deadline: hub.now + .seconds(2), completion: $0)
+                record, to: nodes.key, due: .after(.seconds(1)), with: hub.nodeGrant(.write),
+                deadline: hub.now + .seconds(2), completion: $0)
         }
         nodes.cluster.run(milliseconds: 100)
         for other in nodes.cluster.members where other !== follower {
@@ -254,7 +260,9 @@ struct WaitingTests {
         let kept = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "kept")), partition: 0)
         let record = NewRecord(value: nil, timestamp: 0)
         _ = try nodes.ask {
-            hub.delays.append(record, to: kept, due: .after(.days(9)), deadline: .distantFuture, completion: $0)
+            hub.delays.append(
+                record, to: kept, due: .after(.days(9)), with: hub.nodeGrant(.write, "kept"), deadline: .distantFuture,
+                completion: $0)
         }
         try nodes.delay(["a", "b"], .after(.days(9)))
         try nodes.half("c")
@@ -276,8 +284,10 @@ struct WaitingTests {
             let (offset, leader) = (try nodes.half("\(steps)"), try nodes.leader())
             var outcomes: [Result<HalfMessageOutcome, OperationError>] = []
             for decision in [steps % 3 == 0 ? HalfMessageDecision.rollback : .commit, .commit] {
-                nodes.hub(try nodes.follower()).halfMessages.end(
-                    offset: offset, producerGroup: "g", transactionID: "\(steps)", decision, rights: nil,
+                let hub = nodes.hub(try nodes.follower())
+                hub.halfMessages.end(
+                    offset: offset, producerGroup: "g", transactionID: "\(steps)", decision,
+                    for: hub.authorizer.nodeRights,
                     deadline: .distantFuture
                 ) { outcomes.append($0) }
             }
@@ -381,7 +391,8 @@ struct WaitingTests {
         try nodes.createTopic()
         let (hub, bare) = (nodes.hub(follower), NewRecord(value: nil, timestamp: 0))
         let queue = try #require(hub.broker.internalQueue(named: InternalQueueName.open))
-        _ = try nodes.ask { hub.proxy.append([bare], to: queue, deadline: .distantFuture, completion: $0) }
+        let permit = AppendPermit(hub.nodeGrant(.write), to: nodes.key)
+        _ = try nodes.ask { hub.proxy.enqueue([bare], to: queue, permit, deadline: .distantFuture, completion: $0) }
         let start = hub.now
         try nodes.half("good")
         nodes.cluster.run(milliseconds: 500)
@@ -410,7 +421,10 @@ struct WaitingTests {
         }
         let record = NewRecord(value: nil, timestamp: 0)
         #expect(throws: OperationError.refused(.unknownPartition)) {
-            try nodes.ask { hub.delays.append(record, to: key, due: .at(0), deadline: .distantFuture, completion: $0) }
+            try nodes.ask {
+                hub.delays.append(
+                    record, to: key, due: .at(0), with: hub.nodeGrant(.write), deadline: .distantFuture, completion: $0)
+            }
         }
     }
 
@@ -435,9 +449,13 @@ struct WaitingTests {
             let list = Array(repeating: RecordHeader(name: "a", value: byte), count: headers)
             let record = NewRecord(key: byte, value: byte, headers: list, timestamp: 0)
             if place == "batch" || place == "queue" {
-                hub.proxy.append([record], to: nodes.key, deadline: deadline) { _ in hasEnded = true }
+                hub.proxy.append([record], to: nodes.key, with: hub.nodeGrant(.write), deadline: deadline) { _ in
+                    hasEnded = true
+                }
             } else {
-                hub.delays.append(record, to: nodes.key, due: .at(0), deadline: deadline) { _ in hasEnded = true }
+                hub.delays.append(record, to: nodes.key, due: .at(0), with: hub.nodeGrant(.write), deadline: deadline) {
+                    _ in hasEnded = true
+                }
             }
         }
         nodes.cluster.run(milliseconds: 200)

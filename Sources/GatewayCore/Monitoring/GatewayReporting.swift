@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 
@@ -30,9 +31,9 @@ package protocol GatewayReporting: AnyObject {
     /// Whether the gateway has `redrive`. It then serves the groups of all protocols.
     var redrivesGroups: Bool { get }
     /// Returns at most `limit` dead letters to a group's consumers. Call it on the leader.
-    /// The copies count towards the quota of `payer`, unless that name is empty.
+    /// `rights` must allow reading and deleting the group. The copies count towards the client's quota.
     func redrive(
-        group: ByteString, limit: Int, payer: ByteString,
+        group: ByteString, limit: Int, for rights: Rights,
         completion: @escaping (Result<RedriveCounts, OperationError>) -> Void)
 }
 
@@ -51,7 +52,7 @@ extension GatewayReporting {
     package var redrivesGroups: Bool { false }
 
     package func redrive(
-        group: ByteString, limit: Int, payer: ByteString,
+        group: ByteString, limit: Int, for rights: Rights,
         completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
     ) { completion(.failure(.refused(.unknownGroup))) }
 }

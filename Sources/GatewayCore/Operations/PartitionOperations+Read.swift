@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -24,12 +25,22 @@ extension PartitionOperations {
     /// Reads about `maximumBytes` of the batches that this node has applied, from memory or the disk, but at least one
     /// batch. If there is none yet, waits for one until `deadline` or a change of leader. `completion` may start the
     /// next read. It is not called if `watches` is cancelled during the wait.
+    ///
+    /// `grant` must allow reading, also when the read ends. Its quota is charged for the batches. A caller that passes
+    /// on only some of their records charges those itself, and sets `isCharged` to false.
     package func read(
-        _ key: PartitionKey, from offset: Int64, maximumBytes: Int, isolation: IsolationLevel,
-        waitingUntil deadline: Instant, in watches: WatchSet,
+        _ key: PartitionKey, from offset: Int64, maximumBytes: Int, isolation: IsolationLevel, with grant: Grant,
+        isCharged: Bool = true, waitingUntil deadline: Instant, in watches: WatchSet,
         completion: @escaping (Result<FetchedRecords, OperationError>) -> Void
     ) {
-        let read = SingleRead(hub.replica, key, from: offset, maximumBytes: maximumBytes, isolation, completion)
+        if let error = grant.refusal(.read, onTopic: key.topic) { return completion(.failure(.refused(error))) }
+        let read = SingleRead(hub.replica, key, from: offset, maximumBytes: maximumBytes, isolation) { result in
+            if let error = grant.refusal(.read, onTopic: key.topic) { return completion(.failure(.refused(error))) }
+            if isCharged, case .success(let fetched) = result {
+                grant.charge(bytes: fetched.batches.reduce(0) { $0 + $1.count })
+            }
+            completion(result)
+        }
         guard read.isAtEnd, hub.now < deadline else { return read.respond() }
         let query = PollQuery([.init(key, offset: offset)], isReadCommitted: isolation == .readCommitted)
         hub.longPolls.add(read, to: hub.longPolls.watch(query, for: watches), deadline: deadline)

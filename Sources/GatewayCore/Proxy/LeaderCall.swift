@@ -33,7 +33,7 @@ struct AllocateProducerCall: LeaderCall {
 }
 
 /// Call that creates a topic unless it exists.
-struct CreateTopicCall: LeaderCall {
+struct CreateTopicCall: ClientCall {
     /// Log index at which the topic exists.
     typealias Response = UInt64
     static let id: CallID = 2
@@ -41,7 +41,8 @@ struct CreateTopicCall: LeaderCall {
     let name: ByteString
     let partitions: Int64
     let configs: [ConfigChange]
-    let owner: Principal
+    /// Owner of a topic that a node creates with its own rights.
+    let owner: Principal?
 }
 
 extension CreateTopicCall {
@@ -55,7 +56,7 @@ extension CreateTopicCall {
 }
 
 /// Call that proposes `TopicCommand.addSources`.
-struct AddSourcesCall: LeaderCall {
+struct AddSourcesCall: ClientCall {
     /// Log index at which the topic has the sources.
     typealias Response = UInt64
     static let id: CallID = 3
@@ -63,7 +64,8 @@ struct AddSourcesCall: LeaderCall {
     let topic: UInt32
     let names: [ByteString]
     let group: ByteString
-    let user: Principal
+    /// User for whom a node adds the sources with its own rights.
+    let user: Principal?
 }
 
 extension AddSourcesCall {

@@ -5,9 +5,9 @@ import HoldfastNode
 import HoldfastPorts
 
 /// Carries appends, calls and the operations on queues from the sessions of any node to the leader. They outlive a
-/// change of leader, so a session notices only a pause. The proxy checks no rights and no quotas for appends and calls.
+/// change of leader, so a session notices only a pause.
 ///
-/// A request's memory is charged to its `account`; nil stands for the node itself.
+/// A request's memory is charged to its client or its `account`; a nil account stands for the node itself.
 /// A completion is called once, on the event loop. Only a request that is refused at once completes during its call.
 package final class LeaderProxy {
     private struct Connection {
@@ -76,16 +76,31 @@ package final class LeaderProxy {
     /// result has the offset of the first record. After `timedOut` or `notEnoughReplicasAfterAppend`, the records may
     /// be stored. With the deadline `distantFuture`, only a refusal that no retry can change is a failure. The result's
     /// `logAppendTime` is -1 if the connection to the leader was lost meanwhile.
+    ///
+    /// `grant` must allow writing, also when the records leave this node. Its client is charged for the quota and the
+    /// memory. With the node's own grant, `payer` is charged, if there is one.
     package func append(
-        _ records: [NewRecord], to key: PartitionKey, for account: LedgerAccount? = nil, deadline: Instant,
+        _ records: [NewRecord], to key: PartitionKey, with grant: Grant, by payer: Rights? = nil, deadline: Instant,
+        completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
+    ) {
+        let permit = AppendPermit(grant, to: key, by: payer)
+        if let error = permit.charge(bytes: records.reduce(0) { $0 + $1.chargedSize }) {
+            return completion(.failure(error))
+        }
+        enqueue(records, to: key, permit, deadline: deadline, completion: completion)
+    }
+
+    /// The part of `append` after the quota is charged.
+    func enqueue(
+        _ records: [NewRecord], to key: PartitionKey, _ permit: AppendPermit, deadline: Instant,
         completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
     ) {
         if records.isEmpty { return completion(.failure(.refused(.unreadableRecords))) }
         let size = records.reduce(0) { $0 + $1.maximumSize }
-        if let error = budget.take(size, for: account, mayRefuse: deadline != .distantFuture) {
+        if let error = budget.take(size, for: permit.account, mayRefuse: deadline != .distantFuture) {
             return completion(.failure(error))
         }
-        writers.add(PendingAppend(records, size: size, deadline: deadline, budget, account, completion), to: key)
+        writers.add(PendingAppend(records, size: size, deadline: deadline, budget, permit, completion), to: key)
         connect()
     }
 
@@ -101,37 +116,41 @@ package final class LeaderProxy {
         connect()
     }
 
-    /// Creates a topic unless it exists. `completion` gets nil when this node knows the topic.
+    /// Creates a topic unless it exists. `completion` gets nil when this node knows the topic. For `rights` and
+    /// `owner`, see `GatewayHub.submit`.
     package func createTopic(
-        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], by owner: Principal = .anonymous,
-        deadline: Instant, completion: @escaping (OperationError?) -> Void
+        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], for rights: Rights,
+        by owner: Principal? = nil, deadline: Instant, completion: @escaping (OperationError?) -> Void
     ) {
         let request = CreateTopicCall(name: name, partitions: Int64(partitions), configs: configs, owner: owner)
-        change(by: request, for: hub.replica.ledger.account(of: owner), deadline: deadline, completion)
+        let account = rights.account ?? owner.map(hub.replica.ledger.account)
+        call(IdentifiedCall(request, of: rights.client), for: account, deadline: deadline) { [unowned self] in
+            whenApplied($0, deadline: deadline, completion)
+        }
     }
 
-    /// Adds names to `Topic.sources`. `completion` gets nil when this node knows them. The error is `reservedTopic` if
-    /// they would lock out an earlier user of the group.
+    /// Adds names to `Topic.sources`. `completion` gets nil when this node knows them. The client must be allowed to
+    /// read the group and the sources. The error is `reservedTopic` if they would lock out an earlier user of the
+    /// group. For `rights` and `user`, see `GatewayHub.submit`.
     package func addSources(
-        _ names: [ByteString], to topic: UInt32, of group: ByteString, by user: Principal, deadline: Instant,
-        completion: @escaping (OperationError?) -> Void
+        _ names: [ByteString], to topic: UInt32, of group: ByteString, for rights: Rights, by user: Principal? = nil,
+        deadline: Instant, completion: @escaping (OperationError?) -> Void
     ) {
         if names.isEmpty { return completion(nil) }
         let request = AddSourcesCall(topic: topic, names: names, group: group, user: user)
-        change(by: request, for: nil, deadline: deadline, completion)
+        call(request, for: rights, deadline: deadline) { [unowned self] in
+            whenApplied($0, deadline: deadline, completion)
+        }
     }
 
-    /// Runs a call whose response is a log index, and waits until this node has applied that entry.
-    private func change<Call: LeaderCall>(
-        by request: Call, for account: LedgerAccount?, deadline: Instant,
-        _ completion: @escaping (OperationError?) -> Void
-    ) where Call.Response == UInt64 {
-        call(request, for: account, deadline: deadline) { [unowned hub] result in
-            switch result {
-            case .success(let index):
-                hub.acknowledgements.whenApplied(index, deadline: deadline) { completion($0 ? nil : .timedOut) }
-            case .failure(let error): completion(error)
-            }
+    /// Waits until this node has applied the entry that a call's response names.
+    private func whenApplied(
+        _ result: Result<UInt64, OperationError>, deadline: Instant, _ completion: @escaping (OperationError?) -> Void
+    ) {
+        switch result {
+        case .success(let index):
+            hub.acknowledgements.whenApplied(index, deadline: deadline) { completion($0 ? nil : .timedOut) }
+        case .failure(let error): completion(error)
         }
     }
 
@@ -192,16 +211,22 @@ package final class LeaderProxy {
                 respond(OperationError(outcomes[0]).map { .failure($0) } ?? .success(EmptyResponse()))
             }
         }
-        serve(AddSourcesCall.self) { [unowned hub] call, _, respond in
-            if let reason = hub.objection(toSources: call.names, of: call.topic, group: call.group, by: call.user) {
+        serve(AddSourcesCall.self) { [unowned hub] call, rights, _, respond in
+            if rights.mustRefuse(.read, .group, call.group) { return respond(.failure(.refused(.notAllowed(.group)))) }
+            if call.names.contains(where: { rights.mustRefuse(.read, .topic, $0) }) {
+                return respond(.failure(.refused(.notAllowed(.topic))))
+            }
+            let user = rights.isNode ? call.user ?? .cluster : rights.client.principal
+            if let reason = hub.objection(toSources: call.names, of: call.topic, group: call.group, by: user) {
                 return respond(.failure(.reservedTopic(reason: reason)))
             }
-            hub.propose([.topics(.addSources(topic: call.topic, names: call.names))], by: call.user) { outcomes in
+            hub.propose([.topics(.addSources(topic: call.topic, names: call.names))], by: user) { outcomes in
                 respond(OperationError(outcomes[0]).map { .failure($0) } ?? .success(hub.replica.appliedIndex))
             }
         }
-        serve(CreateTopicCall.self) { [unowned hub] call, _, respond in
-            hub.topics.create(call.name, partitions: Int(call.partitions), configs: call.configs, for: hub.authorizer.nodeRights, by: call.owner) {
+        serve(CreateTopicCall.self) { [unowned hub] call, rights, _, respond in
+            let partitions = Int(call.partitions)
+            hub.topics.create(call.name, partitions: partitions, configs: call.configs, for: rights, by: call.owner) {
                 error in
                 if let error, error != .refused(.topicExists(name: call.name)) { return respond(.failure(error)) }
                 respond(.success(hub.replica.appliedIndex))

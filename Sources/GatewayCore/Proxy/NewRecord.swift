@@ -23,6 +23,17 @@ package struct NewRecord: Equatable, Sendable {
         }
     }
 
+    /// Size that a quota counts, in bytes: key, value and headers. The client has not sent the short header that a
+    /// gateway adds at the end, so that one is free.
+    var chargedSize: Int {
+        let size = maximumSize - 36 - 10 * headers.count
+        guard let last = headers.last, last.name.hasPrefix("hf."),
+            case let own = last.name.count + (last.value?.count ?? 0),
+            own <= 64
+        else { return size }
+        return size - own
+    }
+
     /// Memory that the record needs besides `maximumSize`, in bytes. A header of 4 bytes on the wire takes far more.
     var overheadBytes: Int { 128 * (1 + headers.count) }
 

@@ -87,6 +87,8 @@ final class PartitionWriter {
             if let first = appends.first, first.isSuspect || next.isSuspect || size + next.size > limit { break }
             queue.removeFirst()
             if next.deadline <= now { next.complete(.failure(.timedOut)) }
+            // The rules may have changed while the append has waited.
+            if !next.isComplete, let error = next.permit.refusal { next.complete(.failure(error)) }
             if next.isComplete { continue }
             appends.append(next)
             size += next.size

@@ -19,11 +19,11 @@ final class PendingAppend {
     var isSuspect = false
     private var completion: Completion?
     private let budget: ProxyBudget
-    private let account: LedgerAccount?
+    let permit: AppendPermit
 
-    /// Creates an append whose `size` was taken from `budget`, for `account`.
+    /// Creates an append whose `size` was taken from `budget`, for the permit's account.
     init(
-        _ records: [NewRecord], size: Int, deadline: Instant, _ budget: ProxyBudget, _ account: LedgerAccount?,
+        _ records: [NewRecord], size: Int, deadline: Instant, _ budget: ProxyBudget, _ permit: AppendPermit,
         _ completion: @escaping Completion
     ) {
         self.records = EncodedRecords(records, size: size)
@@ -32,7 +32,7 @@ final class PendingAppend {
         self.size = size
         self.deadline = deadline
         self.budget = budget
-        self.account = account
+        self.permit = permit
         self.completion = completion
     }
 
@@ -42,7 +42,7 @@ final class PendingAppend {
     func complete(_ result: Result<AppendedRecords, OperationError>) {
         guard let completion else { return }
         (self.completion, records) = (nil, nil)
-        budget.release(size, for: account)
+        budget.release(size, for: permit.account)
         completion(result)
     }
 

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -5,7 +6,13 @@ import HoldfastPorts
 
 /// The leader's side of all nodes' proxies. Each node has at most one open session for each `ProxyChannel.Lane`.
 final class ProxyServer {
+    /// Number of calls after which `callers` is emptied. This bounds its memory.
+    private static let callsPerCache = 10_000
+
     private unowned let hub: GatewayHub
+    /// Rights of the clients of recent calls. They are kept, because they cache their decisions.
+    private var callers: [ClientIdentity: Rights] = [:]
+    private var cachedCalls = 0
     var handlers: [CallID: ProxySession.Handler] = [:]
     /// Sessions for calls, oldest first. Closed sessions stay until the next `serve`.
     private(set) var sessions: [ProxySession] = []
@@ -22,6 +29,16 @@ final class ProxyServer {
     var isReady: Bool {
         guard let leader = hub.replica.leader else { return false }
         return leader.acceptsProposals && leader.queueService != nil
+    }
+
+    /// Rights of the client of a `ClientCall`.
+    func rights(of client: ClientIdentity) -> Rights {
+        if cachedCalls == Self.callsPerCache { (callers, cachedCalls) = ([:], 0) }
+        cachedCalls += 1
+        if let known = callers[client] { return known }
+        let rights = hub.authorizer.rights(of: client)
+        callers[client] = rights
+        return rights
     }
 
     /// Accepts or refuses a stream from another node. A stream that arrives after a newer one is refused, because

@@ -4,7 +4,7 @@ import HoldfastQueues
 import HoldfastRecords
 
 /// Call that takes messages. A repeated call has the same token, and gets the same messages.
-struct TakeCall: LeaderCall {
+struct TakeCall: ClientCall {
     typealias Response = [TakenMessages]
     static let id: CallID = 40
 
@@ -15,7 +15,7 @@ extension TakeCall {
     func encode(into writer: inout ByteWriter) {
         guard request.sources.count == 1, let time = request.invisibleTime else { fatalError("TakeCall: \(request)") }
         writer.write(request.sources[0].topic, request.sources[0].partitions?.sorted())
-        writer.write(request.group, request.token, time, request.waitMilliseconds, request.user)
+        writer.write(request.group, request.token, time, request.waitMilliseconds)
         writer.write(UInt32(clamping: request.maximumCount), UInt32(clamping: request.maximumBytes))
         writer.write(request.filter != nil)
         if let filter = request.filter { writer.write(filter.language.rawValue, filter.expression) }
@@ -27,7 +27,6 @@ extension TakeCall {
             group: try reader.read(), sources: [.init(topic: topic, partitions: partitions.map(Set.init))],
             token: try reader.read(), invisibleTime: try reader.int64())
         request.waitMilliseconds = try reader.read()
-        request.user = try reader.read()
         request.maximumCount = min(Int(try reader.uint32()), SubscriptionOperations.maximumMessages)
         request.maximumBytes = Int(try reader.uint32())
         if try reader.read() as Bool {
@@ -39,6 +38,21 @@ extension TakeCall {
         }
         self.request = request
     }
+}
+
+/// Call that makes a missing subscription for `SubscriptionOperations.subscribeAtOldest`.
+struct SubscribeAtOldestCall: ClientCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 60
+
+    let group: ByteString
+    let topic: UInt32
+}
+
+extension SubscribeAtOldestCall {
+    func encode(into writer: inout ByteWriter) { writer.write(group, topic) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) { (group, topic) = (try reader.read(), try reader.read()) }
 }
 
 struct CancelTakeCall: LeaderCall {
@@ -55,7 +69,7 @@ extension CancelTakeCall {
     init(from reader: inout ByteReader) throws(DecodeError) { (group, token) = (try reader.read(), try reader.read()) }
 }
 
-struct SettleCall: LeaderCall {
+struct SettleCall: ClientCall {
     typealias Response = [Bool]
     static let id: CallID = 42
 
@@ -64,14 +78,13 @@ struct SettleCall: LeaderCall {
     let topic: UInt32
     let type: AckType
     let milliseconds: Int64
-    let user: Principal
 }
 
 extension SettleCall {
-    func encode(into writer: inout ByteWriter) { writer.write(receipts, group, topic, type, milliseconds, user) }
+    func encode(into writer: inout ByteWriter) { writer.write(receipts, group, topic, type, milliseconds) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         (receipts, group, topic) = (try reader.read(), try reader.read(), try reader.read())
-        (type, milliseconds, user) = (try reader.read(), try reader.read(), try reader.read())
+        (type, milliseconds) = (try reader.read(), try reader.read())
     }
 }

@@ -1,9 +1,10 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 import HoldfastQueues
 
-/// Stores messages that reach their partition later, on any node. The caller checks the client's rights.
+/// Stores messages that reach their partition later, on any node.
 package struct DelayOperations {
     package enum Due: Equatable, Sendable {
         /// Time from the moment at which a leader stores the message. The record's own timestamp does not count.
@@ -17,11 +18,11 @@ package struct DelayOperations {
 
     let hub: GatewayHub
 
-    /// Stores a message that is appended to the partition `key` once, and not before it is due. For `deadline` and
-    /// the errors, see `LeaderProxy.append`. A delay of more than a year is refused with `timestampOutOfRange`.
+    /// Stores a message that is appended to the partition `key` once, and not before it is due. For the other
+    /// arguments and the errors, see `LeaderProxy.append`. A delay of more than a year gives `timestampOutOfRange`.
     package func append(
-        _ record: NewRecord, to key: PartitionKey, due: Due, for account: LedgerAccount? = nil, deadline: Instant,
-        completion: @escaping WaitingCompletion
+        _ record: NewRecord, to key: PartitionKey, due: Due, with grant: Grant, by payer: Rights? = nil,
+        deadline: Instant, completion: @escaping WaitingCompletion
     ) {
         let now = hub.proxy.leaderMilliseconds
         let (event, time): (WaitingEnvelope.Event, Int64)
@@ -35,7 +36,7 @@ package struct DelayOperations {
             return completion(.failure(.refused(.timestampOutOfRange(timestamp: time, now: now))))
         }
         hub.proxy.internalQueues.append(
-            record, to: key, event, for: account, deadline: deadline, completion: completion)
+            record, to: key, event, AppendPermit(grant, to: key, by: payer), deadline: deadline, completion: completion)
     }
 }
 

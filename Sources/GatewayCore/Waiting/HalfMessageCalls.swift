@@ -4,24 +4,17 @@ import HoldfastQueues
 import HoldfastRecords
 
 /// Call that ends a half message. A repeated call finds no open message, and changes nothing.
-struct EndHalfMessageCall: LeaderCall {
-    struct Response: BinaryCodable {
-        let outcome: HalfMessageOutcome
-        /// Number of the message's topic if the outcome is `denied`.
-        let topic: UInt32?
-        /// Name of that topic. The calling node may not know the topic yet.
-        let name: ByteString?
-    }
-
+struct EndHalfMessageCall: ClientCall {
+    typealias Response = HalfMessageOutcome
     static let id: CallID = 21
 
+    /// Its `owner` and `allowedTopics` are not sent. The leader takes them from the client's rights.
     let end: HalfMessageEnd
 }
 
 extension EndHalfMessageCall {
     func encode(into writer: inout ByteWriter) {
-        writer.write(end.offset, end.decision, end.isParked, end.producerGroup, end.transactionID, end.allowedTopics)
-        writer.write(end.owner, end.topic)
+        writer.write(end.offset, end.decision, end.isParked, end.producerGroup, end.transactionID, end.topic)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -29,18 +22,8 @@ extension EndHalfMessageCall {
         end.isParked = try reader.read()
         end.producerGroup = try reader.read()
         end.transactionID = try reader.read()
-        end.allowedTopics = try reader.read()
-        end.owner = try reader.read()
         end.topic = try reader.read()
         self.end = end
-    }
-}
-
-extension EndHalfMessageCall.Response {
-    func encode(into writer: inout ByteWriter) { writer.write(outcome, topic, name) }
-
-    init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(outcome: try reader.read(), topic: try reader.read(), name: try reader.read())
     }
 }
 

@@ -32,52 +32,40 @@ package final class HalfMessages {
 
     // MARK: Producers
 
-    /// Stores a half message for the partition `key`. The caller checks the client's rights. For `deadline` and the
-    /// errors, see `LeaderProxy.append`. While the share of `owner` is used up, the error is `queueFull`.
+    /// Stores a half message for the partition `key`. For the other arguments and the errors, see
+    /// `LeaderProxy.append`. The client who pays owns the message. While its share is used up, the error is
+    /// `queueFull`.
     package func append(
         _ record: NewRecord, to key: PartitionKey, producerGroup: ByteString, transactionID: ByteString,
-        firstCheckAfter: Duration? = nil, owner: Principal, for account: LedgerAccount? = nil, deadline: Instant,
+        firstCheckAfter: Duration? = nil, with grant: Grant, by payer: Rights? = nil, deadline: Instant,
         completion: @escaping WaitingCompletion
     ) {
         let size = max(producerGroup.count, transactionID.count)
         guard size <= Self.maximumNameBytes else {
             return completion(.failure(.refused(.headersTooLarge(size: size, limit: Self.maximumNameBytes))))
         }
+        let permit = AppendPermit(grant, to: key, by: payer)
         let origin = WaitingEnvelope.Origin(
             producerGroup: producerGroup, transactionID: transactionID, node: hub.replica.node.rawValue,
-            firstCheck: firstCheckAfter?.wholeMilliseconds, owner: owner)
+            firstCheck: firstCheckAfter?.wholeMilliseconds, owner: permit.payer.client.principal)
         hub.proxy.internalQueues.append(
-            record, to: key, .end(origin), for: account, deadline: deadline, completion: completion)
+            record, to: key, .end(origin), permit, deadline: deadline, completion: completion)
     }
 
     /// Commits or rolls back the open message at `offset`. The first end of a message wins. A nil `transactionID` is
     /// not compared. `rights` must be those of the sender or an administrator, and must allow writing to the message's
-    /// topic; nil allows everything.
+    /// topic.
     ///
     /// A commit also waits for the `min.insync.replicas` of the message's topic. If it finds no message, it waits for
     /// that of `topic`. So a caller that reports `notFound` as the success of an earlier try must give the topic.
     package func end(
         offset: Int64, producerGroup: ByteString, transactionID: ByteString?, _ decision: HalfMessageDecision,
-        topic: ByteString? = nil, rights: Rights?, deadline: Instant, completion: @escaping EndCompletion
+        topic: ByteString? = nil, for rights: Rights, deadline: Instant, completion: @escaping EndCompletion
     ) {
         var end = HalfMessageEnd(offset: offset, decision)
         (end.producerGroup, end.transactionID, end.topic) = (producerGroup, transactionID, topic)
-        if rights?.areUnlimited == false { end.allowedTopics = [] }
-        if let rights, !rights.isAdministrator { end.owner = rights.client.principal }
-        call(end, rights, deadline: deadline, completion)
-    }
-
-    /// Sends an end to the leader. Only the leader knows the message's topic, and only this node knows the client. So
-    /// the leader first names the topic, and the end is sent again if the client has the right.
-    private func call(_ end: HalfMessageEnd, _ rights: Rights?, deadline: Instant, _ done: @escaping EndCompletion) {
-        hub.proxy.call(EndHalfMessageCall(end: end), deadline: deadline) { [unowned self] result in
-            guard case .success(let response) = result, let topic = response.topic, let name = response.name,
-                end.allowedTopics == [], rights?.mustRefuse(.write, .topic, name) == false
-            else { return done(result.map(\.outcome)) }
-            var allowed = end
-            allowed.allowedTopics = [topic]
-            call(allowed, rights, deadline: deadline, done)
-        }
+        hub.proxy.call(
+            EndHalfMessageCall(end: end), for: rights, isCharged: false, deadline: deadline, completion: completion)
     }
 
     /// Counts a producer of this node that can respond to the checks of `group`. Returns false, and counts nothing, if
@@ -135,7 +123,8 @@ package final class HalfMessages {
     ) {
         var end = HalfMessageEnd(offset: offset, decision)
         (end.isParked, end.transactionID) = (true, transactionID)
-        call(end, nil, deadline: deadline, completion)
+        hub.proxy.call(
+            EndHalfMessageCall(end: end), for: hub.authorizer.nodeRights, deadline: deadline, completion: completion)
     }
 
     private static func translate(_ error: QueueError) -> OperationError {
@@ -149,7 +138,12 @@ package final class HalfMessages {
     // MARK: Between the nodes
 
     func serveCalls(of proxy: LeaderProxy) {
-        proxy.serve(EndHalfMessageCall.self) { [unowned self] call, _, respond in serve(call.end, respond) }
+        proxy.serve(EndHalfMessageCall.self) { [unowned self] call, rights, _, respond in
+            var end = call.end
+            if !rights.areUnlimited { end.allowedTopics = [] }
+            if !rights.isAdministrator { end.owner = rights.client.principal }
+            serve(end, rights, respond)
+        }
         proxy.serve(ProducerGroupsCall.self) { [unowned self] call, session, respond in
             reports.removeAll { $0.session === session }
             reports.append((session, Set(call.groups.prefix(hub.replica.ledger.limits[.producerGroups]))))
@@ -165,22 +159,24 @@ package final class HalfMessages {
         hub.replica.queueEnvironment.findProducer = { [weak self] in self?.findProducer(of: $0, preferring: $1) }
     }
 
-    private func serve(
-        _ end: HalfMessageEnd, _ respond: @escaping (Result<EndHalfMessageCall.Response, OperationError>) -> Void
-    ) {
+    /// Only the stored message names its topic. So the store first denies the end of a client that rules limit. The end
+    /// is tried again if the client may write to that topic.
+    private func serve(_ end: HalfMessageEnd, _ rights: Rights, _ respond: @escaping EndCompletion) {
         guard let store = hub.replica.leader?.queues?.halfMessages else { return respond(.failure(.notLeader)) }
-        store.end(end) { [unowned hub] result in
+        store.end(end) { [unowned self] result in
             switch result {
             case .failure(let error): respond(.failure(Self.translate(error)))
             case .success(let (outcome, topic)):
-                let denied = outcome == .denied ? topic : nil
-                let response = EndHalfMessageCall.Response(
-                    outcome: outcome, topic: denied, name: denied.flatMap(hub.broker.name))
+                if outcome == .denied, end.allowedTopics == [], let topic, rights.grant(.write, onTopic: topic) != nil {
+                    var allowed = end
+                    allowed.allowedTopics = [topic]
+                    return serve(allowed, rights, respond)
+                }
                 guard end.decision == .commit, outcome == .ended || outcome == .notFound,
                     let target = topic ?? end.topic.flatMap({ hub.broker.topicNumber(named: $0) })
-                else { return respond(.success(response)) }
+                else { return respond(.success(outcome)) }
                 hub.acknowledgements.whenCommitIsCopied(topics: [target]) { error in
-                    respond(error.map { .failure($0) } ?? .success(response))
+                    respond(error.map { .failure($0) } ?? .success(outcome))
                 }
             }
         }

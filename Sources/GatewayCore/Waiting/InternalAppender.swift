@@ -48,7 +48,7 @@ private struct TopicExistsCall: LeaderCall {
 final class InternalAppender {
     private struct Append {
         let record: NewRecord
-        let account: LedgerAccount?
+        let permit: AppendPermit
         let deadline: Instant
         let completion: WaitingCompletion
     }
@@ -87,24 +87,26 @@ final class InternalAppender {
     /// deadline also needs the target's `min.insync.replicas`. Separate calls ensure that, because a batch of an
     /// internal queue has records for many targets.
     func append(
-        _ record: NewRecord, to target: PartitionKey, _ event: WaitingEnvelope.Event, for account: LedgerAccount?,
+        _ record: NewRecord, to target: PartitionKey, _ event: WaitingEnvelope.Event, _ permit: AppendPermit,
         deadline: Instant,
         completion: @escaping WaitingCompletion
     ) {
-        let completion = confirming(target, for: account, deadline: deadline, completion)
+        if let error = permit.charge(bytes: record.chargedSize) { return completion(.failure(error)) }
+        let completion = confirming(target, permit, deadline: deadline, completion)
         let minimum = hub.broker.settings(ofTopic: target.topic).minimumInsyncReplicas
         let copies = deadline == .distantFuture ? 0 : hub.replica.membership.copiesBeyondMajority(minimum)
         if copies == 0 {
-            return store(record, to: target, event, for: account, deadline: deadline, completion: completion)
+            return store(record, to: target, event, permit, deadline: deadline, completion: completion)
         }
-        guard let record = hold(record, for: account, deadline: deadline, completion) else { return }
-        hub.proxy.call(CopiesCall(count: copies, waits: false), for: account, deadline: deadline) {
+        guard let record = hold(record, permit, deadline: deadline, completion) else { return }
+        hub.proxy.call(CopiesCall(count: copies, waits: false), for: permit.account, deadline: deadline) {
             [unowned self] result in
-            release(record, for: account)
+            release(record, permit)
             if case .failure(let error) = result { return completion(.failure(error)) }
-            store(record, to: target, event, for: account, deadline: deadline) { [unowned self] stored in
+            store(record, to: target, event, permit, deadline: deadline) { [unowned self] stored in
                 guard case .success = stored else { return completion(stored) }
-                hub.proxy.call(CopiesCall(count: copies, waits: true), for: account, deadline: deadline) { copied in
+                hub.proxy.call(CopiesCall(count: copies, waits: true), for: permit.account, deadline: deadline) {
+                    copied in
                     completion(copied.flatMap { _ in stored })
                 }
             }
@@ -114,10 +116,12 @@ final class InternalAppender {
     /// Counts a record that waits for a call as pending memory, and returns the copy to keep. Returns nil, and fails
     /// the append, if there is no room.
     private func hold(
-        _ record: NewRecord, for account: LedgerAccount?, deadline: Instant, _ completion: WaitingCompletion
+        _ record: NewRecord, _ permit: AppendPermit, deadline: Instant, _ completion: WaitingCompletion
     ) -> NewRecord? {
         let (size, extra) = (record.maximumSize, record.overheadBytes)
-        guard let error = hub.proxy.budget.take(size, extra: extra, for: account, mayRefuse: deadline != .distantFuture)
+        guard
+            let error = hub.proxy.budget.take(
+                size, extra: extra, for: permit.account, mayRefuse: deadline != .distantFuture)
         else {
             return record.detached()
         }
@@ -125,28 +129,28 @@ final class InternalAppender {
         return nil
     }
 
-    private func release(_ record: NewRecord, for account: LedgerAccount?) {
-        hub.proxy.budget.release(record.maximumSize, extra: record.overheadBytes, for: account)
+    private func release(_ record: NewRecord, _ permit: AppendPermit) {
+        hub.proxy.budget.release(record.maximumSize, extra: record.overheadBytes, for: permit.account)
     }
 
     /// Lets the leader confirm after the append that the target still exists, if a queue may replace the target. A
     /// queue can do so while the record is on its way, but not once it is stored (`QueueLifecycle.isTakenByTopic`).
     private func confirming(
-        _ target: PartitionKey, for account: LedgerAccount?, deadline: Instant,
+        _ target: PartitionKey, _ permit: AppendPermit, deadline: Instant,
         _ completion: @escaping WaitingCompletion
     ) -> WaitingCompletion {
         guard hub.broker.isAutomatic(topic: target.topic), hub.broker.partition(target)?.endOffset == 0
         else { return completion }
         return { [unowned hub] stored in
             guard case .success = stored else { return completion(stored) }
-            hub.proxy.call(TopicExistsCall(topic: target.topic), for: account, deadline: deadline) { exists in
+            hub.proxy.call(TopicExistsCall(topic: target.topic), for: permit.account, deadline: deadline) { exists in
                 completion(exists.flatMap { _ in stored })
             }
         }
     }
 
     private func store(
-        _ record: NewRecord, to target: PartitionKey, _ event: WaitingEnvelope.Event, for account: LedgerAccount?,
+        _ record: NewRecord, to target: PartitionKey, _ event: WaitingEnvelope.Event, _ permit: AppendPermit,
         deadline: Instant,
         completion: @escaping WaitingCompletion
     ) {
@@ -163,16 +167,16 @@ final class InternalAppender {
         let name = envelope.firstQueue
         let position = declaring.firstIndex { $0.name == name }
         if position == nil, let key = hub.broker.internalQueue(named: name) {
-            return send(Append(record: record, account: account, deadline: deadline, completion: completion), to: key)
+            return send(Append(record: record, permit: permit, deadline: deadline, completion: completion), to: key)
         }
-        guard let held = hold(record, for: account, deadline: deadline, completion) else { return }
-        let append = Append(record: held, account: account, deadline: deadline, completion: completion)
+        guard let held = hold(record, permit, deadline: deadline, completion) else { return }
+        let append = Append(record: held, permit: permit, deadline: deadline, completion: completion)
         if let position { return declaring[position].appends.append(append) }
         declaring.append((name, [append]))
         hub.proxy.call(DeclareInternalCall(name: name), deadline: .distantFuture) { [unowned self] result in
             guard let position = declaring.firstIndex(where: { $0.name == name }) else { return }
             for append in declaring.remove(at: position).appends {
-                release(append.record, for: append.account)
+                release(append.record, append.permit)
                 switch result {
                 case .success(let key): send(append, to: key)
                 case .failure(let error): append.completion(.failure(error))
@@ -182,7 +186,7 @@ final class InternalAppender {
     }
 
     private func send(_ append: Append, to key: PartitionKey) {
-        hub.proxy.append([append.record], to: key, for: append.account, deadline: append.deadline) {
+        hub.proxy.enqueue([append.record], to: key, append.permit, deadline: append.deadline) {
             [completion = append.completion] in
             completion($0.map { WaitingPosition(key: key, offset: $0.baseOffset) })
         }
@@ -192,7 +196,7 @@ final class InternalAppender {
         let late = declaring.flatMap { $0.appends.filter { $0.deadline <= now } }
         for position in declaring.indices { declaring[position].appends.removeAll { $0.deadline <= now } }
         for append in late {
-            release(append.record, for: append.account)
+            release(append.record, append.permit)
             append.completion(.failure(.timedOut))
         }
     }

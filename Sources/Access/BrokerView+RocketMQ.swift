@@ -1,0 +1,78 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// The facts about a topic that a request needs to find its partition.
+package struct TopicShape {
+    package let number: UInt32
+    package let partitionCount: Int
+    package let isQueue: Bool
+
+    init?(_ number: UInt32, _ broker: Broker) {
+        guard let count = broker.partitionCount(ofTopic: number) else { return nil }
+        (self.number, partitionCount, isQueue) = (number, count, broker.isQueue(topic: number) == true)
+    }
+}
+
+/// A group in a list whose entries are checked one by one, over several turns. Only a `BrokerView` reveals its name.
+package struct ListedGroup {
+    fileprivate let name: ByteString
+}
+
+/// The state that RocketMQ's requests read.
+extension BrokerView {
+    // MARK: Topics
+
+    /// Like `hasTopic`, but false for an internal or exclusive queue. It tells a refused grant from a missing topic.
+    package func hasNamedTopic(_ number: UInt32) -> Bool { broker.name(ofTopic: number) != nil }
+
+    /// A client that may create the topic sees its shape, too. Its request to create the topic must be safe to repeat.
+    package func shape(ofTopic name: ByteString) -> TopicShape? {
+        guard let number = topicNumber(named: name), sees(.topic, name) || rights.allowCreating(topic: name) else {
+            return nil
+        }
+        return TopicShape(number, broker)
+    }
+
+    /// Name and shape of a topic that the client may describe. This is cheap also for a topic that it may not see.
+    package func describe(topic number: UInt32) -> (name: ByteString, shape: TopicShape)? {
+        guard let name = broker.name(ofTopic: number), rights.allow(.describe, .topic, name) else { return nil }
+        return TopicShape(number, broker).map { (name, $0) }
+    }
+
+    package func recordCount(ofTopic number: UInt32) -> Int64? {
+        sees(topic: number) ? broker.size(ofTopic: number).records : nil
+    }
+
+    package func deduplicates(topic number: UInt32) -> Bool { sees(topic: number) && broker.dedup[number] != nil }
+
+    /// See `Broker.missingSources`; nil unless the client may read `origin`, and so each of its sources.
+    package func missingSources(of target: UInt32, forCopyFrom origin: ByteString) -> [ByteString]? {
+        rights.allow(.read, .topic, origin) ? broker.missingSources(of: target, forCopyFrom: origin) : nil
+    }
+
+    // MARK: Groups
+
+    /// The groups that have offsets.
+    package var listedGroups: [ListedGroup] { broker.groupsWithOffsets(limit: .max).map { ListedGroup(name: $0) } }
+
+    /// Nil unless the client may describe the group.
+    package func name(of group: ListedGroup) -> ByteString? {
+        rights.allow(.describe, .group, group.name) ? group.name : nil
+    }
+
+    /// Whether the group has a subscription to `topic`, or to any topic if that is nil.
+    package func isSubscribed(group: ByteString, to topic: UInt32? = nil) -> Bool {
+        guard sees(.group, group) else { return false }
+        guard let topic else { return broker.subscriptions.has(group: group) }
+        return broker.subscriptions.id(group: group, topic: topic) != nil
+    }
+
+    package func locks(ofGroup name: ByteString) -> GroupLocks? {
+        sees(.group, name) ? broker.locks(ofGroup: name) : nil
+    }
+
+    /// Locks of all groups; empty if any rule can limit the client.
+    package var allLocks: [GroupLocks] { rights.areUnlimited ? broker.allLocks : [] }
+    /// Number of the locks in `allLocks`.
+    package var lockCount: Int { rights.areUnlimited ? broker.lockCount : 0 }
+}
