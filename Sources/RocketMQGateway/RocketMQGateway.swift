@@ -102,7 +102,7 @@ package final class RocketMQGateway: Gateway {
         transactions.producers.tick(now: hub.now)
         admin.cluster.tick(now: hub.now)
         authenticator.tick(now: hub.now)
-        traffic.removeDeleted(in: hub.broker)
+        traffic.removeDeleted(in: hub)
     }
 
     package func endTurn() {

@@ -1,7 +1,7 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastCompression
-import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
 import HoldfastRocketMQWire
@@ -9,6 +9,7 @@ import HoldfastSimulator
 import HoldfastTestSupport
 import Testing
 
+@testable import HoldfastGatewayCore
 @testable import HoldfastRocketMQGateway
 
 struct PullTests {
@@ -95,7 +96,8 @@ struct PullTests {
         try cluster.append(kafka: .batch(["plain"]))
         let client = try cluster.connect()
         #expect(try client.pull(.pull(from: 0)) == "19 next 0")
-        try cluster.hub.propose(TransactionEnd(name: "w", producer: producer, commits: false, next: .keep)) { _ in }
+        let end = TransactionEnd(name: "w", producer: producer, commits: false, next: .keep)
+        try cluster.hub.propose([.transactions(.end(end))]) { _ in }
         cluster.settle()
         #expect(try client.pull(.pull(from: 0)) == "0 next 3 plain")
     }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -142,7 +143,8 @@ struct RetryTests {
 
     private func redrive(_ limit: Int) -> String {
         var outcome = "none"
-        cluster.leader.rocketMQ?.consumers.redrives.redrive(group: "g", limit: limit) { result in
+        guard let gateway = cluster.leader.rocketMQ else { return outcome }
+        gateway.consumers.redrives.redrive(group: "g", limit: limit, for: gateway.hub.authorizer.nodeRights) { result in
             guard case .success(let (moved, left)) = result else {
                 outcome = "failed"
                 return

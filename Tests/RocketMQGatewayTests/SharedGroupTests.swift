@@ -1,6 +1,6 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
 import HoldfastRocketMQWire
@@ -8,6 +8,7 @@ import HoldfastSimulator
 import HoldfastTestSupport
 import Testing
 
+@testable import HoldfastGatewayCore
 @testable import HoldfastRocketMQGateway
 
 /// Ann, Bob and Eve may read the group "g". Ann and Bob may read "t", and only Eve may read "own".
@@ -46,9 +47,12 @@ struct SharedGroupTests {
         let source = TakeRequest.Source(topic: try cluster.key(topic).topic)
         let token = try cluster.hub.replica.appliedIndex
         var request = TakeRequest(group: "g", sources: [source], token: token, invisibleTime: 3_600_000)
-        (request.maximumCount, request.waitMilliseconds, request.user) = (9, 300, .user(user))
-        return try result { try cluster.hub.subscriptions.take(request, deadline: .distantFuture, completion: $0) }
-            .get()
+        (request.maximumCount, request.waitMilliseconds) = (9, 300)
+        let grant = try cluster.rights(of: user).grantConsuming(topic: source.topic, group: "g")
+        return try result {
+            try cluster.hub.subscriptions.take(request, with: grant, deadline: .distantFuture, completion: $0)
+        }
+        .get()
     }
 
     private func subscribe(_ topic: ByteString, by user: Principal) throws {
@@ -61,9 +65,10 @@ struct SharedGroupTests {
         let taken = try #require(try take(topic, by: user).first)
         let token = try #require(try cluster.hub.broker.subscriptions[taken.subscription]?[0].attempts[0]?.token)
         let receipt = TakeReceipt(subscription: taken.subscription, partition: 0, offset: 0, token: token)
+        let grant = try cluster.rights(of: user).grantConsuming(topic: taken.key.topic, group: "g")
         let results: Result<[Bool], OperationError> = try result {
             try cluster.hub.subscriptions.settle(
-                [receipt], group: "g", topic: taken.key.topic, .reject, by: .user(user), deadline: .distantFuture,
+                [receipt], topic: taken.key.topic, .reject, with: grant, deadline: .distantFuture,
                 completion: $0)
         }
         #expect(try results.get() == [true])
@@ -122,7 +127,11 @@ struct SharedGroupTests {
         try subscribe("own", by: .user("eve"))
         try ann.call(try sendBack("t"))
         let redrives = try #require(cluster.leader.rocketMQ?.consumers.redrives)
-        let counts = try result { redrives.redrive(group: "g", limit: 9, payer: "bob", completion: $0) }.get()
+        let bob = try cluster.rights(of: "bob")
+        let refused = try result { redrives.redrive(group: "g", limit: 9, for: bob, completion: $0) }
+        #expect(refused.error == .refused(.notAllowed(.group)))
+        try cluster.allow("bob", .delete, .group, "g")
+        let counts = try result { redrives.redrive(group: "g", limit: 9, for: bob, completion: $0) }.get()
         #expect(try counts.moved == 1 && cluster.hub.broker.sources(ofTopic: ".RETRY.g") == ["t"])
     }
 
@@ -133,7 +142,8 @@ struct SharedGroupTests {
             let names = numbers.map { ByteString("s\(1_000 + $0)") }
             return try result {
                 hub.proxy.addSources(
-                    names, to: topic, of: "g", by: .user(user), deadline: .distantFuture, completion: $0)
+                    names, to: topic, of: "g", for: hub.authorizer.nodeRights, by: .user(user),
+                    deadline: .distantFuture, completion: $0)
             }
         }
         try cluster.allow("eve", .read, .topic, "*")

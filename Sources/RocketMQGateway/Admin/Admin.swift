@@ -125,7 +125,7 @@ struct AdminJob {
         case .deleteGroup: rights.auditChange("delete group", AclResourceType.group.label(call.name))
         case .checkGroupIsEmpty: break
         }
-        gateway.hub.proxy.call(call, deadline: deadline) { result in
+        gateway.hub.proxy.call(call, for: rights, deadline: deadline) { result in
             if let error = result.error { return fail(RocketMQError(error)) }
             gateway.topics.catchUp(deadline: deadline, completion: end)
         }

@@ -1,10 +1,11 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 
 /// Call that changes a topic or a group. It succeeds if the change is already made, and so is safe to repeat.
-struct AdminChangeCall: LeaderCall {
+struct AdminChangeCall: ClientCall {
     typealias Response = EmptyResponse
     static let id: CallID = 140
 
@@ -34,32 +35,37 @@ extension AdminChangeCall {
     }
 
     /// Makes the change on the leader. `completion` gets nil on success.
-    func run(_ gateway: RocketMQGateway, completion: @escaping (OperationError?) -> Void) {
+    func run(_ gateway: RocketMQGateway, for rights: Rights, completion: @escaping (OperationError?) -> Void) {
         let hub = gateway.hub
         gateway.consumers.members.whenComplete { [unowned hub] isLeader in
             guard isLeader else { return completion(.notLeader) }
+            let type: AclResourceType = kind == .addPartitions || kind == .deleteTopic ? .topic : .group
+            if rights.mustRefuse(kind == .addPartitions ? .alter : .delete, type, name) {
+                return completion(.refused(.notAllowed(type)))
+            }
             switch kind {
             case .addPartitions:
-                guard let count = hub.broker.partitionCount(ofTopic: topic) else { return completion(.unknownTopic) }
+                guard let count = rights.view.partitionCount(ofTopic: topic) else { return completion(.unknownTopic) }
                 if count >= partitionCount { return completion(nil) }
-                hub.propose([.topics(.addPartitions(topic: topic, total: partitionCount))]) {
-                    let isDone = hub.broker.partitionCount(ofTopic: topic) ?? 0 >= partitionCount
+                hub.submit([.topics(.addPartitions(topic: topic, total: partitionCount))], for: rights) {
+                    let isDone = rights.view.partitionCount(ofTopic: topic) ?? 0 >= partitionCount
                     completion(isDone ? nil : OperationError($0[0]))
                 }
             case .deleteTopic:
-                guard hub.broker.hasTopic(topic) else { return completion(nil) }
-                hub.propose([.topics(.delete(topic))]) {
-                    completion(hub.broker.hasTopic(topic) ? OperationError($0[0]) : nil)
+                guard rights.view.hasTopic(topic) else { return completion(nil) }
+                hub.submit([.topics(.delete(topic))], for: rights) {
+                    completion(rights.view.hasTopic(topic) ? OperationError($0[0]) : nil)
                 }
             case .checkGroupIsEmpty: completion(hub.offsets.hasMembers(name) ? .refused(.groupNotEmpty) : nil)
-            case .deleteGroup: hub.offsets.deleteGroup(name) { completion($0 == .refused(.unknownGroup) ? nil : $0) }
+            case .deleteGroup:
+                hub.offsets.deleteGroup(name, for: rights) { completion($0 == .refused(.unknownGroup) ? nil : $0) }
             }
         }
     }
 }
 
 /// Call that lists the clients of a consumer group or a producer group.
-struct ListConnectionsCall: LeaderCall {
+struct ListConnectionsCall: ClientCall {
     /// The body of the response to the tool; nil if the group has no clients.
     typealias Response = ByteSlice?
     static let id: CallID = 141
@@ -77,7 +83,7 @@ extension ListConnectionsCall {
 }
 
 /// New offsets of a group in one topic. As a call, it commits them. As a notice, it tells them to a node's consumers.
-struct OffsetReset: LeaderCall, LeaderNotice {
+struct OffsetReset: ClientCall, LeaderNotice {
     typealias Response = EmptyResponse
     static let id: CallID = 142
 
@@ -86,16 +92,15 @@ struct OffsetReset: LeaderCall, LeaderNotice {
     let timestamp: Int64
     /// Stored name of the topic.
     let topic: ByteString
-    let user: Principal
     var offsets: [CommittedOffset] = []
 }
 
 extension OffsetReset {
-    func encode(into writer: inout ByteWriter) { writer.write(group, timestamp, topic, user, offsets) }
+    func encode(into writer: inout ByteWriter) { writer.write(group, timestamp, topic, offsets) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
             group: try reader.read(), timestamp: try reader.read(), topic: try reader.read(),
-            user: try reader.read(), offsets: try reader.read())
+            offsets: try reader.read())
     }
 }

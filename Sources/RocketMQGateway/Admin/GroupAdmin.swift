@@ -21,9 +21,12 @@ final class GroupAdmin {
 
     init(_ gateway: RocketMQGateway, _ queue: AdminQueue) {
         (self.gateway, self.queue) = (gateway, queue)
-        gateway.hub.proxy.serve(ListConnectionsCall.self) { [unowned self] call, _, respond in
+        gateway.hub.proxy.serve(ListConnectionsCall.self) { [unowned self] call, rights, _, respond in
             self.gateway.consumers.members.whenComplete { [unowned self] isLeader in
                 guard isLeader else { return respond(.failure(.notLeader)) }
+                let (type, name) =
+                    call.isProducerGroup ? (AclResourceType.cluster, AclResource.clusterName) : (.group, call.group)
+                if rights.mustRefuse(.describe, type, name) { return respond(.failure(.refused(.notAllowed(type)))) }
                 respond(.success((call.isProducerGroup ? producers(of: call.group) : consumers(of: call.group))?.body))
             }
         }
@@ -67,11 +70,12 @@ final class GroupAdmin {
 
     /// Handles the request for the settings of all groups (201). It lists the groups that have a retry topic.
     func listConfigs(_ request: Request) throws(RocketMQError) {
-        try queue.run(request) { [unowned self] job in
-            job.respond("subscriptionGroupTable", isTable: true, from: hub.broker.topicNumbers) {
-                [unowned self] number in
-                guard let topic = hub.broker.name(ofTopic: number).flatMap(RocketMQTopic.init(storedName:)),
-                    topic.holdsRetries, let group = topic.group, job.rights.allow(.describe, .group, group)
+        try queue.run(request) { job in
+            let view = job.rights.view
+            job.respond("subscriptionGroupTable", isTable: true, from: view.topicNumbers) { number in
+                // The right to describe a retry topic is that to describe its group.
+                guard let name = view.describe(topic: number)?.name, let topic = RocketMQTopic(storedName: name),
+                    topic.holdsRetries, let group = topic.group
                 else { return nil }
                 return (group, .object([("groupName", .name(group))] + Self.fixedSettings))
             }
@@ -90,13 +94,15 @@ final class GroupAdmin {
         for topic in wanted { try request.require(.describe, topic) }
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
             try job.responder.require(.describe, group: group)
-            let offsets = hub.broker.offsets(ofGroup: group)
+            let view = job.rights.view
+            let offsets = view.offsets(ofGroup: group)
             let numbers =
-                wanted.isEmpty ? offsets.map(\.key.topic) : wanted.compactMap { gateway.topics.find($0)?.number }
+                wanted.isEmpty
+                ? offsets.map(\.key.topic) : wanted.compactMap { gateway.topics.find($0, for: job.rights)?.number }
             var table = OffsetTable()
             for number in Set(numbers).sorted() {
-                guard let stored = hub.broker.topic(number: number), let topic = RocketMQTopic(storedName: stored.name),
-                    job.rights.allow(.describe, .topic, stored.name)
+                guard let name = view.describe(topic: number)?.name, let topic = RocketMQTopic(storedName: name),
+                    let stored = view.topic(number: number)
                 else { continue }
                 try AdminJob.checkRows(table.count + stored.partitions.count)
                 for (position, partition) in stored.partitions.enumerated() {
@@ -140,13 +146,8 @@ final class GroupAdmin {
     }
 
     private func list(_ call: ListConnectionsCall, _ request: Request) throws(RocketMQError) {
-        try queue.run(request) { [unowned self] job throws(RocketMQError) in
-            if call.isProducerGroup {
-                try job.responder.requireDescribingCluster()
-            } else {
-                try job.responder.require(.describe, group: call.group)
-            }
-            hub.proxy.call(call, deadline: job.deadline) { result in
+        try queue.run(request) { [unowned self] job in
+            hub.proxy.call(call, for: job.rights, deadline: job.deadline) { result in
                 switch result {
                 case .success(let body?): job.respond(body: body)
                 case .success(nil): job.fail(RocketMQError(.consumerNotOnline, "group \(call.group) has no clients"))

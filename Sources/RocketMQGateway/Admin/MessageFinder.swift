@@ -26,14 +26,15 @@ final class MessageFinder {
         let locator = Locator(rawValue: try request.command.fields.required("offset"))
         let missing = RocketMQError(.systemError, "no message has this id; find a delayed or half message by its key")
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
-            guard let locator, let partition = hub.broker.partition(locator.key),
-                let topic = hub.broker.name(ofTopic: locator.key.topic).flatMap(RocketMQTopic.init(storedName:))
-            else { throw missing }
+            guard let locator, job.rights.view.hasNamedTopic(locator.key.topic) else { throw missing }
             // Locators are easy to guess, so the refusal must not name the topic.
-            if job.rights.mustRefuse(.read, .topic, topic.storedName) {
+            guard let grant = job.rights.grant(.read, onTopic: locator.key.topic) else {
                 throw RocketMQError(.noPermission, job.rights.lack(of: "read", on: "the message's topic"))
             }
-            let key = try gateway.topics.readableKey(Int32(locator.key.partition), of: topic)
+            guard let partition = grant.partition(locator.key.partition),
+                let topic = RocketMQTopic(storedName: grant.name)
+            else { throw missing }
+            let key = try topic.readableKey(Int32(locator.key.partition), in: grant.shape)
             let (offset, session) = (locator.offset(near: partition.endOffset), job.responder.session)
             guard offset >= partition.logStartOffset else { throw missing }
             // Tools compare a message's host with the master's before they tell whether a group has consumed it.
@@ -41,13 +42,13 @@ final class MessageFinder {
             let host = leader.flatMap { MessageHost(ipv4: $0.host, port: UInt32($0.port)) } ?? session.storeHost
             let reader = gateway.consumers.reader
             reader.schedule(for: session.link, outlivesLink: true) { done in
-                reader.read(key, from: offset, .init(), connection: session.number) { result in
+                reader.read(key, from: offset, .init(), with: grant, connection: session.number) { result in
                     done()
                     guard case .success(let (records, _)) = result, let record = records.first, record.offset == offset
                     else { return job.fail(result.error.map { RocketMQError($0) } ?? missing) }
                     var writer = ByteWriter()
                     MessageEncoder(topic, key, host).append(record, to: &writer)
-                    job.respond(messages: writer.finish(), of: topic)
+                    job.respond(messages: writer.finish(), with: grant)
                 }
             }
         }
@@ -65,17 +66,17 @@ final class MessageFinder {
             throw RocketMQError(.queryNotFound, "only one node searches by key; it is at \(other)")
         }
         try searches.run(request) { [unowned gateway] job throws(RocketMQError) in
-            try job.responder.require(.read, topic)
-            KeySearch(gateway, query, topic, job).start(in: try gateway.topics.readable(topic))
+            let grant = try job.responder.grant(.read, topic)
+            KeySearch(gateway, query, topic, grant, job).start(in: try topic.readableState(in: job.rights.view))
         }
     }
 }
 
 extension AdminJob {
     /// Responds with messages, and charges them. The rules may have changed while they were read.
-    fileprivate func respond(fields: HeaderFields = [:], messages: ByteSlice, of topic: RocketMQTopic) {
-        do { try responder.require(.read, topic) } catch { return fail(error) }
-        responder.charge(.consumerByteRate, bytes: messages.count)
+    fileprivate func respond(fields: HeaderFields = [:], messages: ByteSlice, with grant: Grant) {
+        guard grant.isValid else { return fail(RocketMQError(.refused(.notAllowed(.topic)))) }
+        grant.charge(bytes: messages.count)
         respond(fields: fields, body: messages)
     }
 }
@@ -119,6 +120,7 @@ private final class KeySearch {
     private unowned let hub: GatewayHub
     private let query: KeyQuery
     private let topic: RocketMQTopic
+    private let grant: Grant
     private let job: AdminJob
     /// The partitions with the offsets that were not searched yet.
     private var remainders = Deque<(key: PartitionKey, offsets: Range<Int64>)>()
@@ -128,14 +130,14 @@ private final class KeySearch {
     private var count = 0
     private var hasUnreadableParts = false
 
-    init(_ gateway: RocketMQGateway, _ query: KeyQuery, _ topic: RocketMQTopic, _ job: AdminJob) {
-        (hub, self.query, self.topic, self.job) = (gateway.hub, query, topic, job)
+    init(_ gateway: RocketMQGateway, _ query: KeyQuery, _ topic: RocketMQTopic, _ grant: Grant, _ job: AdminJob) {
+        (hub, self.query, self.topic, self.grant, self.job) = (gateway.hub, query, topic, grant, job)
         budget = gateway.settings.maximumSearchBytes
     }
 
     /// Narrows each partition to the query's times. The end time helps only with `LogAppendTime`, whose times ascend.
     func start(in stored: Topic) {
-        let hasUpperBound = query.end < .max && hub.broker.settings(ofTopic: stored.number).usesLogAppendTime
+        let hasUpperBound = query.end < .max && stored.settings.usesLogAppendTime
         forEachInTurn(Array(stored.partitions.enumerated())[...]) { [self] partition, next in
             let key = PartitionKey(topic: stored.number, partition: UInt32(partition.offset))
             var (lower, upper) = (partition.element.logStartOffset, partition.element.lastStableOffset)
@@ -144,12 +146,13 @@ private final class KeySearch {
                 next()
             }
             if query.begin == 0 && !hasUpperBound || hub.now >= job.deadline { return add() }
-            hub.replica.reader.search(key, reaching: query.begin, from: lower) { [self] outcome in
-                if case .none = outcome { return next() }
-                if case .found(let range) = outcome { lower = max(lower, range.baseOffset) }
+            // After an error, the range stays wide. The first read of it reports a lost right.
+            hub.partitions.searchIndex(of: key, reaching: query.begin, from: lower, with: grant) { [self] result in
+                if case .success(nil) = result { return next() }
+                if case .success(let range?) = result { lower = max(lower, range.baseOffset) }
                 guard hasUpperBound else { return add() }
-                hub.replica.reader.search(key, reaching: query.end + 1, from: lower) { outcome in
-                    if case .found(let range) = outcome { upper = min(upper, range.nextOffset) }
+                hub.partitions.searchIndex(of: key, reaching: query.end + 1, from: lower, with: grant) { result in
+                    if case .success(let range?) = result { upper = min(upper, range.nextOffset) }
                     add()
                 }
             }
@@ -162,10 +165,12 @@ private final class KeySearch {
         while count < query.count, budget > 0, hub.now < job.deadline, job.responder.session.link.isOpen,
             let (key, wanted) = remainders.popFirst()
         {
-            let offsets = wanted.clamped(to: (hub.broker.partition(key)?.logStartOffset ?? .max)..<Int64.max)
+            let offsets = wanted.clamped(to: (grant.partition(key.partition)?.logStartOffset ?? .max)..<Int64.max)
             if offsets.isEmpty { continue }
-            return hub.replica.reader.browse(key, offsets, fromEnd: true, count: .max) { [self] batches in
-                let transactions = hub.broker.partition(key)?.transactions
+            return hub.partitions.browseBackwards(key, offsets, with: grant) { [self] result in
+                if let error = result.error, error.isForbidden { return job.fail(RocketMQError(error)) }
+                let batches: BrowsedBatches? = if case .success(let batches) = result { batches } else { nil }
+                let transactions = grant.partition(key.partition)?.transactions
                 let scan = KeyScan(
                     query: query, encoder: MessageEncoder(topic, key, job.responder.session.storeHost), rest: offsets,
                     wanted: query.count - count, budget: budget)
@@ -176,7 +181,7 @@ private final class KeySearch {
         if count > 0 {
             let now = hub.node.clock.wallMilliseconds
             let fields: HeaderFields = ["indexLastUpdateTimestamp": now, "indexLastUpdatePhyoffset": 0]
-            return job.respond(fields: fields, messages: output.finish(), of: topic)
+            return job.respond(fields: fields, messages: output.finish(), with: grant)
         }
         let part = !remainders.isEmpty ? "newest messages" : hasUnreadableParts ? "readable messages" : "messages"
         job.fail(RocketMQError(.queryNotFound, "none of the \(part) in that time has the key"))

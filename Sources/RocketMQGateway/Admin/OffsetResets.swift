@@ -21,8 +21,8 @@ final class OffsetResets {
     init(_ gateway: RocketMQGateway, _ queue: AdminQueue) {
         (self.gateway, self.queue) = (gateway, queue)
         gateway.hub.proxy.observe(OffsetReset.self) { [unowned self] in tellConsumers($0) }
-        gateway.hub.proxy.serve(OffsetReset.self) { [unowned self] reset, session, respond in
-            commit(reset, from: session.node) { respond($0.map { .failure($0) } ?? .success(EmptyResponse())) }
+        gateway.hub.proxy.serve(OffsetReset.self) { [unowned self] reset, rights, session, respond in
+            commit(reset, from: session.node, rights) { respond($0.map { .failure($0) } ?? .success(EmptyResponse())) }
         }
     }
 
@@ -39,13 +39,11 @@ final class OffsetResets {
         let given: Int64 = try fields.optional("offset") ?? -1
         let mayAdvance: Bool = try fields.optional("isForce") ?? false
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
-            try job.responder.require(.read, group: group)
-            try job.responder.require(.read, topic)
-            let stored = try gateway.topics.readable(topic)
-            let user = job.rights.client.principal
-            var reset = OffsetReset(group: group, timestamp: timestamp, topic: stored.name, user: user)
+            let grant = try job.responder.grantConsuming(topic, group: group)
+            let stored = try topic.readableState(in: job.rights.view)
+            var reset = OffsetReset(group: group, timestamp: timestamp, topic: stored.name)
             var keys = stored.partitions.indices.map { PartitionKey(topic: stored.number, partition: UInt32($0)) }
-            if partition >= 0 { keys = [try gateway.topics.readableKey(partition, of: topic)] }
+            if partition >= 0 { keys = [try topic.readableKey(partition, in: grant.topic.shape)] }
             let add = { (key: PartitionKey, offset: Int64) in
                 reset.offsets.append(.init(key: key, offset: offset, metadata: CommittedOffset.permanentMetadata))
             }
@@ -58,10 +56,10 @@ final class OffsetResets {
                 add(keys[0], given)
                 return send(reset, job)
             }
-            let committed = mayAdvance ? ChunkedArray() : hub.broker.offsets(ofGroup: group)
+            let committed = mayAdvance ? ChunkedArray() : grant.group.groupOffsets
             forEachInTurn(keys[...]) { [unowned self] key, next in
                 let end = stored.partitions[Int(key.partition)].lastStableOffset
-                findOffset(in: key, at: timestamp, job) { found in
+                findOffset(in: key, at: timestamp, grant.topic, job) { found in
                     add(key, min(found, end, committed.offset(of: key)?.offset ?? .max))
                     next()
                 }
@@ -80,11 +78,11 @@ final class OffsetResets {
         let (partition, isUpper) = (header.partition, header.isUpperBoundary)
         let timestamp = min(max(header.timestamp, 0), .max - 1) + (isUpper ? 1 : 0)
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
-            try job.responder.require(.describe, topic)
-            let key = try gateway.topics.readableKey(partition, of: topic)
+            let grant = try job.responder.grant(.describe, topic)
+            let key = try topic.readableKey(partition, in: grant.shape)
             // The end comes first. A message that arrives during the search is then not skipped.
-            let end = hub.broker.partition(key)?.lastStableOffset ?? 0
-            findOffset(in: key, at: timestamp, job) { found in
+            let end = grant.partition(key.partition)?.lastStableOffset ?? 0
+            findOffset(in: key, at: timestamp, grant, job) { found in
                 let offset = min(found, end)
                 job.respond(fields: OffsetResponse(offset: isUpper ? max(offset - 1, 0) : offset).fields)
             }
@@ -93,22 +91,21 @@ final class OffsetResets {
 
     /// Finds the first offset at or after `timestamp`; `Int64.max` if there is none. After an error, it fails `job`.
     private func findOffset(
-        in key: PartitionKey, at timestamp: Int64, _ job: AdminJob, _ found: @escaping (Int64) -> Void
+        in key: PartitionKey, at timestamp: Int64, _ grant: Grant, _ job: AdminJob, _ found: @escaping (Int64) -> Void
     ) {
         if timestamp == -1 { return found(.max) }
         guard hub.now < job.deadline else { return job.fail(.unavailable("the search for the time took too long")) }
-        TimestampLookup(hub.replica, key, reaching: max(timestamp, 0)) { outcome in
-            switch outcome {
-            case .found(let record): found(record.offset)
-            case .none: found(.max)
-            case .unreadable: job.fail(RocketMQError(.unreadable))
+        hub.partitions.searchOffset(in: key, at: max(timestamp, 0), with: grant) { result in
+            switch result {
+            case .success(let offset): found(offset ?? .max)
+            case .failure(let error): job.fail(RocketMQError(error))
             }
-        }.run()
+        }
     }
 
     private func send(_ reset: OffsetReset, _ job: AdminJob) {
         job.rights.auditChange("reset offsets", AclResourceType.group.label(reset.group), "topics=\(reset.topic)")
-        hub.proxy.call(reset, deadline: job.deadline) { result in
+        hub.proxy.call(reset, for: job.rights, deadline: job.deadline) { result in
             switch result {
             case .success: job.respond(body: Self.table(of: reset).body)
             case .failure(.refused(.groupNotEmpty)):
@@ -120,14 +117,16 @@ final class OffsetResets {
     }
 
     /// Commits the offsets on the leader.
-    private func commit(_ reset: OffsetReset, from node: NodeID, _ completion: @escaping (OperationError?) -> Void) {
+    private func commit(
+        _ reset: OffsetReset, from node: NodeID, _ rights: Rights, _ completion: @escaping (OperationError?) -> Void
+    ) {
         gateway.consumers.members.whenComplete { [unowned self] isLeader in
             guard isLeader else { return completion(.notLeader) }
             let members = gateway.consumers.members.members(of: reset.group)
             guard members.allSatisfy({ $0.consumer.kind == .push }),
                 !hub.gateways.contains(where: { $0 !== gateway && $0.hasMembers(inGroup: reset.group) })
             else { return completion(.refused(.groupNotEmpty)) }
-            hub.offsets.commit(reset.offsets, group: reset.group, by: reset.user) { [unowned self] result in
+            hub.offsets.commit(reset.offsets, group: reset.group, for: rights) { [unowned self] result in
                 guard case .success(let unknown) = result else { return completion(result.error) }
                 guard unknown.isEmpty else { return completion(.unknownTopic) }
                 announce(reset, from: node)

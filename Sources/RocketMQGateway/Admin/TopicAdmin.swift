@@ -12,13 +12,12 @@ final class TopicAdmin {
             + ["+queue.type=SimpleCQ"])
 
     private unowned let gateway: RocketMQGateway
-    private var hub: GatewayHub { gateway.hub }
     private let queue: AdminQueue
 
     init(_ gateway: RocketMQGateway, _ queue: AdminQueue) {
         (self.gateway, self.queue) = (gateway, queue)
-        gateway.hub.proxy.serve(AdminChangeCall.self) { [unowned gateway] call, _, respond in
-            call.run(gateway) { respond($0.map { .failure($0) } ?? .success(EmptyResponse())) }
+        gateway.hub.proxy.serve(AdminChangeCall.self) { [unowned gateway] call, rights, _, respond in
+            call.run(gateway, for: rights) { respond($0.map { .failure($0) } ?? .success(EmptyResponse())) }
         }
     }
 
@@ -30,21 +29,22 @@ final class TopicAdmin {
         let count = try Self.partitionCount(in: request.command.fields, of: topic)
         if !request.rights.allowCreating(topic: topic.storedName) { try request.require(.alter, topic) }
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
-            if hub.broker.topicNumber(named: topic.storedName) == nil {
+            if job.rights.view.topicNumber(named: topic.storedName) == nil {
                 if !job.rights.allowCreating(topic: topic.storedName) { try job.responder.require(.create, topic) }
                 job.rights.auditCreation(of: topic)
                 return gateway.topics.create(topic, partitions: count, by: job.rights, deadline: job.deadline) {
                     job.end($0.error)
                 }
             }
-            let found = try gateway.topics.readable(topic)
-            if found.partitions.count == count { return job.respond() }
+            if !job.rights.allowCreating(topic: topic.storedName) { try job.responder.require(.alter, topic) }
+            let found = try topic.readable(gateway.topics.find(topic, for: job.rights))
+            if found.partitionCount == count { return job.respond() }
             try job.responder.require(.alter, topic)
-            guard found.partitions.count < count else {
-                throw .unsupported("removing queues", "topic \(topic.name) has \(found.partitions.count)")
+            guard found.partitionCount < count else {
+                throw .unsupported("removing queues", "topic \(topic.name) has \(found.partitionCount)")
             }
             job.change(
-                .init(kind: .addPartitions, name: found.name, topic: found.number, partitionCount: UInt32(count)))
+                .init(kind: .addPartitions, name: topic.storedName, topic: found.number, partitionCount: UInt32(count)))
         }
     }
 
@@ -70,9 +70,9 @@ final class TopicAdmin {
 
     /// Handles the request that deletes a topic (215). Tools repeat it at each node, so a missing topic is no error.
     func delete(_ request: Request) throws(RocketMQError) {
-        try run(request, needing: .delete) { [unowned self] topic, job throws(RocketMQError) in
-            if hub.broker.topicNumber(named: topic.storedName) == nil { return job.respond() }
-            let found = try gateway.topics.readable(topic)
+        try run(request, needing: .delete) { topic, job throws(RocketMQError) in
+            if job.rights.view.topicNumber(named: topic.storedName) == nil { return job.respond() }
+            let found = try topic.readableState(in: job.rights.view)
             job.change(.init(kind: .deleteTopic, name: found.name, topic: found.number))
         }
     }
@@ -80,7 +80,7 @@ final class TopicAdmin {
     /// Handles the request that removes a topic's route (216). As in RocketMQ, it deletes no message.
     func deleteRoute(_ request: Request) throws(RocketMQError) {
         try run(request, needing: .delete) { [unowned self] topic, job throws(RocketMQError) in
-            if gateway.topics.find(topic) == nil { return job.respond() }
+            if gateway.topics.find(topic, for: job.rights) == nil { return job.respond() }
             throw RocketMQError(.systemError, "topic \(topic.name) still exists, or a client has created it again")
         }
     }
@@ -89,18 +89,18 @@ final class TopicAdmin {
 
     /// Handles the request for the names of all topics (206).
     func list(_ request: Request) throws(RocketMQError) {
-        try queue.run(request) { [unowned self] job in
-            job.respond("topicList", isTable: false, from: hub.broker.topicNumbers) { [unowned self] number in
-                visibleTopic(number, job).map { ($0.topic.name, .null) }
+        try queue.run(request) { job in
+            job.respond("topicList", isTable: false, from: job.rights.view.topicNumbers) { number in
+                Self.visibleTopic(number, job).map { ($0.topic.name, .null) }
             }
         }
     }
 
     /// Handles the request for the settings of all topics (21).
     func listConfigs(_ request: Request) throws(RocketMQError) {
-        try queue.run(request) { [unowned self] job in
-            job.respond("topicConfigTable", isTable: true, from: hub.broker.topicNumbers) { [unowned self] number in
-                visibleTopic(number, job).map { ($0.name, Self.config(of: $0, partitions: $1)) }
+        try queue.run(request) { job in
+            job.respond("topicConfigTable", isTable: true, from: job.rights.view.topicNumbers) { number in
+                Self.visibleTopic(number, job).map { ($0.name, Self.config(of: $0, partitions: $1)) }
             }
         }
     }
@@ -108,16 +108,16 @@ final class TopicAdmin {
     /// Handles the request for the settings of one topic (351).
     func config(_ request: Request) throws(RocketMQError) {
         try run(request, needing: .describe) { [unowned self] topic, job throws(RocketMQError) in
-            guard let found = gateway.topics.find(topic) else { throw .unknown(topic) }
+            guard let found = gateway.topics.find(topic, for: job.rights) else { throw .unknown(topic) }
             job.respond(Self.config(of: topic, partitions: found.partitionCount))
         }
     }
 
     /// Handles the request for the offsets of a topic's partitions (202).
     func status(_ request: Request) throws(RocketMQError) {
-        try run(request, needing: .describe) { [unowned self] topic, job throws(RocketMQError) in
+        try run(request, needing: .describe) { topic, job throws(RocketMQError) in
             var table = OffsetTable()
-            for (number, partition) in try gateway.topics.readable(topic).partitions.enumerated() {
+            for (number, partition) in try topic.readableState(in: job.rights.view).partitions.enumerated() {
                 table.add(
                     MessageQueue(topic, partition: number),
                     .object([
@@ -132,15 +132,14 @@ final class TopicAdmin {
 
     /// Handles the request for the RocketMQ groups that have offsets in a topic (300).
     func listGroups(_ request: Request) throws(RocketMQError) {
-        try run(request, needing: .describe) { [unowned self] topic, job throws(RocketMQError) in
-            let number = try gateway.topics.readable(topic).number
-            job.respond("groupList", isTable: false, from: hub.broker.groupsWithOffsets(limit: .max)) {
-                [unowned self] group in
-                let offsets = hub.broker.offsets(ofGroup: group)
+        try run(request, needing: .describe) { topic, job throws(RocketMQError) in
+            let number = try topic.readableState(in: job.rights.view).number
+            job.respond("groupList", isTable: false, from: job.rights.view.listedGroups) { listed in
+                guard let group = job.rights.view.name(of: listed) else { return nil }
+                let offsets = job.rights.view.offsets(ofGroup: group)
                 let position = offsets.lowerBound { $0.key.topic < number }
                 guard let first = offsets[position...].first,
-                    first.key.topic == number, first.metadata == CommittedOffset.permanentMetadata,
-                    job.rights.allow(.describe, .group, group)
+                    first.key.topic == number, first.metadata == CommittedOffset.permanentMetadata
                 else { return nil }
                 return (group, .null)
             }
@@ -159,13 +158,9 @@ final class TopicAdmin {
         }
     }
 
-    private func visibleTopic(_ number: UInt32, _ job: AdminJob) -> (topic: RocketMQTopic, partitions: Int)? {
-        let broker = hub.broker
-        guard broker.isQueue(topic: number) == false, let count = broker.partitionCount(ofTopic: number),
-            let topic = broker.name(ofTopic: number).flatMap(RocketMQTopic.init(storedName:)),
-            job.rights.allow(.describe, .topic, topic.storedName)
-        else { return nil }
-        return (topic, count)
+    private static func visibleTopic(_ number: UInt32, _ job: AdminJob) -> (topic: RocketMQTopic, partitions: Int)? {
+        guard let (name, shape) = job.rights.view.describe(topic: number), !shape.isQueue else { return nil }
+        return RocketMQTopic(storedName: name).map { ($0, shape.partitionCount) }
     }
 
     private static func config(of topic: RocketMQTopic, partitions: Int) -> JSONValue {
@@ -174,13 +169,5 @@ final class TopicAdmin {
             ("perm", .integer(6)), ("readQueueNums", count), ("topicName", .name(topic.name)),
             ("writeQueueNums", count),
         ])
-    }
-}
-
-extension Topics {
-    /// The state of a topic in this node. Throws if it is unknown, or belongs to a queue.
-    func readable(_ topic: RocketMQTopic) throws(RocketMQError) -> Topic {
-        guard let found = hub.broker.topic(number: try readableKey(0, of: topic).topic) else { throw .unknown(topic) }
-        return found
     }
 }

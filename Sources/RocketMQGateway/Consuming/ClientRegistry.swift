@@ -125,7 +125,8 @@ final class ClientRegistry {
         let asker = registration?.groups[group] == nil ? nil : registration?.client.heartbeat.clientID
         report()
         let deadline = hub.now + settings.queryTimeout
-        hub.proxy.call(ListMembersCall(group: group), for: responder.account, deadline: deadline) { result in
+        hub.proxy.call(ListMembersCall(group: group), for: request.rights, deadline: deadline) { result in
+            if let error = result.error, error.isForbidden { return responder.fail(RocketMQError(error)) }
             if case .success(let ids) = result, !ids.isEmpty, asker.map(ids.contains) != false {
                 let session = responder.session
                 // A client that does not read could otherwise fill the memory with lists.

@@ -53,7 +53,7 @@ extension ReportClientsCall {
 }
 
 /// Call for the ids of a group's members, in ascending order.
-struct ListMembersCall: LeaderCall {
+struct ListMembersCall: ClientCall {
     typealias Response = [ByteString]
     static let id: CallID = 121
 
@@ -78,8 +78,9 @@ extension MembersChangedNotice {
 }
 
 /// Call that commits offsets of one group. Partitions that no longer exist are ignored.
-struct CommitOffsetsCall: LeaderCall {
-    typealias Response = EmptyResponse
+struct CommitOffsetsCall: ClientCall {
+    /// The topics that the client may no longer read. The offsets of all other topics are committed.
+    typealias Response = [UInt32]
     static let id: CallID = 123
 
     struct Offset {
@@ -90,19 +91,17 @@ struct CommitOffsetsCall: LeaderCall {
     }
 
     let group: ByteString
-    /// A user who has committed some of the offsets.
-    let user: Principal
     var offsets: [Offset] = []
 }
 
 extension CommitOffsetsCall {
     func encode(into writer: inout ByteWriter) {
-        writer.write(group, user, UInt32(offsets.count))
+        writer.write(group, UInt32(offsets.count))
         for offset in offsets { writer.write(offset.key, offset.offset, offset.mayDecrease) }
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(group: try reader.read(), user: try reader.read())
+        self.init(group: try reader.read())
         for _ in 0..<(try reader.uint32()) {
             offsets.append(Offset(key: try reader.read(), offset: try reader.read(), mayDecrease: try reader.read()))
         }
@@ -110,7 +109,7 @@ extension CommitOffsetsCall {
 }
 
 /// Call for one offset of a partition. It names the topic, because the calling node may not know the topic yet.
-struct FindOffsetCall: LeaderCall {
+struct FindOffsetCall: ClientCall {
     /// The offset; nil if the group has none.
     typealias Response = Int64?
     static let id: CallID = 124
@@ -125,7 +124,8 @@ struct FindOffsetCall: LeaderCall {
         case committed
         /// Like `committed`, but the log start if the group must miss none of the partition's records.
         case start
-        /// Like `start`, for a consumer that would otherwise begin at the end. The leader commits that beginning.
+        /// Like `start`, for a consumer that would otherwise begin at the end. The leader commits that beginning,
+        /// if the client may commit offsets.
         case startOrEnd
     }
 
@@ -134,16 +134,13 @@ struct FindOffsetCall: LeaderCall {
     let topic: ByteString
     let partition: UInt32
     var group: ByteString = ""
-    /// User who is charged for the offsets that `startOrEnd` commits.
-    var user = Principal.anonymous
 }
 
 extension FindOffsetCall {
-    func encode(into writer: inout ByteWriter) { writer.write(kind, topic, partition, group, user) }
+    func encode(into writer: inout ByteWriter) { writer.write(kind, topic, partition, group) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            kind: try reader.read(), topic: try reader.read(), partition: try reader.read(), group: try reader.read(),
-            user: try reader.read())
+            kind: try reader.read(), topic: try reader.read(), partition: try reader.read(), group: try reader.read())
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -5,7 +6,7 @@ import HoldfastNode
 import HoldfastPorts
 
 /// Call that takes, renews or releases locks of one client.
-struct LockCall: LeaderCall {
+struct LockCall: ClientCall {
     /// The requested partitions that the client holds now.
     typealias Response = [PartitionKey]
     static let id: CallID = 125
@@ -14,17 +15,14 @@ struct LockCall: LeaderCall {
     let client: ByteString
     let keys: [PartitionKey]
     let releases: Bool
-    /// The user in whose share the locks count.
-    let owner: Principal
 }
 
 extension LockCall {
-    func encode(into writer: inout ByteWriter) { writer.write(group, client, keys, releases, owner) }
+    func encode(into writer: inout ByteWriter) { writer.write(group, client, keys, releases) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            group: try reader.read(), client: try reader.read(), keys: try reader.read(), releases: try reader.read(),
-            owner: try reader.read())
+            group: try reader.read(), client: try reader.read(), keys: try reader.read(), releases: try reader.read())
     }
 }
 
@@ -43,7 +41,7 @@ final class LockKeeper {
         let end: Instant
         /// The node that has passed on the last renewal; nil if there was none in this term.
         var node: NodeID?
-        /// `LockCall.owner` of the last call.
+        /// User of the last call. The lease counts in its share.
         var owner = Principal.anonymous
     }
 
@@ -65,11 +63,17 @@ final class LockKeeper {
     init(_ hub: GatewayHub, _ settings: ConsumerSettings, _ members: MemberDirectory) {
         (self.hub, self.settings, self.members) = (hub, settings, members)
         onRoleChange()
-        hub.proxy.serve(LockCall.self) { [unowned self] call, session, respond in
-            if call.releases { return release(call, from: session.node, respond) }
-            lock(call, at: session.node, respond)
+        hub.proxy.serve(LockCall.self) { [unowned self] call, rights, session, respond in
+            guard let grant = rights.grant(.read, .group, call.group) else {
+                return respond(.failure(.refused(.notAllowed(.group))))
+            }
+            if call.releases { return release(call, from: session.node, grant, respond) }
+            lock(call, at: session.node, grant, respond)
         }
     }
+
+    /// Rights for the count of all locks, and for the end of expired ones.
+    private var nodeRights: Rights { hub.authorizer.nodeRights }
 
     /// The lease that holds now; nil if the partition is free.
     private func lease(_ key: Key, _ logged: GroupLocks?) -> Lease? {
@@ -77,44 +81,46 @@ final class LockKeeper {
         return lease.client != nil && lease.end > hub.now ? lease : nil
     }
 
-    private func lock(_ call: LockCall, at node: NodeID, _ respond: @escaping Respond) {
-        let logged = hub.broker.locks(ofGroup: call.group)
+    private func lock(_ call: LockCall, at node: NodeID, _ grant: Grant, _ respond: @escaping Respond) {
+        let (logged, owner) = (grant.groupLocks, grant.rights.client.principal)
+        let forbidden = Set(grant.rights.unreadableTopics(of: call.keys))
         var (granted, taken): ([PartitionKey], [PartitionKey]) = ([], [])
         var refusal: BrokerError?
-        for partition in call.keys {
+        for partition in call.keys where !forbidden.contains(partition.topic) {
             let key = Key(group: call.group, partition: partition)
             let holder = lease(key, logged)?.client
             guard holder == nil || holder == call.client else { continue }
             if holder == nil, leases[key] == nil {
                 // Locks from earlier terms have no known owner, and count only in the total.
                 var inherited = Tally<Principal>()
-                inherited.add(max(hub.broker.lockCount + taken.count - leases.count, 0), to: .cluster)
-                if let error = hub.replica.ledger.refusal(1, of: .locks, for: call.owner, besides: inherited) {
+                inherited.add(max(nodeRights.view.lockCount + taken.count - leases.count, 0), to: .cluster)
+                if let error = hub.replica.ledger.refusal(1, of: .locks, for: owner, besides: inherited) {
                     refusal = error
                     continue
                 }
             }
-            set(Lease(client: call.client, end: hub.now + settings.lockLifetime, node: node, owner: call.owner), key)
+            set(Lease(client: call.client, end: hub.now + settings.lockLifetime, node: node, owner: owner), key)
             granted.append(partition)
             if holder == nil || logged?.holder(of: partition) != call.client { taken.append(partition) }
         }
         if let refusal, granted.isEmpty { return respond(.failure(.refused(refusal))) }
-        let confirm = { [unowned hub] in
-            let applied = hub.broker.locks(ofGroup: call.group)
+        let confirm = {
+            guard grant.isValid else { return respond(.failure(.refused(.notAllowed(.group)))) }
+            let applied = grant.groupLocks
             respond(.success(granted.filter { applied?.holder(of: $0) == call.client }))
         }
         // A deposed leader must not renew: its successor lets the lock end.
         if taken.isEmpty { return hub.replica.readBarrier { $0 ? confirm() : respond(.failure(.notLeader)) } }
         let command = GroupCommand.lock(group: call.group, client: call.client, taken: taken, released: [])
-        hub.propose([.groups(command)], by: call.owner) {
+        hub.submit([.groups(command)], for: grant.rights) {
             if let error = OperationError($0[0]) { respond(.failure(error)) } else { confirm() }
         }
     }
 
     /// An unlock counts only if it comes by the node of the last renewal. Otherwise it may have waited at a node that
     /// was cut off, while the client has taken the lock again.
-    private func release(_ call: LockCall, from node: NodeID, _ respond: @escaping Respond) {
-        let logged = hub.broker.locks(ofGroup: call.group)
+    private func release(_ call: LockCall, from node: NodeID, _ grant: Grant, _ respond: @escaping Respond) {
+        let (logged, owner) = (grant.groupLocks, grant.rights.client.principal)
         let released = call.keys.filter {
             let lease = lease(Key(group: call.group, partition: $0), logged)
             return lease?.client == call.client && lease?.node ?? node == node
@@ -122,9 +128,11 @@ final class LockKeeper {
         if released.isEmpty { return respond(.success([])) }
         for partition in released {
             let key = Key(group: call.group, partition: partition)
-            set(Lease(client: nil, end: hub.now + settings.lockLifetime, owner: call.owner), key)
+            set(Lease(client: nil, end: hub.now + settings.lockLifetime, owner: owner), key)
         }
-        free(released, group: call.group, client: call.client) { respond($0.map { .failure($0) } ?? .success([])) }
+        free(released, group: call.group, client: call.client, for: grant.rights) {
+            respond($0.map { .failure($0) } ?? .success([]))
+        }
     }
 
     private func set(_ lease: Lease?, _ key: Key) {
@@ -134,9 +142,11 @@ final class LockKeeper {
     }
 
     private func free(
-        _ keys: [PartitionKey], group: ByteString, client: ByteString, _ completion: @escaping (OperationError?) -> Void
+        _ keys: [PartitionKey], group: ByteString, client: ByteString, for rights: Rights,
+        _ completion: @escaping (OperationError?) -> Void
     ) {
-        hub.propose([.groups(.lock(group: group, client: client, taken: [], released: keys))]) { [members] in
+        let command = GroupCommand.lock(group: group, client: client, taken: [], released: keys)
+        hub.submit([.groups(command)], for: rights) { [members] in
             // A Java consumer that was refused would try again only after 20 s.
             members.requestRebalance(of: group)
             completion(OperationError($0[0]))
@@ -153,21 +163,21 @@ final class LockKeeper {
 
     /// Removes expired locks from the log, so that clients which have died do not use up the limit.
     func tick(now: Instant) {
-        guard hub.replica.leader != nil else { return }
+        guard hub.replica.isLeader else { return }
         if unswept == 0, now >= nextSweep {
-            (nextSweep, unswept) = (now + settings.lockLifetime / 6, hub.broker.allLocks.count)
+            (nextSweep, unswept) = (now + settings.lockLifetime / 6, nodeRights.view.allLocks.count)
             for (key, lease) in leases where lease.end <= now { set(nil, key) }
         }
         var count = 0
         while unswept > 0, count < Self.sweptPerTick {
             unswept -= 1
-            guard let group = hub.broker.allLocks.dropFirst(unswept).first else { continue }
+            guard let group = nodeRights.view.allLocks.dropFirst(unswept).first else { continue }
             let expired = group.locks.filter { lease(Key(group: group.name, partition: $0.key), group) == nil }
             let byClient = Dictionary(grouping: expired, by: \.client)
             count += group.locks.count + 100 * byClient.count
             for (client, locks) in byClient.sorted(by: { $0.key < $1.key }) {
                 // After a failure, the next search finds these locks again.
-                free(locks.map(\.key), group: group.name, client: client) { _ in }
+                free(locks.map(\.key), group: group.name, client: client, for: nodeRights) { _ in }
             }
         }
     }

@@ -31,8 +31,8 @@ final class LockRequests {
         let settings = gateway.settings.consumers
         // C++ repeats a refused request at once.
         let due = hub.now + (request.command.language == .cpp ? settings.lockRefusalHold : .zero)
-        let call = Self.call(holder, keys.sorted(), releases: false, responder)
-        hub.proxy.call(call, for: responder.account, deadline: hub.now + settings.lockTimeout) {
+        let call = LockCall(group: holder.group, client: holder.client, keys: keys.sorted(), releases: false)
+        hub.proxy.call(call, for: responder.rights, deadline: hub.now + settings.lockTimeout) {
             [unowned self] result in
             var granted: Set<PartitionKey> = []
             if case .success(let keys) = result { granted = Set(keys) }
@@ -52,20 +52,12 @@ final class LockRequests {
         committer.whenStored(group: holder.group, of: request.rights.client.principal) { [unowned self] _ in
             let keys = queues.compactMap { unlocking[holder]?.remove($0.key) }
             if unlocking[holder]?.isEmpty == true { unlocking[holder] = nil }
-            let call = Self.call(holder, keys, releases: true, responder)
+            let call = LockCall(group: holder.group, client: holder.client, keys: keys, releases: true)
             let deadline = hub.now + gateway.settings.consumers.queryTimeout
-            hub.proxy.call(call, for: responder.account, deadline: deadline) {
+            hub.proxy.call(call, for: responder.rights, deadline: deadline) {
                 if case .failure(let error) = $0 { responder.fail(RocketMQError(error)) } else { responder.respond() }
             }
         }
-    }
-
-    private static func call(
-        _ holder: Holder, _ keys: [PartitionKey], releases: Bool, _ responder: Responder
-    ) -> LockCall {
-        LockCall(
-            group: holder.group, client: holder.client, keys: keys, releases: releases,
-            owner: responder.rights.client.principal)
     }
 
     /// Reads a request. It leaves out the partitions that this node does not know, or that the client may not read.
@@ -78,9 +70,8 @@ final class LockRequests {
         var queues: [(name: MessageQueue, key: PartitionKey)] = []
         for queue in body.queues {
             let topic = try RocketMQTopic(queue.topic)
-            guard let key = gateway.topics.find(topic)?.key(queue.partition),
-                !request.rights.mustRefuse(.read, .topic, topic.storedName)
-            else { continue }
+            let grant = request.rights.grant(.read, .topic, topic.storedName)
+            guard let key = topic.matching(grant?.shape)?.key(queue.partition) else { continue }
             queues.append((queue, key))
         }
         let responder = try request.responder.holding(512 + 2 * request.command.body.count)

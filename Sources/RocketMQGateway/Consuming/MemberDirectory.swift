@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -46,11 +47,13 @@ final class MemberDirectory {
             respond(.success(EmptyResponse()))
             if !changed.isEmpty { hub.requestTurn?() }
         }
-        hub.proxy.serve(ListMembersCall.self) { [unowned self] call, _, respond in
-            whenComplete { [unowned self] in
+        hub.proxy.serve(ListMembersCall.self) { [unowned self] call, rights, _, respond in
+            whenComplete { [unowned self] isLeader in
+                guard isLeader else { return respond(.failure(.notLeader)) }
+                if let error = rights.refusal(ofQueryAbout: .group, call.group) { return respond(.failure(error)) }
                 // Pulling members would leave partitions to the others, which have a position of their own.
                 let pulling = members(of: call.group).filter { $0.consumer.kind != .pop }
-                respond($0 ? .success(pulling.map(\.id)) : .failure(.notLeader))
+                respond(.success(pulling.map(\.id)))
             }
         }
     }
@@ -72,7 +75,9 @@ final class MemberDirectory {
     func hasMembers(inGroup name: ByteString) -> Bool {
         if groups[name] != nil { return true }
         guard waitsUntil != nil else { return false }
-        return hub.broker.offsets(ofGroup: name).contains { $0.metadata == CommittedOffset.permanentMetadata }
+        return hub.authorizer.nodeRights.view.offsets(ofGroup: name).contains {
+            $0.metadata == CommittedOffset.permanentMetadata
+        }
     }
 
     /// Waits for the reports that a new leader lacks, and confirms leadership. `completion` gets false if this node
@@ -144,7 +149,7 @@ final class MemberDirectory {
     /// member stands for all.
     private func checkConflicts(of consumer: Heartbeat.Consumer, id: ByteString, with other: Member?) {
         let group = consumer.group
-        if hub.broker.group(named: group)?.memberCount ?? 0 > 0 {
+        if hub.authorizer.nodeRights.view.group(named: group)?.memberCount ?? 0 > 0 {
             warn(.protocols, "group \(group) has Kafka and RocketMQ members; they overwrite each other's offsets")
         }
         guard let other else { return }

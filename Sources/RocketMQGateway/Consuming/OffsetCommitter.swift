@@ -1,9 +1,10 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 
-/// Passes the offsets of this node's consumers on to the leader. A group has at most one call under way. Meanwhile it
+/// Passes the offsets of this node's consumers on to the leader. A group has at most one batch under way. Meanwhile it
 /// keeps the newest offset of each partition.
 ///
 /// Each user of a group counts as a group of its own here. So no user can hold back or lower the offsets of another.
@@ -12,6 +13,8 @@ final class OffsetCommitter {
 
     private struct Offset {
         var value: CommitOffsetsCall.Offset
+        /// Rights of the client that has committed the offset. Those of one user may differ by host and listener.
+        let rights: Rights
         /// Time after which the offset is dropped, because another node may have committed a newer one.
         let deadline: Instant
     }
@@ -23,10 +26,18 @@ final class OffsetCommitter {
         static func < (left: Key, right: Key) -> Bool { (left.group, left.user) < (right.group, right.user) }
     }
 
-    /// Offsets that go to the leader in one call, and the callers that wait for them.
+    private struct Waiter {
+        /// Topic of the caller's own offset. Only a refusal for this topic is an error for the caller.
+        let topic: UInt32?
+        let completion: Completion
+    }
+
+    /// Offsets that go to the leader together, and the callers that wait for them.
     private final class Batch {
         var offsets: [PartitionKey: Offset] = [:]
-        var waiters: [Completion] = []
+        var waiters: [Waiter] = []
+        /// Topics whose offsets the leader has refused for lack of a right.
+        var forbidden: Set<UInt32> = []
         /// Number of send-backs that must end before this batch and all later ones are sent.
         var holds = 0
         /// Time from which callers no longer wait for the holds of this sealed batch.
@@ -66,9 +77,8 @@ final class OffsetCommitter {
     /// Takes an offset. One that a client commits by its own request goes at once, and may decrease the group's offset.
     /// Returns false if too many offsets wait.
     @discardableResult
-    func commit(_ offset: Int64, of key: PartitionKey, group name: ByteString, by user: Principal, isExplicit: Bool)
-        -> Bool
-    {
+    func commit(_ offset: Int64, of key: PartitionKey, with grant: ConsumerGrant, isExplicit: Bool) -> Bool {
+        let (name, user) = (grant.group.name, grant.rights.client.principal)
         let earlier = groups[Key(group: name, user: user)]?.open.offsets[key]?.value
         if let earlier, earlier.offset > offset, !isExplicit { return true }
         if earlier == nil {
@@ -81,13 +91,17 @@ final class OffsetCommitter {
         let group = group(named: name, of: user)
         group.open.offsets[key] = Offset(
             value: .init(key: key, offset: offset, mayDecrease: isExplicit || earlier?.mayDecrease == true),
+            rights: grant.rights,
             deadline: hub.now + settings.offsetLifetime)
         if isExplicit || gateway.isStopping { hurry(group) }
         return true
     }
 
-    /// Calls `completion` when the group's offsets that this node has taken so far are stored or dropped.
-    func whenStored(group name: ByteString, of user: Principal, _ completion: @escaping Completion) {
+    /// Calls `completion` when the group's offsets that this node has taken so far are stored or dropped. A lost
+    /// right is an error only if it concerns `topic`.
+    func whenStored(
+        group name: ByteString, of user: Principal, topic: UInt32? = nil, _ completion: @escaping Completion
+    ) {
         guard let group = groups[Key(group: name, user: user)], group.sealed != nil || !group.open.offsets.isEmpty
         else {
             return completion(nil)
@@ -95,9 +109,9 @@ final class OffsetCommitter {
         if let error = ledger.refusal(1, of: .offsetWaiters, for: user) { return completion(.refused(error)) }
         ledger.add(1, of: .offsetWaiters, for: user)
         if group.open.offsets.isEmpty {
-            group.sealed?.waiters.append(completion)
+            group.sealed?.waiters.append(Waiter(topic: topic, completion: completion))
         } else {
-            group.open.waiters.append(completion)
+            group.open.waiters.append(Waiter(topic: topic, completion: completion))
             hurry(group)
         }
     }
@@ -170,13 +184,33 @@ final class OffsetCommitter {
         let now = hub.now
         let fresh = batch.offsets.values.filter { $0.deadline > now }.sorted { $0.value.key < $1.value.key }
         guard let deadline = fresh.map(\.deadline).min() else { return finish(group, stored: 0, .timedOut) }
-        let call = CommitOffsetsCall(group: group.key.group, user: group.key.user, offsets: fresh.map(\.value))
-        hub.proxy.call(call, deadline: deadline) { [unowned self] result in
-            switch result {
-            case .success: finish(group, stored: fresh.count, fresh.count < batch.offsets.count ? .timedOut : nil)
-            // The call had the deadline of its oldest offset. The younger offsets still have time.
-            case .failure(.timedOut) where hub.now >= deadline: sendSealed(of: group)
-            case .failure(let error): finish(group, stored: 0, error)
+        var parts: [(rights: Rights, offsets: [CommitOffsetsCall.Offset])] = []
+        var positions: [ClientIdentity: Int] = [:]
+        for offset in fresh {
+            let position = positions[offset.rights.client] ?? parts.count
+            if position == parts.count {
+                positions[offset.rights.client] = position
+                parts.append((offset.rights, []))
+            }
+            parts[position].offsets.append(offset.value)
+        }
+        var (open, stored, failure) = (parts.count, 0, OperationError?.none)
+        for (rights, offsets) in parts {
+            let call = CommitOffsetsCall(group: group.key.group, offsets: offsets)
+            hub.proxy.call(call, for: rights, isCharged: false, deadline: deadline) { [unowned self] result in
+                switch result {
+                case .success(let topics):
+                    let forbidden = Set(topics)
+                    batch.forbidden.formUnion(forbidden)
+                    stored += offsets.count { !forbidden.contains($0.key.topic) }
+                case .failure(let error) where error.isForbidden: batch.forbidden.formUnion(offsets.map(\.key.topic))
+                case .failure(let error): failure = failure ?? error
+                }
+                open -= 1
+                if open > 0 { return }
+                // The calls had the deadline of the oldest offset. The younger offsets still have time.
+                if failure == .timedOut, hub.now >= deadline { return sendSealed(of: group) }
+                finish(group, stored: stored, failure ?? (fresh.count < batch.offsets.count ? .timedOut : nil))
             }
         }
     }
@@ -187,7 +221,10 @@ final class OffsetCommitter {
         ledger.add(-batch.waiters.count, of: .offsetWaiters, for: group.key.user)
         gateway.metrics.droppedOffsets += UInt64(batch.offsets.count - stored)
         removeIfIdle(group)
-        for waiter in batch.waiters { waiter(error) }
+        for waiter in batch.waiters {
+            let isForbidden = waiter.topic.map(batch.forbidden.contains) == true
+            waiter.completion(isForbidden ? .refused(.notAllowed(.topic)) : error)
+        }
         if group.isUrgent { send(group) }
     }
 
@@ -201,7 +238,7 @@ final class OffsetCommitter {
             let waiters = sealed.waiters + group.open.waiters
             (sealed.waiters, group.open.waiters) = ([], [])
             ledger.add(-waiters.count, of: .offsetWaiters, for: group.key.user)
-            for waiter in waiters { waiter(.timedOut) }
+            for waiter in waiters { waiter.completion(.timedOut) }
         }
     }
 

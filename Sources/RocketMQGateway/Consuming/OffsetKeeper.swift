@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -20,30 +21,32 @@ final class OffsetKeeper {
 
     init(_ hub: GatewayHub, _ settings: ConsumerSettings) {
         (self.hub, self.settings) = (hub, settings)
-        hub.proxy.serve(CommitOffsetsCall.self) { [unowned self] call, _, respond in commit(call, respond) }
-        hub.proxy.serve(FindOffsetCall.self) { [unowned self] call, _, respond in
+        hub.proxy.serve(CommitOffsetsCall.self) { [unowned self] call, rights, _, respond in
+            commit(call, rights, respond)
+        }
+        hub.proxy.serve(FindOffsetCall.self) { [unowned self] call, rights, _, respond in
             whenCurrent { [unowned self] error in
-                if let error { respond(.failure(error)) } else { find(call, respond) }
+                if let error { respond(.failure(error)) } else { find(call, rights, respond) }
             }
         }
     }
 
-    /// Waits until all that is proposed now is applied, and confirms leadership.
+    /// Waits until all offsets that are proposed now are applied, and confirms leadership.
     private func whenCurrent(_ completion: @escaping (OperationError?) -> Void) {
-        guard let leader = hub.replica.leader else { return completion(.notLeader) }
-        let index = proposed.isEmpty ? 0 : leader.tailIndex
-        hub.acknowledgements.whenApplied(index, deadline: hub.now + settings.offsetLifetime) { isApplied in
-            guard isApplied else { return completion(.timedOut) }
-            leader.readBarrier { completion($0 ? nil : .notLeader) }
-        }
+        hub.confirmLeadership(
+            awaitsProposals: !proposed.isEmpty, deadline: hub.now + settings.offsetLifetime, completion)
     }
 
     // MARK: Committing
 
     /// Commits the offsets that change something. Idle consumers repeat theirs every 5 s.
-    private func commit(_ call: CommitOffsetsCall, _ respond: @escaping Respond<EmptyResponse>) {
-        let stored = hub.broker.offsets(ofGroup: call.group)
+    private func commit(_ call: CommitOffsetsCall, _ rights: Rights, _ respond: @escaping Respond<[UInt32]>) {
+        guard let stored = rights.grant(.read, .group, call.group)?.groupOffsets else {
+            return respond(.failure(.refused(.notAllowed(.group))))
+        }
+        let forbidden = Set(rights.unreadableTopics(of: call.offsets.lazy.map(\.key)))
         let changes = call.offsets.filter { new in
+            if forbidden.contains(new.key.topic) { return false }
             let applied = stored.offset(of: new.key)
             guard let old = proposed[Key(group: call.group, partition: new.key)]?.offset ?? applied?.offset else {
                 return true
@@ -51,13 +54,13 @@ final class OffsetKeeper {
             if new.offset == old { return applied?.metadata != CommittedOffset.permanentMetadata }
             return new.offset > old || new.mayDecrease
         }
-        let finish = { (error: OperationError?) in respond(error.map { .failure($0) } ?? .success(EmptyResponse())) }
+        let finish = { (error: OperationError?) in respond(error.map { .failure($0) } ?? .success(forbidden.sorted())) }
         if changes.isEmpty { return whenCurrent(finish) }
-        propose(changes.map { ($0.key, $0.offset) }, group: call.group, by: call.user, finish)
+        store(changes.map { ($0.key, $0.offset) }, group: call.group, for: rights, finish)
     }
 
-    private func propose(
-        _ offsets: [(key: PartitionKey, offset: Int64)], group: ByteString, by user: Principal,
+    private func store(
+        _ offsets: [(key: PartitionKey, offset: Int64)], group: ByteString, for rights: Rights,
         _ completion: @escaping (OperationError?) -> Void
     ) {
         proposals += 1
@@ -65,7 +68,7 @@ final class OffsetKeeper {
         for (key, offset) in offsets { proposed[Key(group: group, partition: key)] = (offset, proposal) }
         let metadata = CommittedOffset.permanentMetadata
         let committed = offsets.map { CommittedOffset(key: $0.key, offset: $0.offset, metadata: metadata) }
-        hub.offsets.commit(committed, group: group, by: user) { [unowned self] result in
+        hub.offsets.commit(committed, group: group, for: rights) { [unowned self] result in
             for key in offsets.map({ Key(group: group, partition: $0.key) }) where proposed[key]?.proposal == proposal {
                 proposed[key] = nil
             }
@@ -75,8 +78,12 @@ final class OffsetKeeper {
 
     // MARK: Finding
 
-    private func find(_ call: FindOffsetCall, _ respond: @escaping Respond<Int64?>) {
-        guard let topic = hub.broker.topic(named: call.topic), call.partition < topic.partitions.count else {
+    private func find(_ call: FindOffsetCall, _ rights: Rights, _ respond: @escaping Respond<Int64?>) {
+        if let error = rights.refusal(ofQueryAbout: .topic, call.topic) { return respond(.failure(error)) }
+        if !call.group.isEmpty, let error = rights.refusal(ofQueryAbout: .group, call.group) {
+            return respond(.failure(error))
+        }
+        guard let topic = rights.view.topic(named: call.topic), call.partition < topic.partitions.count else {
             return respond(.failure(.unknownTopic))
         }
         let key = PartitionKey(topic: topic.number, partition: call.partition)
@@ -85,17 +92,18 @@ final class OffsetKeeper {
         case .logStart: respond(.success(partition.logStartOffset))
         case .stableEnd: respond(.success(partition.lastStableOffset))
         case .end: respond(.success(partition.endOffset))
-        case .committed: respond(.success(hub.broker.offsets(ofGroup: call.group).offset(of: key)?.offset))
-        case .start, .startOrEnd: findStart(call, key, in: topic, respond)
+        case .committed: respond(.success(rights.view.offsets(ofGroup: call.group).offset(of: key)?.offset))
+        case .start, .startOrEnd: findStart(call, key, in: topic, rights, respond)
         }
     }
 
     /// Finds the offset at which a consumer begins. A group that has offsets in the topic has missed nothing so far,
     /// so it reads a partition without an offset from the log start.
     private func findStart(
-        _ call: FindOffsetCall, _ key: PartitionKey, in topic: Topic, _ respond: @escaping Respond<Int64?>
+        _ call: FindOffsetCall, _ key: PartitionKey, in topic: Topic, _ rights: Rights,
+        _ respond: @escaping Respond<Int64?>
     ) {
-        let offsets = hub.broker.offsets(ofGroup: call.group)
+        let offsets = rights.view.offsets(ofGroup: call.group)
         if let committed = offsets.offset(of: key) { return respond(.success(committed.offset)) }
         let partition = topic.partitions[Int(key.partition)]
         let first = offsets.lowerBound { $0.key.topic < key.topic }
@@ -103,7 +111,9 @@ final class OffsetKeeper {
         if readsTopic || topic.name == RocketMQTopic(retriesOf: call.group).storedName {
             return respond(.success(partition.logStartOffset))
         }
-        guard call.kind == .startOrEnd, !topic.partitions.allSatisfy(isYoung) else {
+        guard call.kind == .startOrEnd, rights.allow(.read, .group, call.group),
+            rights.allow(.read, .topic, topic.name), !topic.partitions.allSatisfy(isYoung)
+        else {
             return respond(.success(isYoung(partition) ? 0 : nil))
         }
         // The group begins in all partitions at once. Otherwise its first commit would send it to the log start of the
@@ -115,12 +125,12 @@ final class OffsetKeeper {
             )
         }
         let isNew = { [self] (key: PartitionKey) in proposed[Key(group: call.group, partition: key)] == nil }
-        let finish = { [unowned hub] (error: OperationError?) in
-            if let error { return respond(.failure(error)) }
-            respond(.success(hub.broker.offsets(ofGroup: call.group).offset(of: key)?.offset))
+        let finish = { (error: OperationError?) in
+            if let error = error ?? rights.refusal(ofQueryAbout: .group, call.group) { return respond(.failure(error)) }
+            respond(.success(rights.view.offsets(ofGroup: call.group).offset(of: key)?.offset))
         }
         guard isNew(key) else { return whenCurrent(finish) }
-        propose(starts.filter { isNew($0.key) }, group: call.group, by: call.user, finish)
+        store(starts.filter { isNew($0.key) }, group: call.group, for: rights, finish)
     }
 
     private func isYoung(_ partition: PartitionState) -> Bool {

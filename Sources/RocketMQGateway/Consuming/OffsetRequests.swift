@@ -38,17 +38,18 @@ final class OffsetRequests {
             kind = .startOrEnd
         }
         var call = try makeCall(kind, header.topic, header.partition, request)
-        (call.group, call.user) = (group, request.rights.client.principal)
+        call.group = group
         let (responder, language) = (request.responder, request.command.language)
-        if let key = gateway.topics.find(try RocketMQTopic(header.topic))?.key(header.partition),
+        if let key = gateway.topics.find(try RocketMQTopic(header.topic), for: request.rights)?.key(header.partition),
             let readers = Rewinds.key(key, group: group, of: request)
         {
             gateway.consumers.rewinds.onQuery(readers)
         }
-        findAfterCommits(call, for: responder.account) { result in
+        findAfterCommits(call, for: request.rights) { result in
             switch result {
             case .success(let offset?): responder.respond(fields: OffsetResponse(offset: offset).fields)
             case .success(nil), .failure(.unknownTopic): responder.respond(.queryNotFound)
+            case .failure(let error) where error.isForbidden: responder.fail(RocketMQError(error))
             case .failure where language == .cpp:
                 responder.respond(fields: OffsetResponse(offset: Self.unknownOffset).fields)
             case .failure: responder.finish()
@@ -59,14 +60,14 @@ final class OffsetRequests {
     /// Asks the leader after the offsets that this node has taken. A Java consumer commits a reset without waiting for
     /// a response, and queries at once. If its offset waits for an earlier call, the leader is asked twice.
     private func findAfterCommits(
-        _ call: FindOffsetCall, for account: LedgerAccount,
+        _ call: FindOffsetCall, for rights: Rights,
         _ completion: @escaping (Result<Int64?, OperationError>) -> Void
     ) {
-        let (deadline, isFlushed) = (deadline, committer.flush(group: call.group, of: call.user))
-        hub.proxy.call(call, for: account, deadline: deadline) { [unowned self] result in
+        let (deadline, isFlushed) = (deadline, committer.flush(group: call.group, of: rights.client.principal))
+        hub.proxy.call(call, for: rights, deadline: deadline) { [unowned self] result in
             guard !isFlushed, case .success = result else { return completion(result) }
-            _ = committer.flush(group: call.group, of: call.user)
-            hub.proxy.call(call, for: account, deadline: deadline, completion: completion)
+            _ = committer.flush(group: call.group, of: rights.client.principal)
+            hub.proxy.call(call, for: rights, deadline: deadline, completion: completion)
         }
     }
 
@@ -74,23 +75,21 @@ final class OffsetRequests {
     func update(_ request: Request) throws(RocketMQError) {
         let header = try UpdateOffsetRequest(request.command.fields)
         let (topic, group) = (try RocketMQTopic(header.topic), try GroupName.parse(header.group))
-        try request.require(.read, group: group)
-        try request.require(.read, topic)
-        let (key, responder) = (try gateway.topics.readableKey(header.partition, of: topic), request.responder)
+        let grant = try request.responder.grantConsuming(topic, group: group)
+        let (key, responder) = (try topic.readableKey(header.partition, in: grant.topic.shape), request.responder)
         // Clients commit a negative offset for a partition whose offset they do not know.
         if header.offset < 0 { return request.respond() }
         if let readers = Rewinds.key(key, group: group, of: request),
-            !gateway.consumers.rewinds.allowsCommit(of: header.offset, readers, by: request.session)
+            !gateway.consumers.rewinds.allowsCommit(of: header.offset, readers, grant, by: request.session)
         {
             if responder.isOneway { return responder.finish() }
             throw .unavailable("offset \(header.offset) may be beyond a message that the group must read again")
         }
-        let user = request.rights.client.principal
-        guard committer.commit(header.offset, of: key, group: group, by: user, isExplicit: true) else {
+        guard committer.commit(header.offset, of: key, with: grant, isExplicit: true) else {
             throw RocketMQError(.refused(.entryFull))
         }
         if responder.isOneway { return responder.finish() }
-        committer.whenStored(group: group, of: user) { error in
+        committer.whenStored(group: group, of: grant.rights.client.principal, topic: key.topic) { error in
             if let error { responder.fail(RocketMQError(error)) } else { responder.respond() }
         }
     }
@@ -100,7 +99,7 @@ final class OffsetRequests {
         let header = try PartitionRequest(request.command.fields)
         let responder = request.responder
         let call = try makeCall(kind, header.topic, header.partition, request)
-        hub.proxy.call(call, for: responder.account, deadline: deadline) { result in
+        hub.proxy.call(call, for: request.rights, deadline: deadline) { result in
             switch result {
             case .success(let offset): responder.respond(fields: OffsetResponse(offset: offset ?? 0).fields)
             case .failure(let error): responder.fail(RocketMQError(error))
@@ -112,18 +111,20 @@ final class OffsetRequests {
     func earliestTime(_ request: Request) throws(RocketMQError) {
         let header = try PartitionRequest(request.command.fields)
         let topic = try RocketMQTopic(header.topic)
-        try request.require(.describe, topic)
-        let key = try gateway.topics.readableKey(header.partition, of: topic)
-        findFirstTime(key, from: 0, try request.responder.holding(256))
+        let grant = try request.responder.grant(.describe, topic)
+        let key = try topic.readableKey(header.partition, in: grant.shape)
+        findFirstTime(key, from: 0, grant, try request.responder.holding(256))
     }
 
-    private func findFirstTime(_ key: PartitionKey, from start: Int64, _ responder: Responder) {
+    private func findFirstTime(_ key: PartitionKey, from start: Int64, _ grant: Grant, _ responder: Responder) {
         reader.schedule(for: responder.session.link, outlivesLink: true) { [unowned self] done in
-            let offset = max(start, hub.broker.partition(key)?.logStartOffset ?? 0)
-            reader.read(key, from: offset, .init(), connection: responder.session.number) { [unowned self] result in
-                switch result {
+            let offset = max(start, grant.partition(key.partition)?.logStartOffset ?? 0)
+            let read = gateway.topics.grantReadingTimes(after: grant)
+            reader.read(key, from: offset, .init(), with: read, connection: responder.session.number) {
+                [unowned self] result in
+                switch grant.isValid ? result : .failure(.refused(.notAllowed(.topic))) {
                 case .success(let (records, next)) where records.isEmpty && next > offset:
-                    findFirstTime(key, from: next, responder)
+                    findFirstTime(key, from: next, grant, responder)
                 case .success(let (records, _)):
                     responder.respond(fields: TimestampResponse(timestamp: records.first?.timestamp ?? -1).fields)
                 case .failure(let error): responder.fail(RocketMQError(error))

@@ -20,36 +20,19 @@ final class Pops {
 
     private unowned let gateway: RocketMQGateway
     private unowned let hub: GatewayHub
-    /// Groups of the waiting requests, by session and token.
-    private var waiting: [UInt64: [UInt64: ByteString]] = [:]
+    /// Grants of the waiting requests, by session and token.
+    private var waiting: [UInt64: [UInt64: ConsumerGrant]] = [:]
 
-    init(_ gateway: RocketMQGateway) {
-        (self.gateway, hub) = (gateway, gateway.hub)
-        hub.proxy.serve(SubscribeAtOldestCall.self) { [unowned hub] call, _, respond in
-            let (group, topic) = (call.group, call.topic)
-            let isNew =
-                SubscriptionSettings(group: group, .rocketMQ, topics: [], hub.broker).start == .committed
-                && !hub.broker.offsets(ofGroup: group).contains(topic: topic)
-            do throws(OperationError) {
-                let manager = try hub.subscriptions.manager()
-                manager.subscribe(group: group, topic: topic, .rocketMQ, at: isNew ? .earliest : nil, by: call.user) {
-                    respond($0.map { EmptyResponse() }.mapError { OperationError($0) })
-                }
-            } catch {
-                respond(.failure(error))
-            }
-        }
-    }
+    init(_ gateway: RocketMQGateway) { (self.gateway, hub) = (gateway, gateway.hub) }
 
     private var deadline: Instant { hub.now + gateway.settings.sendTimeout }
 
     /// Checks the client's rights, and finds the partition.
     private func open(
         _ topic: RocketMQTopic, _ partition: Int32 = 0, for group: ByteString, _ responder: Responder
-    ) throws(RocketMQError) -> PartitionKey {
-        try responder.require(.read, group: try GroupName.parse(group))
-        try responder.require(.read, topic)
-        return try gateway.topics.readableKey(partition, of: topic)
+    ) throws(RocketMQError) -> (key: PartitionKey, grant: ConsumerGrant) {
+        let grant = try responder.grantConsuming(topic, group: try GroupName.parse(group))
+        return (try topic.readableKey(partition, in: grant.topic.shape), grant)
     }
 
     private static func invisibleTime(_ milliseconds: Int64?, minimum: Int64) throws(RocketMQError) -> Int64 {
@@ -63,7 +46,7 @@ final class Pops {
     func assign(_ request: Request) throws(RocketMQError) {
         let body = try JSONValue(body: request.command.body)
         let (topic, group) = (try RocketMQTopic(body.requiredText("topic")), try body.requiredText("consumerGroup"))
-        let (client, key) = (try body.requiredText("clientId"), try open(topic, for: group, request.responder))
+        let (client, grant) = (try body.requiredText("clientId"), try open(topic, for: group, request.responder).grant)
         let responder = try request.responder.holding(512 + client.count)
         let respond = { (mode: ByteString, partitions: Range<Int>) in
             let assignments = partitions.map { partition -> JSONValue in
@@ -74,8 +57,8 @@ final class Pops {
         }
         guard topic.holdsRetries else { return respond("POP", -1..<0) }
         // Java would acknowledge a popped retry under its original topic. So the first member pulls the retries.
-        let count = hub.broker.partitionCount(ofTopic: key.topic) ?? 0
-        hub.proxy.call(ListMembersCall(group: group), for: responder.account, deadline: deadline) { result in
+        let count = grant.topic.shape?.partitionCount ?? 0
+        hub.proxy.call(ListMembersCall(group: group), for: grant.rights, deadline: deadline) { result in
             switch result {
             case .success(let ids): respond("PULL", 0..<(ids.first == client ? count : 0))
             case .failure(let error): responder.fail(RocketMQError(error))
@@ -96,8 +79,8 @@ final class Pops {
     func pop(_ request: Request) throws(RocketMQError) {
         let (header, session) = (try PopRequest(request.command.fields), request.session)
         let (topic, group) = (try RocketMQTopic(header.topic), header.group)
-        let key = try open(topic, max(header.partition, 0), for: group, request.responder)
-        if header.isOrdered, !SubscriptionSettings(group: group, .rocketMQ, topics: [key.topic], hub.broker).isOrdered {
+        let (key, grant) = try open(topic, max(header.partition, 0), for: group, request.responder)
+        if header.isOrdered, !grant.group.rocketMQSettings(topics: [key.topic]).isOrdered {
             throw .malformed("an orderly POP needs the setting holdfast.ordered=true for group \(group)")
         }
         var take = TakeRequest(
@@ -106,14 +89,13 @@ final class Pops {
             invisibleTime: try Self.invisibleTime(header.invisibleMilliseconds, minimum: 10))
         take.maximumCount = min(max(Int(header.maxMessages), 1), SubscriptionOperations.maximumMessages)
         take.maximumBytes = Self.maximumBytes
-        take.user = request.rights.client.principal
         take.waitMilliseconds = min(max(header.waitMilliseconds, Self.waits.lowerBound), Self.waits.upperBound)
         take.filter = try MessageFilter(type: header.expressionType, header.expression)
         guard waiting[session.number]?.count ?? 0 < Self.maximumWaitingOfSession, session.responseRoom > 0 else {
             throw .unavailable("the connection has too many waiting POP requests or unread responses")
         }
         let responder = try request.responder.holding(take.filter?.memoryBytes ?? 0)
-        waiting[session.number, default: [:]][take.token] = group
+        waiting[session.number, default: [:]][take.token] = grant
         let finish = { [unowned self, take] (result: Result<[TakenMessages], OperationError>) in
             waiting[session.number]?[take.token] = nil
             switch result {
@@ -123,12 +105,11 @@ final class Pops {
         }
         let begin = { [unowned self, take] in
             if session.link.isClosed { return responder.finish() }
-            hub.subscriptions.take(take, deadline: deadline + .milliseconds(take.waitMilliseconds), completion: finish)
+            let end = deadline + .milliseconds(take.waitMilliseconds)
+            hub.subscriptions.take(take, with: grant, deadline: end, completion: finish)
         }
-        let isNew = hub.broker.subscriptions.id(group: group, topic: key.topic) == nil
-        guard isNew, header.startsAtOldest else { return begin() }
-        let call = SubscribeAtOldestCall(group: group, topic: key.topic, user: take.user)
-        hub.proxy.call(call, for: responder.account, deadline: deadline) {
+        guard header.startsAtOldest, !grant.isSubscribed else { return begin() }
+        hub.subscriptions.subscribeAtOldest(topic: key.topic, with: grant, deadline: deadline) {
             if let error = $0.error { finish(.failure(error)) } else { begin() }
         }
     }
@@ -140,8 +121,6 @@ final class Pops {
         let bytes = taken.flatMap(\.batches).reduce(0) { $0 + $1.count }
         let responder: Responder
         do throws(RocketMQError) {
-            // The rules may have changed while the request has waited.
-            _ = try open(topic, for: take.group, old)
             guard session.responseRoom > 0 else { throw .unavailable("the client has not read its earlier responses") }
             responder = try old.holding(bytes)
         } catch {
@@ -157,7 +136,6 @@ final class Pops {
             case .success(let body):
                 let count = taken.reduce(0) { $0 + $1.deliveries.messageCount }
                 session.gateway.traffic.countOut(Int64(count), bytes: body.count, topic: number)
-                responder.charge(.consumerByteRate, bytes: body.count)
                 responder.respond(fields: response.fields, body: body)
             case .failure(let error): responder.fail(.malformed("the leader's records cannot be decoded: \(error)"))
             }
@@ -168,7 +146,7 @@ final class Pops {
     /// Handles an acknowledgement (200051), or with `release` a change of the invisible time (200053).
     func settle(_ request: Request, _ type: AckType) throws(RocketMQError) {
         let header = try PopAckRequest(request.command.fields)
-        let key = try open(RocketMQTopic(header.topic), header.partition, for: header.group, request.responder)
+        let (key, grant) = try open(RocketMQTopic(header.topic), header.partition, for: header.group, request.responder)
         let time = type == .accept ? 0 : try Self.invisibleTime(header.invisibleMilliseconds, minimum: 0)
         let invalid = RocketMQError(.noMessage, "the receipt is not that of the message's newest delivery")
         guard let receipt = PopResponse.receipt(header, at: key) else { throw invalid }
@@ -176,10 +154,8 @@ final class Pops {
         let response = PopResponse(time: hub.proxy.leaderMilliseconds, invisibleTime: time)
         // Java does not repeat an acknowledgement, so the call gets time for an election.
         let end = hub.now + .seconds(10)
-        hub.subscriptions.settle(
-            [receipt], group: header.group, topic: key.topic, type, milliseconds: time,
-            by: responder.account, deadline: end
-        ) { result in
+        hub.subscriptions.settle([receipt], topic: key.topic, type, milliseconds: time, with: grant, deadline: end) {
+            result in
             switch result {
             case .success([true]): responder.respond(fields: type == .accept ? [:] : response.fields)
             case .success: responder.fail(invalid)
@@ -189,8 +165,10 @@ final class Pops {
     }
 
     func onEnd(_ session: RocketMQSession) {
-        guard let groups = waiting.removeValue(forKey: session.number) else { return }
-        for token in groups.keys.sorted() { hub.subscriptions.cancel(group: groups[token] ?? "", token: token) }
+        guard let grants = waiting.removeValue(forKey: session.number) else { return }
+        for (token, grant) in grants.sorted(by: { $0.key < $1.key }) {
+            hub.subscriptions.cancel(token: token, with: grant)
+        }
     }
 }
 
@@ -236,22 +214,4 @@ private struct PopResponse: Sendable {
         guard parts.count == 9, let token = UInt64(parts[0]), let id = UInt64(parts[8]) else { return nil }
         return TakeReceipt(subscription: id, partition: key.partition, offset: header.offset, token: token)
     }
-}
-
-/// Makes a missing subscription. It begins with the oldest message, unless the group has offsets or a setting for that.
-private struct SubscribeAtOldestCall: LeaderCall {
-    typealias Response = EmptyResponse
-    static let id: CallID = 60
-
-    let group: ByteString
-    let topic: UInt32
-    let user: Principal
-}
-
-extension SubscribeAtOldestCall {
-    init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(group: try reader.read(), topic: try reader.read(), user: try reader.read())
-    }
-
-    func encode(into writer: inout ByteWriter) { writer.write(group, topic, user) }
 }

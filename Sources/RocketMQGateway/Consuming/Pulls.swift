@@ -35,17 +35,16 @@ final class Pulls {
     func pull(_ request: Request) throws(RocketMQError) {
         let (header, session) = (try PullRequest(request.command.fields), request.session)
         let (topic, group) = (try RocketMQTopic(header.topic), try GroupName.parse(header.group))
-        try request.require(.read, group: group)
-        try request.require(.read, topic)
-        let key = try gateway.topics.readableKey(header.partition, of: topic)
-        let pull = Pull(self, request.responder, header, topic, key, try Self.ownFilter(of: header))
+        let grant = try request.responder.grantConsuming(topic, group: group)
+        let key = try topic.readableKey(header.partition, in: grant.topic.shape)
+        let pull = Pull(self, request.responder, header, topic, key, grant, try Self.ownFilter(of: header))
         _ = try pull.filter()
         let (ledger, user) = (gateway.hub.replica.ledger, request.rights.client.principal)
         let readers = Rewinds.key(key, group: group, of: request)
         if header.flags.contains(.commitsOffset), header.commitOffset >= 0,
-            readers.map({ rewinds.allowsCommit(of: header.commitOffset, $0, by: session) }) != false
+            readers.map({ rewinds.allowsCommit(of: header.commitOffset, $0, grant, by: session) }) != false
         {
-            offsets.commit(header.commitOffset, of: key, group: group, by: user, isExplicit: false)
+            offsets.commit(header.commitOffset, of: key, with: grant, isExplicit: false)
         }
         guard ledger.refusal(pull.weight, of: .pulls, for: user) == nil,
             session.pulling.weights.total + pull.weight <= ledger.limits[.pulls] / 10
@@ -56,7 +55,7 @@ final class Pulls {
         let deadline = gateway.hub.now + .milliseconds(wait)
         guard let readers else { return pull.start(deadline: deadline) }
         pull.rewindable = (readers, header.offset)
-        rewinds.check(header, of: topic, readers, by: session) { result in
+        rewinds.check(header, of: topic, readers, grant, by: session) { result in
             switch result {
             case .success(nil): pull.start(deadline: deadline)
             case .success(let offset?): pull.rewind(to: offset)
@@ -98,8 +97,8 @@ private final class Pull: LongPollRequest {
 
     private let pulls: Pulls
     private let responder: Responder
-    /// Rights of the pull's signer. A later request on the connection may have another signer.
-    private let rights: Rights
+    /// Grant of the pull's signer. A later request on the connection may have another signer.
+    private let grant: ConsumerGrant
     private let group: ByteString
     private let topic: RocketMQTopic
     private let key: PartitionKey
@@ -114,10 +113,10 @@ private final class Pull: LongPollRequest {
 
     init(
         _ pulls: Pulls, _ responder: Responder, _ header: PullRequest, _ topic: RocketMQTopic, _ key: PartitionKey,
-        _ filter: MessageFilter?
+        _ grant: ConsumerGrant, _ filter: MessageFilter?
     ) {
         (self.pulls, self.responder, self.topic, self.key) = (pulls, responder, topic, key)
-        (group, offset, rights) = (header.group, header.offset, responder.rights)
+        (group, offset, self.grant) = (header.group, header.offset, grant)
         (ownFilter, subscriptionVersion) = (filter, header.subscriptionVersion)
         namesSQL = header.expressionType == "SQL92"
         weight = 1 + (header.subscription?.count ?? 0) / 128
@@ -128,6 +127,7 @@ private final class Pull: LongPollRequest {
 
     private var session: RocketMQSession { responder.session }
     private var hub: GatewayHub { session.link.hub }
+    private var partition: PartitionState? { grant.topic.partition(key.partition) }
 
     /// The filter that counts now. If the connection's heartbeat is missing or older than the pull, all messages pass:
     /// clients filter by tag again, but cannot get back what the node has skipped.
@@ -150,7 +150,7 @@ private final class Pull: LongPollRequest {
     func start(deadline: Instant) {
         self.deadline = deadline
         if offset < 0 { return findGroupOffset() }
-        if offset > hub.broker.partition(key)?.endOffset ?? .max { checkOffset() } else { advance() }
+        if offset > partition?.endOffset ?? .max { checkOffset() } else { advance() }
     }
 
     func rewind(to earlier: Int64) {
@@ -165,7 +165,7 @@ private final class Pull: LongPollRequest {
         find(.committed) { [self] result in
             switch result {
             case .success(let committed):
-                offset = committed ?? hub.broker.partition(key)?.logStartOffset ?? 0
+                offset = committed ?? partition?.logStartOffset ?? 0
                 respond(.pullRetryImmediately)
             case .failure(let error): fail(RocketMQError(error))
             }
@@ -175,6 +175,7 @@ private final class Pull: LongPollRequest {
     /// This node may be behind the node at which the consumer has read before. Only the leader knows the end.
     private func checkOffset() {
         find(.end) { [self] result in
+            if let error = result.error, error.isForbidden { return fail(RocketMQError(error)) }
             guard case .success(let end?) = result, offset > end else { return advance() }
             respondWithLogStart()
         }
@@ -183,11 +184,11 @@ private final class Pull: LongPollRequest {
     private func find(_ kind: FindOffsetCall.Kind, _ completion: @escaping (Result<Int64?, OperationError>) -> Void) {
         let call = FindOffsetCall(kind: kind, topic: topic.storedName, partition: key.partition, group: group)
         let timeout = session.gateway.settings.consumers.queryTimeout
-        hub.proxy.call(call, for: responder.account, deadline: hub.now + timeout, completion: completion)
+        hub.proxy.call(call, for: grant.rights, deadline: hub.now + timeout, completion: completion)
     }
 
     /// Whether the partition exists, and has nothing to read at `offset`.
-    private var isAtEnd: Bool { hub.broker.partition(key).map { offset >= $0.lastStableOffset } ?? false }
+    private var isAtEnd: Bool { partition.map { offset >= $0.lastStableOffset } ?? false }
 
     /// A stopping node leaves the pull without a response. More messages would bring offsets that it cannot pass on.
     private func advance() {
@@ -209,27 +210,24 @@ private final class Pull: LongPollRequest {
 
     private func read(done: @escaping () -> Void) {
         // A cached cursor may still have deleted records.
-        guard offset >= hub.broker.partition(key)?.logStartOffset ?? 0 else {
+        guard offset >= partition?.logStartOffset ?? 0 else {
             respondWithLogStart()
             return done()
         }
         do throws(RocketMQError) {
-            guard hub.broker.hasTopic(key.topic) else { throw .unknown(topic) }
+            guard grant.rights.view.hasTopic(key.topic) else { throw .unknown(topic) }
             // The rules may have changed while the pull has waited.
-            if rights.mustRefuse(.read, .topic, topic.storedName) {
-                throw RocketMQError(.noPermission, "the right to read topic \(topic.name) was revoked")
-            }
-            if rights.mustRefuse(.read, .group, group) {
-                throw RocketMQError(.noPermission, "the right to read group \(group) was revoked")
-            }
+            if let error = grant.refusal(onTopic: key.topic) { throw RocketMQError(.refused(error)) }
             (limits.filter, limits.firstBytes) = (try filter(), session.responseRoom)
             limits.bytes = min(limits.bytes, limits.firstBytes)
         } catch {
             fail(error)
             return done()
         }
-        pulls.reader.read(key, from: offset, limits, connection: session.number) { [self] result in
+        pulls.reader.read(key, from: offset, limits, with: grant.topic, connection: session.number) {
+            [self] result in
             switch result {
+            case .success where !grant.group.isValid: fail(RocketMQError(.refused(.notAllowed(.group))))
             case .success(let (records, next)): onRead(records, nextOffset: next)
             case .failure(.refused(.offsetOutOfRange)): respondWithLogStart()
             case .failure(let error): fail(RocketMQError(error))
@@ -247,17 +245,17 @@ private final class Pull: LongPollRequest {
         var writer = ByteWriter(capacity: records.reduce(0) { $0 + 320 + ($1.value?.count ?? 0) })
         for record in records { encoder.append(record, to: &writer) }
         session.gateway.traffic.countOut(Int64(records.count), bytes: writer.count, topic: key.topic)
-        session.link.charge(.consumerByteRate, bytes: writer.count, to: rights.client.user)
+        grant.topic.charge(bytes: writer.count)
         respond(.success, body: writer.finish())
     }
 
     private func respondWithLogStart() {
-        offset = hub.broker.partition(key)?.logStartOffset ?? 0
+        offset = partition?.logStartOffset ?? 0
         respond(.pullOffsetMoved)
     }
 
     private func respond(_ code: ResponseCode, body: ByteSlice = .empty) {
-        let partition = hub.broker.partition(key)
+        let partition = partition
         let header = PullResponse(
             nextOffset: offset, minOffset: partition?.logStartOffset ?? 0,
             maxOffset: max(partition?.lastStableOffset ?? 0, offset))
@@ -270,22 +268,7 @@ private final class Pull: LongPollRequest {
     /// Returns false if the connection has ended, which has ended its pulls.
     private func end() -> Bool {
         if session.link.isClosed { return false }
-        pulls.count(-weight, for: rights.client.principal, in: session)
+        pulls.count(-weight, for: grant.rights.client.principal, in: session)
         return true
-    }
-}
-
-extension Topics {
-    /// Key of a partition that consumers may read. A pull would not settle the messages of a queue, and the queue's own
-    /// consumers would remove them meanwhile.
-    func readableKey(_ partition: Int32, of topic: RocketMQTopic) throws(RocketMQError) -> PartitionKey {
-        guard let found = find(topic) else { throw .unknown(topic) }
-        guard hub.broker.isQueue(topic: found.number) == false else {
-            throw RocketMQError(.noPermission, "topic \(topic.name) belongs to a queue; consume it with an AMQP client")
-        }
-        guard let key = found.key(partition) else {
-            throw RocketMQError(.systemError, "topic \(topic.name) has no queue \(partition)")
-        }
-        return key
     }
 }

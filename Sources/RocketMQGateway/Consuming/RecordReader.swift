@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -42,33 +43,41 @@ final class RecordReader {
     }
 
     /// Reads records from `offset` on. The result may have none although the partition has more: a step has limits.
-    /// The next read of the same `connection` continues in the decoded batch.
+    /// The next read of the same `connection` continues in the decoded batch. The grant must be valid when the read
+    /// ends. The caller charges it for the messages that it sends.
     func read(
-        _ key: PartitionKey, from offset: Int64, _ limits: RecordCursor.Limits, connection: UInt64,
-        completion: @escaping Completion
+        _ key: PartitionKey, from offset: Int64, _ limits: RecordCursor.Limits, with grant: Grant,
+        connection: UInt64, completion: @escaping Completion
     ) {
         let cacheKey = CursorCache.Key(connection: connection, partition: key)
-        if let cursor = cursors.take(cacheKey, at: offset) { return decode(cursor, limits, cacheKey, completion) }
+        if let cursor = cursors.take(cacheKey, at: offset) {
+            return decode(cursor, limits, cacheKey, grant, completion)
+        }
         let bytes = limits.count == 1 && limits.filter.matchesAll ? 0 : Self.readBytes
         hub.partitions.read(
-            key, from: offset, maximumBytes: bytes, isolation: .readCommitted, waitingUntil: .zero, in: watches
+            key, from: offset, maximumBytes: bytes, isolation: .readCommitted, with: grant, isCharged: false,
+            waitingUntil: .zero, in: watches
         ) { [self] result in
             switch result {
             case .success(let fetched):
                 let cursor = RecordCursor(fetched, from: offset)
                 // A read without visible batches has still walked over aborted ones.
                 work += fetched.batches.isEmpty ? Self.readBytes : cursor.memoryBytes
-                decode(cursor, limits, cacheKey, completion)
+                decode(cursor, limits, cacheKey, grant, completion)
             case .failure(let error): completion(.failure(error))
             }
         }
     }
 
     private func decode(
-        _ start: RecordCursor, _ limits: RecordCursor.Limits, _ key: CursorCache.Key, _ completion: @escaping Completion
+        _ start: RecordCursor, _ limits: RecordCursor.Limits, _ key: CursorCache.Key, _ grant: Grant,
+        _ completion: @escaping Completion
     ) {
         let finish = { [self] (cursor: RecordCursor, step: RecordCursor.Step) in
             work += step.work
+            if let error = grant.refusal(.read, onTopic: key.partition.topic) {
+                return completion(.failure(.refused(error)))
+            }
             cursors.put(cursor, key)
             completion(.success((step.records, cursor.offset)))
         }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastQueues
@@ -11,23 +12,24 @@ enum RedriveTarget: Equatable {
     case original(PartitionKey, offset: Int64)
 
     /// Finds the target; nil if the dead letter must stay. Forged headers can only repeat a message for this group.
-    init?(of record: Record, group: ByteString, _ broker: Broker, now: Int64) {
+    init?(of record: Record, group: ByteString, _ view: BrokerView, now: Int64) {
         func text(_ name: ByteString) -> ByteString? {
             record.headers.last { $0.name == name }?.value.map { ByteString($0) }
         }
         func number(_ name: ByteString) -> Int64? { text(name).flatMap { Int64($0) } }
         guard let topic = text(DeadLetterHeader.topicNumber) else {
-            let isPulled = !broker.subscriptions.has(group: group) || text("RETRY_TOPIC") != nil
+            let isPulled = !view.isSubscribed(group: group) || text("RETRY_TOPIC") != nil
             guard GroupName.isValid(group), isPulled else { return nil }
             self = .retryTopic
             return
         }
-        guard let topic = UInt32(topic), broker.subscriptions.id(group: group, topic: topic) != nil,
+        guard let topic = UInt32(topic), view.isSubscribed(group: group, to: topic),
             text(DeadLetterHeader.group) == group, let partition = UInt32(text(DeadLetterHeader.partition) ?? ""),
             let offset = number(DeadLetterHeader.offset), let timestamp = number(DeadLetterHeader.timestamp)
         else { return nil }
-        let (key, settings) = (PartitionKey(topic: topic, partition: partition), broker.settings(ofTopic: topic))
-        guard let state = broker.partition(key), state.logStartOffset..<state.endOffset ~= offset,
+        let key = PartitionKey(topic: topic, partition: partition)
+        guard let state = view.partition(key), let settings = view.settings(ofTopic: topic),
+            state.logStartOffset..<state.endOffset ~= offset,
             !settings.compacts, offset >= state.cleaning.begun
         else { return nil }
         // An original in the last tenth of its retention might be deleted before a consumer gets it.

@@ -7,7 +7,8 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastRocketMQWire
 
-/// Returns the dead letters of a group to its consumers, on the leader. The caller checks the client's rights.
+/// Returns the dead letters of a group to its consumers, on the leader. The client must be allowed to read and delete
+/// the group. It sees no message, so it needs no right on their topics: the node moves them with its own rights.
 ///
 /// Each step brings the oldest dead letters to their `RedriveTarget`, and then deletes them. So a redrive that fails
 /// can be begun again: it loses nothing, and repeats one step at most. Only the beginning of a topic can be deleted, so
@@ -18,11 +19,13 @@ final class Redrives {
     private struct Redrive {
         let group: ByteString
         let source: PartitionKey
+        /// The node's grant to read `source`.
+        let read: Grant
         /// End of the dead letters when the redrive began. Messages that fail again are not moved again.
         let end: Int64
         let limit: Int
-        /// User whose quota the copies count for; empty for the operator.
-        let payer: ByteString
+        /// Rights of the client. Each step checks them again, and the copies count for its quota.
+        let rights: Rights
         var moved = 0
         /// Offset from which the redrive searches for a dead letter with a target. Those before it have none.
         var searchOffset: Int64 = 0
@@ -45,33 +48,41 @@ final class Redrives {
         (self.gateway, hub, self.reader) = (gateway, gateway.hub, reader)
     }
 
+    private var nodeRights: Rights { hub.authorizer.nodeRights }
+
     /// Moves at most `limit` dead letters. They begin with a retry count of 0. The error is `unknownTopic` if the group
     /// never had any, and `refused(.entryFull)` while another redrive of the group is under way. A redrive stops with
     /// `refused(.unreadableRecords)` at a record whose copy would lack its headers.
-    func redrive(group: ByteString, limit: Int, payer: ByteString = "", completion: @escaping Completion) {
-        guard hub.replica.leader != nil else { return completion(.failure(.notLeader)) }
-        guard let topic = hub.broker.topicNumber(named: HoldfastBroker.Subscription.deadLetterTopic(ofGroup: group)),
-            hub.broker.isQueue(topic: topic) == false, case let source = PartitionKey(topic: topic, partition: 0),
-            let end = hub.broker.partition(source)?.lastStableOffset
+    func redrive(group: ByteString, limit: Int, for rights: Rights, completion: @escaping Completion) {
+        guard hub.replica.isLeader else { return completion(.failure(.notLeader)) }
+        guard let read = nodeRights.grant(.read, .topic, HoldfastBroker.Subscription.deadLetterTopic(ofGroup: group)),
+            let shape = read.shape, !shape.isQueue, let source = shape.key(0),
+            let end = read.partition(0)?.lastStableOffset
         else { return completion(.failure(.unknownTopic)) }
         guard running.insert(group).inserted else { return completion(.failure(.refused(.entryFull))) }
         let finish: Completion = { [unowned self] in
             running.remove(group)
             completion($0)
         }
-        step(Redrive(group: group, source: source, end: end, limit: limit, payer: payer, completion: finish))
+        step(
+            Redrive(
+                group: group, source: source, read: read, end: end, limit: limit, rights: rights, completion: finish))
     }
 
     private func step(_ redrive: Redrive) {
-        guard let partition = hub.broker.partition(redrive.source) else {
+        if [.read, .delete].contains(where: { redrive.rights.mustRefuse($0, .group, redrive.group) }) {
+            return redrive.completion(.failure(.refused(.notAllowed(.group))))
+        }
+        guard let partition = redrive.read.partition(0) else {
             return redrive.completion(.failure(.unknownTopic))
         }
         let (start, offset) = (partition.logStartOffset, max(partition.logStartOffset, redrive.searchOffset))
         guard offset < redrive.end, redrive.moved < redrive.limit else {
             return redrive.completion(.success((redrive.moved, partition.endOffset - start)))
         }
-        let count = min(Self.messagesPerStep, Int(redrive.end - offset))
-        reader.read(redrive.source, from: offset, .init(count: count, bytes: Self.bytesPerStep), connection: 0) {
+        let limits = RecordCursor.Limits(
+            count: min(Self.messagesPerStep, Int(redrive.end - offset)), bytes: Self.bytesPerStep)
+        reader.read(redrive.source, from: offset, limits, with: redrive.read, connection: 0) {
             [unowned self] result in
             switch result {
             case .success(let (records, next)):
@@ -86,7 +97,7 @@ final class Redrives {
 
     private func onRead(_ records: [Record], before end: Int64, areOldest: Bool, _ redrive: Redrive) {
         let now = hub.proxy.leaderMilliseconds
-        let letters = records.map { ($0, RedriveTarget(of: $0, group: redrive.group, hub.broker, now: now)) }
+        let letters = records.map { ($0, RedriveTarget(of: $0, group: redrive.group, nodeRights.view, now: now)) }
         let last = letters.indices.filter { letters[$0].1 != nil }.prefix(redrive.limit - redrive.moved).last
         if areOldest, let last { return move(letters[...last], before: records[last].offset + 1, redrive) }
         if areOldest, records.isEmpty || redrive.found >= end { return move(letters[...], before: end, redrive) }
@@ -108,17 +119,9 @@ final class Redrives {
             }
         }
         // Deduplication would take such a copy for a repeat, and drop it.
-        guard kept.isEmpty || hub.broker.dedup[redrive.source.topic] == nil else {
+        guard kept.isEmpty || !nodeRights.view.deduplicates(topic: redrive.source.topic) else {
             let reason = "this redrive needs a dead-letter topic without deduplication"
             return redrive.completion(.failure(.reservedTopic(reason: reason)))
-        }
-        if !redrive.payer.isEmpty {
-            let bytes = (retries + kept).reduce(0) { sum, copy in
-                copy.headers.reduce(sum + (copy.key?.count ?? 0) + (copy.value?.count ?? 0)) {
-                    $0 + $1.name.count + ($1.value?.count ?? 0)
-                }
-            }
-            hub.quotas.charge(.producerByteRate, bytes: bytes, to: redrive.payer)
         }
         var (next, open, failure) = (redrive, originals.count + 1, OperationError?.none)
         next.moved += letters.count - kept.count
@@ -127,38 +130,45 @@ final class Redrives {
             if open > 0 { return }
             if let failure { return redrive.completion(.failure(failure)) }
             if kept.isEmpty { return delete(before: offset, next) }
-            hub.proxy.append(kept, to: redrive.source, deadline: hub.now + Self.stepTimeout) { [unowned self] in
-                if let error = $0.error { redrive.completion(.failure(error)) } else { delete(before: offset, next) }
+            append(kept, to: redrive.source, redrive, deadline: hub.now + Self.stepTimeout) { [unowned self] in
+                if let error = $0 { redrive.completion(.failure(error)) } else { delete(before: offset, next) }
             }
         }
         for key in originals.keys.sorted() {
-            do {
-                try hub.subscriptions.manager().redeliver(originals[key] ?? [], group: group, at: key) {
-                    onStored($0.error.map { OperationError($0) })
-                }
-            } catch {
-                onStored(error)
+            hub.subscriptions.redeliver(originals[key] ?? [], group: group, at: key, for: nodeRights) {
+                onStored($0.error)
             }
         }
         if retries.isEmpty { return onStored(nil) }
         let topic = RocketMQTopic(retriesOf: group)
-        let user = Principal(declaredBy: redrive.payer)
+        let user = redrive.rights.client.principal
         hub.proxy.createTopic(
-            topic.storedName, partitions: 1, configs: Topics.configs(of: topic), by: user, deadline: deadline
+            topic.storedName, partitions: 1, configs: Topics.configs(of: topic), for: nodeRights, by: user,
+            deadline: deadline
         ) { [unowned self] error in
-            guard let target = gateway.topics.find(topic)?.key(0) else { return onStored(error ?? .unknownTopic) }
+            guard let target = gateway.topics.find(topic, for: nodeRights)?.key(0) else {
+                return onStored(error ?? .unknownTopic)
+            }
             let origin = RocketMQTopic(deadLettersOf: group).storedName
-            let sources = hub.broker.missingSources(of: target.topic, forCopyFrom: origin)
-            hub.proxy.addSources(sources, to: target.topic, of: group, by: user, deadline: deadline) {
+            let sources = nodeRights.view.missingSources(of: target.topic, forCopyFrom: origin) ?? []
+            hub.proxy.addSources(sources, to: target.topic, of: group, for: nodeRights, by: user, deadline: deadline) {
                 [unowned self] error in
                 if let error { return onStored(error) }
-                hub.proxy.append(retries, to: target, deadline: deadline) { onStored($0.error) }
+                append(retries, to: target, redrive, deadline: deadline, onStored)
             }
         }
     }
 
+    private func append(
+        _ copies: [NewRecord], to key: PartitionKey, _ redrive: Redrive, deadline: Instant,
+        _ completion: @escaping (OperationError?) -> Void
+    ) {
+        guard let grant = nodeRights.grant(.write, onTopic: key.topic) else { return completion(.unknownTopic) }
+        hub.proxy.append(copies, to: key, with: grant, by: redrive.rights, deadline: deadline) { completion($0.error) }
+    }
+
     private func delete(before offset: Int64, _ redrive: Redrive) {
-        hub.propose([.records(.delete(redrive.source, before: offset))]) { [unowned self] outcomes in
+        hub.submit([.records(.delete(redrive.source, before: offset))], for: nodeRights) { [unowned self] outcomes in
             if let error = OperationError(outcomes[0]) { redrive.completion(.failure(error)) } else { step(redrive) }
         }
     }

@@ -51,15 +51,15 @@ final class Rewinds {
     }
 
     /// Whether the group's offset may move to `offset`. Orderly consumers and pull consumers make no send-backs.
-    func allowsCommit(of offset: Int64, _ key: Key, by session: RocketMQSession) -> Bool {
-        if isLocked(key) || session.registration?.groups[key.group]?.consumer.kind == .pull { return true }
+    func allowsCommit(of offset: Int64, _ key: Key, _ grant: ConsumerGrant, by session: RocketMQSession) -> Bool {
+        if isLocked(key, grant) || session.registration?.groups[key.group]?.consumer.kind == .pull { return true }
         // A stopping node accepts no connection, so it may miss a send-back.
-        return !gateway.isStopping && offset <= min(reach(key, of: session), partitions[key]?.ceiling ?? .max)
+        return !gateway.isStopping && offset <= min(reach(key, grant, of: session), partitions[key]?.ceiling ?? .max)
     }
 
     /// Decides whether a pull is served. `completion` gets nil if so, and otherwise the offset of the rewind.
     func check(
-        _ pull: PullRequest, of topic: RocketMQTopic, _ key: Key, by session: RocketMQSession,
+        _ pull: PullRequest, of topic: RocketMQTopic, _ key: Key, _ grant: ConsumerGrant, by session: RocketMQSession,
         completion: @escaping (Result<Int64?, OperationError>) -> Void
     ) {
         let (offset, commits) = (pull.offset, pull.flags.contains(.commitsOffset))
@@ -74,14 +74,14 @@ final class Rewinds {
             }
         }
         // A consumer whose pull has an offset to commit has read before. Under a lock, it has lost nothing on its way.
-        let isLocked = isLocked(key)
-        if offset <= reach(key, of: session) || isLocked && commits {
+        let isLocked = isLocked(key, grant)
+        if offset <= reach(key, grant, of: session) || isLocked && commits {
             extend(key, of: session, to: offset)
             return completion(.success(nil))
         }
         // Pull consumers and broadcasting consumers may read anywhere.
         guard commits || isLocked else { return completion(.success(nil)) }
-        findStart(key, of: topic, for: session.link.account) { [unowned self] result in
+        findStart(key, of: topic, for: grant.rights) { [unowned self] result in
             guard case .success(let found) = result else { return completion(result) }
             let start = min(max(found ?? offset, partitions[key]?.reach[session.number] ?? 0), offset)
             extend(key, of: session, to: start)
@@ -91,7 +91,7 @@ final class Rewinds {
 
     /// Finds the group's offset after this node's waiting offsets are stored, so that few messages repeat.
     private func findStart(
-        _ key: Key, of topic: RocketMQTopic, for account: LedgerAccount,
+        _ key: Key, of topic: RocketMQTopic, for rights: Rights,
         _ completion: @escaping (Result<Int64?, OperationError>) -> Void
     ) {
         let call = FindOffsetCall(
@@ -99,15 +99,17 @@ final class Rewinds {
         committer.whenStored(group: key.group, of: key.principal) { [unowned self] error in
             if let error { return completion(.failure(error)) }
             let deadline = hub.now + gateway.settings.consumers.queryTimeout
-            hub.proxy.call(call, for: account, deadline: deadline, completion: completion)
+            hub.proxy.call(call, for: rights, deadline: deadline, completion: completion)
         }
     }
 
-    private func isLocked(_ key: Key) -> Bool { hub.broker.locks(ofGroup: key.group)?.holder(of: key.partition) != nil }
+    private func isLocked(_ key: Key, _ grant: ConsumerGrant) -> Bool {
+        grant.group.groupLocks?.holder(of: key.partition) != nil
+    }
 
-    private func reach(_ key: Key, of session: RocketMQSession) -> Int64 {
-        let stored = hub.broker.offsets(ofGroup: key.group).offset(of: key.partition)?.offset
-        let start = stored ?? hub.broker.partition(key.partition)?.logStartOffset ?? 0
+    private func reach(_ key: Key, _ grant: ConsumerGrant, of session: RocketMQSession) -> Int64 {
+        let stored = grant.group.groupOffsets.offset(of: key.partition)?.offset
+        let start = stored ?? grant.topic.partition(key.partition.partition)?.logStartOffset ?? 0
         return max(partitions[key]?.reach[session.number] ?? 0, start)
     }
 

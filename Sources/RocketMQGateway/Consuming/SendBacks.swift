@@ -82,20 +82,15 @@ final class SendBacks {
 
     /// The topic for a send. A consumer that sends its own copy to the retry topic has counted the failure already. An
     /// orderly consumer does that only after its last attempt.
-    func destination(of header: SendRequest, to topic: RocketMQTopic) -> RocketMQTopic {
+    func destination(of header: SendRequest, to topic: RocketMQTopic, for rights: Rights) -> RocketMQTopic {
         guard topic.holdsRetries, let group = topic.group, header.reconsumeTimes > 0,
-            header.reconsumeTimes > Self.retries(header.maxReconsumeTimes) || hub.broker.locks(ofGroup: group) != nil
+            header.reconsumeTimes > Self.retries(header.maxReconsumeTimes) || rights.view.locks(ofGroup: group) != nil
         else { return topic }
         return RocketMQTopic(deadLettersOf: group)
     }
 
     private static func retries(_ requested: Int32?) -> Int32 {
         requested.flatMap { $0 < 0 ? nil : $0 } ?? defaultRetries
-    }
-
-    private func offset(at locator: Locator, group: ByteString) -> Int64 {
-        let committed = hub.broker.offsets(ofGroup: group).offset(of: locator.key)?.offset
-        return locator.offset(near: committed ?? hub.broker.partition(locator.key)?.endOffset ?? 0)
     }
 
     // MARK: Reading the original
@@ -112,14 +107,17 @@ final class SendBacks {
                 paused.append(sendBack)
                 return done()
             }
-            guard let (topic, offset) = locate(sendBack) else { return done() }
+            guard let (topic, offset, grant) = locate(sendBack) else { return done() }
             // Its own cursor keeps a send-back from replacing that of the connection's pulls.
             let connection = ~sendBack.responder.session.number
-            reader.read(sendBack.locator.key, from: offset, .init(), connection: connection) { [unowned self] result in
+            reader.read(sendBack.locator.key, from: offset, .init(), with: grant, connection: connection) {
+                [unowned self] result in
                 switch result {
                 case .success(let (records, _)) where records.first?.offset == offset:
                     store(records[0], of: topic, sendBack)
                 case .failure(.unreadable): paused.append(sendBack)
+                // The client must keep its message, so a lost right must not pass for a missing original.
+                case .failure(let error) where error.isForbidden: end(sendBack, RocketMQError(error))
                 default: end(sendBack, .missingOriginal)
                 }
                 done()
@@ -128,20 +126,23 @@ final class SendBacks {
     }
 
     /// Finds the original. If it returns nil, the send-back has ended or begins again later.
-    private func locate(_ sendBack: SendBack) -> (topic: RocketMQTopic, offset: Int64)? {
-        let key = sendBack.locator.key
+    private func locate(_ sendBack: SendBack) -> (topic: RocketMQTopic, offset: Int64, grant: Grant)? {
+        let (key, group) = (sendBack.locator.key, sendBack.header.group)
         // A forged locator may name a queue, also an internal one.
-        if let topic = hub.broker.name(ofTopic: key.topic).flatMap(RocketMQTopic.init(storedName:)),
-            hub.broker.isQueue(topic: key.topic) == false, let partition = hub.broker.partition(key)
-        {
-            if sendBack.rights.mustRefuse(.read, .topic, topic.storedName)
-                || sendBack.rights.mustRefuse(.read, .group, sendBack.header.group)
-            {
+        if sendBack.rights.view.hasNamedTopic(key.topic) {
+            guard let grant = sendBack.rights.grant(.read, onTopic: key.topic),
+                !sendBack.rights.mustRefuse(.read, .group, group)
+            else {
                 end(sendBack, RocketMQError(.noPermission, "the client may not read the message's topic or the group"))
                 return nil
             }
-            let offset = offset(at: sendBack.locator, group: sendBack.header.group)
-            if (partition.logStartOffset..<partition.lastStableOffset).contains(offset) { return (topic, offset) }
+            let offset = gateway.topics.offset(at: sendBack.locator, group: group)
+            if let topic = RocketMQTopic(storedName: grant.name), grant.shape?.isQueue == false,
+                let partition = grant.partition(key.partition),
+                (partition.logStartOffset..<partition.lastStableOffset).contains(offset)
+            {
+                return (topic, offset, grant)
+            }
         }
         if sendBack.hasCaughtUp {
             end(sendBack, .missingOriginal)
@@ -164,10 +165,10 @@ final class SendBacks {
             || retries >= Self.retries(header.maxReconsumeTimes)
         let target = isDead ? RocketMQTopic(deadLettersOf: header.group) : RocketMQTopic(retriesOf: header.group)
         // The consumer could never read its copy.
-        if sendBack.rights.mustRefuse(.read, .topic, target.storedName) {
+        guard let read = sendBack.rights.grant(.read, .topic, target.storedName) else {
             return end(sendBack, RocketMQError(.noPermission, "the client may not read all sources of \(target.name)"))
         }
-        guard let key = gateway.topics.find(target)?.key(0) else {
+        guard let key = target.matching(read.shape)?.key(0) else {
             // The original is read again afterwards, so that waiting takes little memory.
             return gateway.topics.create(target, by: sendBack.rights, deadline: .distantFuture) {
                 [unowned self] result in
@@ -175,15 +176,10 @@ final class SendBacks {
                 onRefused(sendBack, isDead: isDead, error)
             }
         }
-        let sources = hub.broker.missingSources(of: key.topic, forCopyFrom: topic.storedName)
-        guard sources.isEmpty else {
-            let user = sendBack.rights.client.principal
-            return hub.proxy.addSources(sources, to: key.topic, of: header.group, by: user, deadline: .distantFuture) {
-                [unowned self] error in
-                guard let error, error != .refused(.unknownTopic) else { return paused.append(sendBack) }
-                onRefused(sendBack, isDead: isDead, RocketMQError(error))
-            }
+        guard let sources = sendBack.rights.view.missingSources(of: key.topic, forCopyFrom: topic.storedName) else {
+            return end(sendBack, RocketMQError(.refused(.notAllowed(.topic))))
         }
+        guard sources.isEmpty else { return add(sources, to: key.topic, sendBack, isDead: isDead) }
         if mustWait(sendBack) { return paused.append(sendBack) }
         var copy = NewRecord(
             copying: original, of: topic, retryCount: min(retries, .max - 1) + 1, at: hub.proxy.leaderMilliseconds)
@@ -199,19 +195,34 @@ final class SendBacks {
             $0 + 64 + $1.name.count + ($1.value?.count ?? 0)
         }
         copyBytes += bytes
-        // The copy counts as the client's own write.
-        sendBack.responder.charge(.producerByteRate, bytes: bytes)
         let finish = { [unowned self] (error: OperationError?) in
             copyBytes -= bytes
             onStored(sendBack, isDead: isDead, error)
         }
-        let account = sendBack.responder.account
+        // The copy counts as the client's own write. With the node's grant, no later change of the rules drops it.
+        let (grant, payer) = (gateway.topics.grantCopying(after: read), sendBack.rights)
         if isDead || !copy.fitsDelayQueue {
-            return hub.proxy.append([copy], to: key, for: account, deadline: .distantFuture) { finish($0.error) }
+            return hub.proxy.append([copy], to: key, with: grant, by: payer, deadline: .distantFuture) {
+                finish($0.error)
+            }
         }
         let level = header.delayLevel > 0 ? Int(header.delayLevel) : 3 + Int(retries)
         let due = DelayOperations.Due.after(gateway.settings.delay(ofLevel: level))
-        hub.delays.append(copy, to: key, due: due, for: account, deadline: .distantFuture) { finish($0.error) }
+        hub.delays.append(copy, to: key, due: due, with: grant, by: payer, deadline: .distantFuture) {
+            finish($0.error)
+        }
+    }
+
+    /// Adds sources to the target. The send-back then begins again.
+    private func add(_ sources: [ByteString], to topic: UInt32, _ sendBack: SendBack, isDead: Bool) {
+        let group = sendBack.header.group
+        hub.proxy.addSources(sources, to: topic, of: group, for: sendBack.rights, deadline: .distantFuture) {
+            [unowned self] error in
+            guard let error, error != .refused(.unknownTopic) else { return paused.append(sendBack) }
+            // A lost right is no reason for a dead letter.
+            if error.isForbidden { return end(sendBack, RocketMQError(error)) }
+            onRefused(sendBack, isDead: isDead, RocketMQError(error))
+        }
     }
 
     private func onStored(_ sendBack: SendBack, isDead: Bool, _ error: OperationError?) {
@@ -255,7 +266,7 @@ final class SendBacks {
         gateway.metrics.failedSendBacks += 1
         gateway.consumers.warn("a failed message of group \(group) cannot be stored for a retry: \(error.remark)")
         guard let readers, error != .missingOriginal else { return nil }
-        let offset = offset(at: locator, group: group)
+        let offset = gateway.topics.offset(at: locator, group: group)
         gateway.consumers.rewinds.onFailedSendBack(readers, at: offset)
         return offset
     }

@@ -21,15 +21,16 @@ struct GRPCClient {
         let topic = try message.topic(1)
         try request.require(.describe, topic)
         let (call, topics, queue) = (call, gateway.topics, try Self.queue(0, of: message, endpoints: 2))
+        let rights = request.rights
         let finish = { (error: RocketMQError?) in
-            if topics.find(topic) == nil { return call.responder.fail(error ?? .unknown(topic)) }
+            if topics.find(topic, for: rights) == nil { return call.responder.fail(error ?? .unknown(topic)) }
             call.respond { $0.bytes(2, queue) }
         }
-        if topics.find(topic) != nil { return finish(nil) }
+        if topics.find(topic, for: rights) != nil { return finish(nil) }
         let creates =
             gateway.settings.autoCreateTopics && topic.group == nil && topic != .template && topic != .parked
             && request.rights.allowCreating(topic: topic.storedName)
-        let lookUp = { [rights = request.rights] in
+        let lookUp = {
             guard creates else { return topics.catchUp(deadline: call.leaderDeadline, completion: finish) }
             topics.create(topic, partitions: Self.newPartitions, by: rights, deadline: call.leaderDeadline) {
                 finish($0.error)
@@ -113,8 +114,8 @@ struct GRPCClient {
                 if filter.integer(1) == 2 { subscription.expressionType = "SQL92" }
                 return subscription
             })
-        let numbers = topics.compactMap { gateway.topics.find($0)?.number }
-        let rules = SubscriptionSettings(group: group, .rocketMQ, topics: numbers, gateway.hub.broker)
+        let numbers = topics.compactMap { gateway.topics.find($0, for: request.rights)?.number }
+        let rules = try request.responder.grantReading(group: group).rocketMQSettings(topics: numbers)
         settings.message(3) { policy in
             policy.integer(1, rules.deliveryLimit)
             policy.message(3) { for delay in rules.retryDelays { $0.duration(1, .milliseconds(delay)) } }

@@ -31,14 +31,15 @@ final class GRPCConsumers {
     var waitingCount: Int { waiting.count }
 
     /// Checks the client's rights, and returns the topic's number.
-    private func open(_ topic: RocketMQTopic, for group: ByteString, _ call: GRPCCall) throws(RocketMQError) -> UInt32 {
-        try call.responder.require(.read, group: group)
-        try call.responder.require(.read, topic)
-        guard let number = gateway.topics.find(topic)?.number else { throw .unknown(topic) }
-        guard hub.broker.isQueue(topic: number) == false else {
+    private func open(
+        _ topic: RocketMQTopic, for group: ByteString, _ call: GRPCCall
+    ) throws(RocketMQError) -> (number: UInt32, grant: ConsumerGrant) {
+        let grant = try call.responder.grantConsuming(topic, group: group)
+        guard let shape = topic.matching(grant.topic.shape) else { throw .unknown(topic) }
+        guard !shape.isQueue else {
             throw RocketMQError(.noPermission, "topic \(topic.name) is an AMQP queue; only AMQP consumers can read it")
         }
-        return number
+        return (shape.number, grant)
     }
 
     private static func milliseconds(ofInvisibleTime time: Duration, minimum: Int64) throws(GRPCStatus) -> Int64 {
@@ -52,7 +53,8 @@ final class GRPCConsumers {
 
     func receive(_ call: GRPCCall, _ message: ProtobufMessage, clientID: ByteString) throws {
         let (group, topic) = (try message.group(1), try message.message(2).topic(1))
-        let (number, renews, attempt) = (try open(topic, for: group, call), message.integer(6) != 0, message.bytes(8))
+        let (number, grant) = try open(topic, for: group, call)
+        let (renews, attempt) = (message.integer(6) != 0, message.bytes(8))
         guard message.integer(4) > 0 else { throw GRPCStatus(.badRequest, "the batch size must be at least 1") }
         try requireRoom(call, renews: renews)
         guard call.session.base.heldBytes < Self.maximumWaitingBytes else {
@@ -69,15 +71,14 @@ final class GRPCConsumers {
         let wanted = min(message.has(7) ? try message.duration(7) : .hours(1), call.deadline - hub.now - .seconds(1))
         let wait = min(max(wanted, Self.waits.lowerBound), Self.waits.upperBound)
         take.waitMilliseconds = wait.wholeMilliseconds
-        take.user = user
         try call.hold(message, besides: take.filter?.memoryBytes ?? 0)
         waiting[token] = (call, hub.now + wait)
         call.onCancel = { [unowned self, id = ObjectIdentifier(call)] in
             // A repeat with the same token may have replaced this call.
             guard let newest = waiting[token]?.call, ObjectIdentifier(newest) == id else { return }
-            hub.subscriptions.cancel(group: group, token: token)
+            hub.subscriptions.cancel(token: token, with: grant)
         }
-        hub.subscriptions.take(take, deadline: call.leaderDeadline + wait) { [unowned self] result in
+        hub.subscriptions.take(take, with: grant, deadline: call.leaderDeadline + wait) { [unowned self] result in
             if waiting[token]?.call === call { waiting[token] = nil }
             var receipts: [TakeReceipt] = []
             do {
@@ -87,10 +88,9 @@ final class GRPCConsumers {
                 }
                 if taken.isEmpty { return call.respond(GRPCStatus(.messageNotFound, "no new message")) { _ in } }
                 guard call.isOpen else { throw GRPCStatus(.unavailable, "the client has gone") }
-                _ = try open(topic, for: group, call)
                 try requireRoom(call, renews: renews)
                 try deliver(taken, of: topic, token: token, for: time, to: call)
-                if renews { renewals.add(receipts, group: group, topic: number, of: call) }
+                if renews { renewals.add(receipts, topic: number, with: grant, of: call.session) }
             } catch {
                 let hasGone = !call.isOpen
                 call.fail(error)
@@ -98,7 +98,7 @@ final class GRPCConsumers {
                 // return only after their invisible time, as they do if the release fails.
                 guard hasGone, !mayRepeat, !receipts.isEmpty else { return }
                 hub.subscriptions.settle(
-                    receipts, group: group, topic: number, .release, milliseconds: min(time.wholeMilliseconds, 1_000),
+                    receipts, topic: number, .release, milliseconds: min(time.wholeMilliseconds, 1_000), with: grant,
                     deadline: call.leaderDeadline
                 ) { _ in }
             }
@@ -150,7 +150,6 @@ final class GRPCConsumers {
         }
         let bytes = responses.reduce(0) { $0 + $1.count }
         gateway.traffic.countOut(Int64(responses.count), bytes: bytes, topic: taken[0].key.topic)
-        call.responder.charge(.consumerByteRate, bytes: bytes)
         let timestamp = ProtobufWriter.encode { $0.duration(3, .milliseconds(hub.proxy.leaderMilliseconds)) }
         call.respond(more: responses + [timestamp]) { _ in }
     }
@@ -208,12 +207,11 @@ final class GRPCConsumers {
         _ message: ProtobufMessage, _ respond: @escaping ([GRPCStatus]) -> Void
     ) throws {
         let (group, receipts) = (try message.group(1), handles.map(TakeReceipt.init(handle:)))
-        let topic = try open(try message.topic(2), for: group, call)
+        let (topic, grant) = try open(try message.topic(2), for: group, call)
         try call.hold(message)
         renewals.remove(receipts, of: call.session)
         hub.subscriptions.settle(
-            receipts, group: group, topic: topic, type, milliseconds: milliseconds,
-            by: call.responder.account, deadline: call.leaderDeadline
+            receipts, topic: topic, type, milliseconds: milliseconds, with: grant, deadline: call.leaderDeadline
         ) { result in
             let invalid = GRPCStatus(.invalidReceipt, "the receipt is not that of the message's newest delivery")
             do { respond(try result.mapError { RocketMQError($0) }.get().map { $0 ? .ok : invalid }) } catch {

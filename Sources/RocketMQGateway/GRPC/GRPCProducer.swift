@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastDigests
@@ -24,7 +25,7 @@ struct GRPCProducer {
         var (header, command) = (SendRequest(), request.command)
         (header.topic, header.producerGroup, header.partition) = (topic.name, ByteSlice(topic.name), -1)
         (header.bornTimestamp, header.systemFlags.rawValue) = (first.bornTime, first.isCompressed ? 1 : 0)
-        if !first.group.isEmpty, let count = gateway.topics.find(topic)?.partitionCount {
+        if !first.group.isEmpty, let count = gateway.topics.find(topic, for: request.rights)?.partitionCount {
             header.partition = Int32(Partitioner.partition(forKey: first.group, count: count))
         }
         if messages.count == 1 {

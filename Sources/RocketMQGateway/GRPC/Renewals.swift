@@ -11,8 +11,7 @@ final class Renewals {
     /// The undecided messages of one response.
     private struct Delivery {
         let session: GRPCSession
-        let rights: Rights
-        let group: ByteString
+        let grant: ConsumerGrant
         let topic: UInt32
         let end: Instant
         /// Charge for all messages of the response. The set keeps their memory until the last one is decided.
@@ -45,13 +44,12 @@ final class Renewals {
     }
 
     /// Adds the messages of one token, or replaces them.
-    func add(_ receipts: [TakeReceipt], group: ByteString, topic: UInt32, of call: GRPCCall) {
-        let (session, rights) = (call.session, call.responder.rights)
+    func add(_ receipts: [TakeReceipt], topic: UInt32, with grant: ConsumerGrant, of session: GRPCSession) {
         guard let token = receipts.first?.token else { return }
         if let old = deliveries[token] { remove(Array(old.receipts), of: old.session) }
         let new = Delivery(
-            session: session, rights: rights, group: group, topic: topic, end: hub.now + settings.maximumRenewalAge,
-            charge: hub.replica.ledger.charge(receipts.count, of: .renewals, for: rights.client.principal),
+            session: session, grant: grant, topic: topic, end: hub.now + settings.maximumRenewalAge,
+            charge: hub.replica.ledger.charge(receipts.count, of: .renewals, for: grant.rights.client.principal),
             receipts: Set(receipts), due: hub.now + settings.renewalInterval)
         deliveries[token] = new
         order.append((token, new.due))
@@ -80,20 +78,18 @@ final class Renewals {
             work += 8 + receipts.count
             // A quota keeps the node from reading the client's heartbeats.
             let isAlive = session.link.isMuted || now - session.lastCall < settings.maximumSilence
-            let mayRead =
-                delivery.rights.allow(.read, .group, delivery.group)
-                && delivery.rights.allow(.read, .topic, hub.broker.name(ofTopic: delivery.topic) ?? "")
-            guard session.link.isOpen, isAlive, mayRead, now < delivery.end else {
+            guard session.link.isOpen, isAlive, now < delivery.end else {
                 remove(receipts, of: session)
                 continue
             }
             deliveries[token]?.due = next
             order.append((token, next))
             hub.subscriptions.settle(
-                receipts, group: delivery.group, topic: delivery.topic, .renew,
-                milliseconds: settings.renewalTime.wholeMilliseconds, deadline: next
+                receipts, topic: delivery.topic, .renew,
+                milliseconds: settings.renewalTime.wholeMilliseconds, with: delivery.grant, deadline: next
             ) { [unowned self] result in
-                // After a failure, the next renewal is still in time.
+                if result.error?.isForbidden == true { return remove(receipts, of: session) }
+                // After another failure, the next renewal is still in time.
                 guard case .success(let areValid) = result else { return }
                 remove(zip(receipts, areValid).filter { !$1 }.map(\.0), of: session)
             }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -12,10 +13,10 @@ extension RocketMQGateway {
 
     package func report(ofGroup name: ByteString) -> GroupReport? {
         guard GroupName.isValid(name) else { return nil }
-        let (broker, memberCount) = (hub.broker, consumers.members.members(of: name).count)
-        let offsets = broker.offsets(ofGroup: name)
-        let retries = broker.topic(named: RocketMQTopic(retriesOf: name).storedName)
-        let deadLetters = broker.topic(named: RocketMQTopic(deadLettersOf: name).storedName)
+        let (view, memberCount) = (hub.authorizer.nodeRights.view, consumers.members.members(of: name).count)
+        let offsets = view.offsets(ofGroup: name)
+        let retries = view.topic(named: RocketMQTopic(retriesOf: name).storedName)
+        let deadLetters = view.topic(named: RocketMQTopic(deadLettersOf: name).storedName)
         guard
             memberCount > 0 || retries != nil || deadLetters != nil
                 || offsets.first?.metadata == CommittedOffset.permanentMetadata
@@ -29,17 +30,17 @@ extension RocketMQGateway {
         }
         return GroupReport(
             memberCount: memberCount, retries: due ?? 0,
-            deadLetters: deadLetters.map { broker.size(ofTopic: $0.number).records } ?? 0,
+            deadLetters: deadLetters.flatMap { view.recordCount(ofTopic: $0.number) } ?? 0,
             deadLetterTopic: deadLetters?.name)
     }
 
     package var redrivesGroups: Bool { true }
 
     package func redrive(
-        group: ByteString, limit: Int, payer: ByteString = "",
+        group: ByteString, limit: Int, for rights: Rights,
         completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
     ) {
-        consumers.redrives.redrive(group: group, limit: limit, payer: payer) {
+        consumers.redrives.redrive(group: group, limit: limit, for: rights) {
             completion($0.map { (Int64($0.moved), $0.left) })
         }
     }

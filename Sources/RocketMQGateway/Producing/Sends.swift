@@ -14,6 +14,8 @@ struct SendState {
     let bornAddress: UInt32
     /// The last lookup of a topic. Its result holds for a moment, so that the sends behind it do not each wait as long.
     fileprivate var lookup: (topic: RocketMQTopic, creates: Bool, error: RocketMQError?, end: Instant)?
+    /// Grant of the last send. The next send often has the same topic and signer.
+    fileprivate var grant: Grant?
     /// Reason why the held send's topic could not get its sources.
     fileprivate var sourceError: OperationError?
     /// Result from the worker thread, with the frame that it belongs to.
@@ -39,7 +41,7 @@ final class Sends {
     /// Counter that spreads the sends without a partition.
     private var nextPartition: UInt32 = 0
     /// The last topic that a send of this turn has found. The next send often has the same.
-    private var recent: (name: ByteString, found: Topics.Found)?
+    private var recent: (name: ByteString, found: TopicShape, settings: TopicSettings)?
     /// The leader's time at the first send of this turn, in milliseconds since 1970.
     private var turnMilliseconds: Int64?
 
@@ -52,38 +54,54 @@ final class Sends {
     func send(_ request: Request, _ header: SendRequest) throws(RocketMQError) {
         let named = try RocketMQTopic(header.topic)
         if let error = request.session.sending.sourceError.take() { throw RocketMQError(error) }
-        let topic = gateway.consumers.sendBacks.destination(of: header, to: named)
-        // A consumer writes its own copy of a failed message if its send-back has failed.
-        let isCopy = topic.group != nil
-        try request.require(isCopy ? .read : .write, topic)
+        let topic = gateway.consumers.sendBacks.destination(of: header, to: named, for: request.rights)
+        let grant = try grant(toSendTo: topic, request)
         if topic == .template || topic == .parked {
             throw RocketMQError(.noPermission, "topic \(topic.name) takes no messages from clients")
         }
         // After a refusal, the client's retry at another node makes no duplicate. A oneway send has no retry.
         if gateway.isStopping, !request.responder.isOneway { throw .unavailable("the node stops") }
-        guard let key = partition(header.partition, of: topic) else { return try lookUp(topic, header, request) }
-        guard var send = try decode(request, header, topic, key) else { return }
+        guard let key = partition(header.partition, of: topic, request.rights), let (_, found, settings) = recent else {
+            return try lookUp(topic, header, request)
+        }
+        // A grant from before the topic's creation is valid, but slower to check.
+        if grant.topic != key.topic { request.session.sending.grant = nil }
+        guard var send = try decode(request, header, topic, settings) else { return }
         if named.holdsRetries, topic.holdsDeadLetters { send.delay = nil }
         try gateway.spool?.check(send, to: topic)
         if let group = topic.group, try holdForSources(of: send, in: key.topic, group: group, request) { return }
-        request.responder.charge(.producerByteRate, bytes: send.bytes)
-        try store(send, header, to: key, request.responder)
+        if send.isHalf || send.delay != nil, found.isQueue {
+            throw .illegal("the topic is an AMQP queue, which takes no delayed or half messages")
+        }
+        let write = grant.operation == .write ? grant : gateway.topics.grantCopying(after: grant)
+        try store(send, header, to: key, with: write, request.responder)
+    }
+
+    /// A consumer writes its own copy of a failed message if its send-back has failed. That needs the right to read.
+    private func grant(toSendTo topic: RocketMQTopic, _ request: Request) throws(RocketMQError) -> Grant {
+        if let last = request.session.sending.grant, last.rights === request.rights, last.name == topic.storedName,
+            last.isCurrent
+        {
+            return last
+        }
+        let grant = try request.responder.grant(topic.group == nil ? .write : .read, topic)
+        request.session.sending.grant = grant
+        return grant
     }
 
     private func store(
-        _ send: DecodedSend, _ header: SendRequest, to key: PartitionKey, _ responder: Responder
+        _ send: DecodedSend, _ header: SendRequest, to key: PartitionKey, with grant: Grant, _ responder: Responder
     ) throws(RocketMQError) {
-        if send.isHalf || send.delay != nil, hub.broker.isQueue(topic: key.topic) == true {
-            throw .illegal("the topic is an AMQP queue, which takes no delayed or half messages")
-        }
+        let payer = responder.rights
         let deadline = hub.now + gateway.settings.sendTimeout
         let receipt = Receipt(responder: responder, target: key, count: send.records.count, bytes: send.bytes)
         if send.isHalf {
             return try gateway.transactions.prepare(
-                send.records[0], header, to: key, of: responder.session, deadline: deadline, completion: receipt.send)
+                send.records[0], header, to: key, with: grant, of: responder.session, deadline: deadline,
+                completion: receipt.send)
         }
         guard let delay = send.delay else {
-            return hub.proxy.append(send.records, to: key, for: responder.account, deadline: deadline) { result in
+            return hub.proxy.append(send.records, to: key, with: grant, by: payer, deadline: deadline) { result in
                 // This node has chosen the timestamp, so the fault is in a node's clock, and a retry may succeed.
                 if case .failure(.refused(.timestampOutOfRange)) = result {
                     return receipt.responder.fail(.unavailable("the clocks of the nodes differ"))
@@ -97,18 +115,20 @@ final class Sends {
             case .duration(let duration): .after(duration)
             case .until(let time): .at(time)
             }
-        hub.delays.append(send.records[0], to: key, due: due, for: responder.account, deadline: deadline) {
+        hub.delays.append(send.records[0], to: key, due: due, with: grant, by: payer, deadline: deadline) {
             receipt.send($0, transactionID: nil)
         }
     }
 
     // MARK: Topics
 
-    /// Key of the partition that a send names; nil if this node does not know it.
-    private func partition(_ partition: Int32, of topic: RocketMQTopic) -> PartitionKey? {
+    /// Key of the partition that a send names; nil if this node does not know it. Otherwise `recent` is its topic.
+    private func partition(_ partition: Int32, of topic: RocketMQTopic, _ rights: Rights) -> PartitionKey? {
         if let recent, recent.name == topic.name, let key = recent.found.key(partition) { return key }
-        guard let found = gateway.topics.find(topic) else { return nil }
-        recent = (topic.name, found)
+        guard let found = gateway.topics.find(topic, for: rights),
+            let settings = rights.view.settings(ofTopic: found.number)
+        else { return nil }
+        recent = (topic.name, found, settings)
         // A client that knows only the template's route takes a group's topic to have several partitions.
         if topic.group != nil { return found.key(partition) ?? found.key(0) }
         if partition >= 0 { return found.key(partition) }
@@ -128,14 +148,14 @@ final class Sends {
             guard claimed.count == 1 else { throw .illegal("the messages of a send must have the same RETRY_TOPIC") }
             let origin = try RocketMQTopic(name)
             try request.require(.read, origin)
-            guard gateway.topics.find(origin) != nil else { continue }
-            missing.formUnion(hub.broker.missingSources(of: target, forCopyFrom: origin.storedName))
+            guard gateway.topics.find(origin, for: request.rights) != nil else { continue }
+            missing.formUnion(request.rights.view.missingSources(of: target, forCopyFrom: origin.storedName) ?? [])
         }
         if missing.isEmpty { return false }
         let (session, responder) = (request.session, try request.responder.holding(request.frame.count))
         session.link.hold(request.frame)
-        let (user, deadline) = (request.rights.client.principal, hub.now + gateway.settings.sendTimeout)
-        hub.proxy.addSources(missing.sorted(), to: target, of: group, by: user, deadline: deadline) { error in
+        let (rights, deadline) = (request.rights, hub.now + gateway.settings.sendTimeout)
+        hub.proxy.addSources(missing.sorted(), to: target, of: group, for: rights, deadline: deadline) { error in
             responder.finish()
             session.sending.sourceError = error
             session.link.release()
@@ -147,7 +167,7 @@ final class Sends {
     /// its route from a node that is ahead of this one.
     private func lookUp(_ topic: RocketMQTopic, _ header: SendRequest, _ request: Request) throws(RocketMQError) {
         let session = request.session
-        let exists = gateway.topics.find(topic) != nil
+        let exists = gateway.topics.find(topic, for: request.rights) != nil
         let creates = !exists && (topic.group != nil || mayCreate(topic, header, request.rights))
         if let lookup = session.sending.lookup, lookup.topic == topic, lookup.creates == creates,
             hub.now < lookup.end
@@ -179,7 +199,7 @@ final class Sends {
 
     /// Decodes a send. Returns nil if a worker thread does that; then the session receives the frame again.
     private func decode(
-        _ request: Request, _ header: SendRequest, _ topic: RocketMQTopic, _ key: PartitionKey
+        _ request: Request, _ header: SendRequest, _ topic: RocketMQTopic, _ settings: TopicSettings
     ) throws(RocketMQError) -> DecodedSend? {
         let (session, frame, body) = (request.session, request.frame, request.command.body)
         if let decoded = session.sending.decoded.take(), decoded.frame.storage === frame.storage,
@@ -191,7 +211,7 @@ final class Sends {
             flag: header.flag, bornTimestamp: header.bornTimestamp, bornAddress: session.sending.bornAddress,
             retryCount: topic.group == nil ? 0 : header.reconsumeTimes)
         let decoder = SendDecoder(
-            header: header, body: body, envelope: envelope, timestamp: timestamp(header.bornTimestamp, in: key),
+            header: header, body: body, envelope: envelope, timestamp: timestamp(header.bornTimestamp, settings),
             sender: session.number, acceptsGzip: session.grpc != nil)
         guard decoder.readsBody else { return try decoder.decode().get() }
         if inlineBytes < Self.inlineBytesPerTurn {
@@ -209,10 +229,9 @@ final class Sends {
 
     /// Timestamp for a record: the birth time, if the topic keeps the times of producers and accepts this one.
     /// RocketMQ refuses no message because of its producer's clock.
-    private func timestamp(_ born: Int64, in key: PartitionKey) -> Int64 {
+    private func timestamp(_ born: Int64, _ settings: TopicSettings) -> Int64 {
         let now = turnMilliseconds ?? hub.proxy.leaderMilliseconds
         turnMilliseconds = now
-        let settings = hub.broker.settings(ofTopic: key.topic)
         let isKept =
             !settings.usesLogAppendTime && born > 0
             && settings.timestampLimits.refusal(of: born, at: now...now) == nil

@@ -38,6 +38,23 @@ struct Request {
 }
 
 extension Rights {
+    /// Error for a call on the leader that tells about a topic or a group. Consumers make such calls, too, so the right
+    /// to read is enough even if a rule denies describing.
+    func refusal(ofQueryAbout type: AclResourceType, _ name: ByteString) -> OperationError? {
+        allow(.read, type, name) || !mustRefuse(.describe, type, name) ? nil : .refused(.notAllowed(type))
+    }
+
+    /// The topics of `keys` that exist, and that the client may not read. `keys` should be sorted.
+    func unreadableTopics(of keys: some Swift.Sequence<PartitionKey>) -> [UInt32] {
+        if areUnlimited { return [] }
+        var (topics, last): ([UInt32], UInt32?) = ([], nil)
+        for key in keys where key.topic != last {
+            last = key.topic
+            if grant(.read, onTopic: key.topic) == nil, view.hasNamedTopic(key.topic) { topics.append(key.topic) }
+        }
+        return topics
+    }
+
     func auditCreation(of topic: RocketMQTopic) {
         auditChange("create topic", AclResourceType.topic.label(topic.storedName))
     }
@@ -47,9 +64,6 @@ extension Responder {
     var rights: Rights { heldRights ?? session.link.rights }
     var account: LedgerAccount { heldAccount ?? session.link.account }
 
-    /// Charges the `bytes` of messages to the request's signer.
-    func charge(_ kind: QuotaKind, bytes: Int) { session.link.charge(kind, bytes: bytes, to: rights.client.user) }
-
     /// Throws unless the client has this right. The topics of a group follow the group's rules.
     func require(_ operation: AclOperation, _ topic: RocketMQTopic) throws(RocketMQError) {
         if rights.mustRefuse(operation, .topic, topic.storedName) { throw refusal(operation, "topic \(topic.name)") }
@@ -57,6 +71,23 @@ extension Responder {
 
     func require(_ operation: AclOperation, group: ByteString) throws(RocketMQError) {
         if rights.mustRefuse(operation, .group, group) { throw refusal(operation, "group \(group)") }
+    }
+
+    /// Like `require`, for a request that goes on to an operation.
+    func grant(_ operation: AclOperation, _ topic: RocketMQTopic) throws(RocketMQError) -> Grant {
+        guard let grant = rights.grant(operation, .topic, topic.storedName) else {
+            throw refusal(operation, "topic \(topic.name)")
+        }
+        return grant
+    }
+
+    func grantReading(group: ByteString) throws(RocketMQError) -> Grant {
+        guard let grant = rights.grant(.read, .group, group) else { throw refusal(.read, "group \(group)") }
+        return grant
+    }
+
+    func grantConsuming(_ topic: RocketMQTopic, group: ByteString) throws(RocketMQError) -> ConsumerGrant {
+        ConsumerGrant(group: try grantReading(group: group), topic: try grant(.read, topic))
     }
 
     private func refusal(_ operation: AclOperation, _ resource: String) -> RocketMQError {

@@ -38,3 +38,8 @@ extension RocketMQError {
         RocketMQError(.topicNotExist, "topic \(topic.name) does not exist")
     }
 }
+
+extension OperationError {
+    /// Whether the client lacks a right. The leader, or a later check, may refuse what this node has allowed before.
+    var isForbidden: Bool { if case .refused(.notAllowed) = self { true } else { false } }
+}

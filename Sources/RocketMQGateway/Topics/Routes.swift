@@ -24,41 +24,44 @@ final class Routes {
     /// Handles the request for a topic's route (105).
     func route(_ request: Request) throws(RocketMQError) {
         let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
-        let responder = request.responder
+        let (responder, rights) = (request.responder, request.rights)
         // Idle producers find their broker by this route, so it exists even if sends create no topics.
         if topic == .template { return respond(to: responder, partitions: Self.templatePartitions) }
         // Java's admin library finds the brokers of a cluster by the route of the cluster's name.
-        if topic.name == Self.clusterName, gateway.topics.find(topic) == nil {
+        if topic.name == Self.clusterName, gateway.topics.find(topic, for: rights) == nil {
             return respond(to: responder, partitions: 1)
         }
         try request.require(.describe, topic)
-        if let found = gateway.topics.find(topic) { return respond(to: responder, partitions: found.partitionCount) }
+        if let found = gateway.topics.find(topic, for: rights) {
+            return respond(to: responder, partitions: found.partitionCount)
+        }
         // Another node may have just created the topic. After code 17, a consumer would wait for half a minute.
         let finish = { [unowned self] (error: RocketMQError?) in
-            guard let found = gateway.topics.find(topic) else { return responder.fail(error ?? .unknown(topic)) }
+            guard let found = gateway.topics.find(topic, for: rights) else {
+                return responder.fail(error ?? .unknown(topic))
+            }
             respond(to: responder, partitions: found.partitionCount)
         }
         let deadline = hub.now + gateway.settings.sendTimeout
         // Without `autoCreateTopics`, a group's first failed message creates its retry topic.
         guard topic.holdsRetries, gateway.settings.autoCreateTopics,
-            request.rights.allow(.read, .topic, topic.storedName)
+            rights.allow(.read, .topic, topic.storedName)
         else {
             return gateway.topics.catchUp(deadline: deadline, completion: finish)
         }
         try GroupName.parse(topic.group ?? "")
-        gateway.topics.create(topic, by: request.rights, deadline: deadline) { finish($0.error) }
+        gateway.topics.create(topic, by: rights, deadline: deadline) { finish($0.error) }
     }
 
     private func respond(to responder: Responder, partitions: Int) {
-        let brokers = brokers(for: responder.session.link.client.listener, partitions: partitions)
-        responder.respond(body: TopicRoute(cluster: Self.clusterName.description, brokers: brokers).body)
+        responder.respond(body: route(for: responder.session.link.client.listener, partitions: partitions).body)
     }
 
     /// The broker names with their nodes. Both names have all partitions, so a key keeps its partition.
     ///
     /// If only one node of a cluster works, it has both names. A shorter list of queues would move the keys of some
     /// selectors, and fail the sends of a producer that has kept a queue of the second name.
-    private func brokers(for listener: ClientListener, partitions: Int) -> [TopicRoute.Broker] {
+    private func route(for listener: ClientListener, partitions: Int) -> TopicRoute {
         let names: [(ByteString, TopicRoute.Permission)] = [
             (Self.brokerName, [.read, .write]), (Self.writerName, .write),
         ]
@@ -66,10 +69,11 @@ final class Routes {
         let isAlone = !hub.replica.membership.announcedVoters.contains {
             $0 != hub.replica.node && endpoint(of: $0, listener) != nil
         }
-        return zip(names, isAlone ? working : working + working).map { name, endpoint in
-            TopicRoute.Broker(
-                name: name.0, address: endpoint.description, partitionCount: Int32(partitions), permission: name.1)
-        }
+        return TopicRoute(
+            cluster: Self.clusterName.description,
+            brokers: zip(names, isAlone ? working : working + working).map { name, node in
+                .init(name: name.0, address: node.description, partitionCount: Int32(partitions), permission: name.1)
+            })
     }
 
     /// Address of the node that searches by key, if that is another node. It is the first working node, and every route

@@ -30,7 +30,8 @@ final class Transactions {
 
     /// Stores a half message. `completion` gets its position, and its transaction id.
     func prepare(
-        _ record: NewRecord, _ header: SendRequest, to key: PartitionKey, of session: RocketMQSession,
+        _ record: NewRecord, _ header: SendRequest, to key: PartitionKey, with grant: Grant,
+        of session: RocketMQSession,
         deadline: Instant, completion: @escaping (Result<WaitingPosition, OperationError>, ByteString) -> Void
     ) throws(RocketMQError) {
         guard let id = header.properties["UNIQ_KEY"].map({ ByteString($0) }), !id.isEmpty else {
@@ -47,7 +48,7 @@ final class Transactions {
         producers.add(session, to: group)
         hub.halfMessages.append(
             record, to: key, producerGroup: group, transactionID: id, firstCheckAfter: firstCheck,
-            owner: session.link.client.principal, for: session.link.account, deadline: deadline
+            with: grant, by: session.link.rights, deadline: deadline
         ) { completion($0, id) }
     }
 
@@ -74,7 +75,7 @@ final class Transactions {
             guard hub.now < deadline else { return finish(.failure(.timedOut)) }
             hub.halfMessages.end(
                 offset: header.offset, producerGroup: header.producerGroup, transactionID: header.messageID,
-                header.outcome == .commit ? .commit : .rollback, topic: topic, rights: responder.rights,
+                header.outcome == .commit ? .commit : .rollback, topic: topic, for: responder.rights,
                 deadline: deadline, completion: finish)
         }
     }
@@ -101,10 +102,13 @@ final class Transactions {
     /// Sends a check to one producer of the sender's user that may write to the message's topic. The sender gets the
     /// first check. Later checks go round the group, because the sender may hang.
     private func deliver(_ check: HalfMessageCheck) {
-        guard let topic = hub.broker.name(ofTopic: check.target.topic).flatMap(RocketMQTopic.init(storedName:)) else {
-            return
-        }
         let sessions = producers.sessions(of: check.producerGroup)
+        let names = sessions.lazy.compactMap { [producers] in
+            producers.rights(of: $0, in: check.producerGroup)?.view.name(ofTopic: check.target.topic)
+        }
+        guard let topic = names.first.flatMap(RocketMQTopic.init(storedName:)) else {
+            return hub.halfMessages.reportUndelivered(check)
+        }
         let sender = MessageEnvelope(of: check.record, in: topic).sender
         let first = (sessions.firstIndex { $0.number == sender } ?? 0) + max(Int(check.count) - 1, 0)
         for step in sessions.indices {

@@ -1,7 +1,7 @@
 import HoldfastAMQPGateway
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastGatewayCore
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
@@ -9,6 +9,7 @@ import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
 
+@testable import HoldfastGatewayCore
 @testable import HoldfastRocketMQGateway
 
 /// Nodes with RocketMQ gateways, over simulated disks, links and clocks. They run only while a test calls a method.
@@ -93,8 +94,11 @@ final class RocketMQCluster {
     /// The records of a partition, as a Kafka client reads them.
     func records(_ topic: ByteString = "t", _ partition: UInt32 = 0, from offset: Int64 = 0) throws -> [Record] {
         var fetched: Result<FetchedRecords, OperationError>?
+        guard let grant = try hub.authorizer.nodeRights.grant(.read, .topic, topic) else {
+            throw TestError("the node may not read \(topic)")
+        }
         try hub.partitions.read(
-            try key(topic, partition), from: offset, maximumBytes: 64 << 20, isolation: .readCommitted,
+            try key(topic, partition), from: offset, maximumBytes: 64 << 20, isolation: .readCommitted, with: grant,
             waitingUntil: .zero, in: WatchSet()
         ) { fetched = $0 }
         nodes.settle()
@@ -109,6 +113,11 @@ final class RocketMQCluster {
     /// Cuts a node off from all other nodes, or connects it again.
     func isolate(_ machine: Machine, _ isCut: Bool = true) {
         for other in nodes.members where other !== machine { nodes.network.setLink(machine.id, other.id, up: !isCut) }
+    }
+
+    /// Rights of a user at the leader, without a connection.
+    func rights(of user: ByteString) throws -> Rights {
+        try hub.users.rights(of: user, at: "127.0.0.1", listener: RocketMQListener.plain.listener(needsLogin: false))
     }
 
     /// Lets `user` do `operation`.

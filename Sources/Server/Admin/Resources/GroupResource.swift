@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -257,7 +258,8 @@ final class GroupResource: AdminHandler {
         }
         if report.deadLetterTopic == nil { return respond((["moved": 0, "left": 0] as Document).response) }
         try requireQuota(.producerByteRate, of: parameters.caller.owner)
-        gateway.redrive(group: name, limit: limit, payer: parameters.caller.owner) { result in
+        gateway.redrive(group: name, limit: limit, for: parameters.caller.rights ?? hub.authorizer.nodeRights) {
+            result in
             switch result {
             case .success(let counts): respond((["moved": counts.moved, "left": counts.left] as Document).response)
             case .failure(.refused(.entryFull)):

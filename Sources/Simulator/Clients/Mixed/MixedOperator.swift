@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -160,7 +161,9 @@ final class MixedOperator {
 
     private func redriveGroup(at machine: Machine) {
         simulation.logEvent(Self.name, "redrives", MixedPlan.retryGroup.description)
-        machine.rocketMQ?.redrive(group: MixedPlan.retryGroup, limit: random.pick([1, 100])) { [weak self] in
+        guard let gateway = machine.rocketMQ else { return }
+        let rights = gateway.hub.authorizer.nodeRights
+        gateway.redrive(group: MixedPlan.retryGroup, limit: random.pick([1, 100]), for: rights) { [weak self] in
             if case .success(let counts) = $0 { self?.simulation.coverage[.groupRedriven] += Int(counts.moved) }
         }
     }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -92,7 +93,9 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         simulation.logEvent(name, "redrives", group.plan.name.description)
         runningRedrive = (machine, machine.incarnation)
         group.history.onRedrive()
-        machine.rocketMQ?.redrive(group: group.plan.name, limit: random.pick([1, 100])) { [weak self] result in
+        guard let gateway = machine.rocketMQ else { return }
+        let rights = gateway.hub.authorizer.nodeRights
+        gateway.redrive(group: group.plan.name, limit: random.pick([1, 100]), for: rights) { [weak self] result in
             self?.runningRedrive = nil
             if case .success(let counts) = result { self?.simulation.coverage[.groupRedriven] += Int(counts.moved) }
         }
