@@ -30,6 +30,9 @@ package struct Grant {
             || !rights.mustRefuse(operation, type, name)
     }
 
+    /// Whether the grant holds without a look at the rules. A caller that keeps a grant replaces it when this is false.
+    package var isCurrent: Bool { rights.areUnlimited || rulesVersion == rights.broker.acls.changedAt }
+
     /// Error unless this is a valid grant for `operation` on the topic with this number.
     package func refusal(_ operation: AclOperation, onTopic number: UInt32) -> BrokerError? {
         guard self.operation == operation, type == .topic else { return .notAllowed(.topic) }
