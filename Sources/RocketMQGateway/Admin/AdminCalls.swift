@@ -53,7 +53,7 @@ extension AdminChangeCall {
                 }
             case .deleteTopic:
                 guard rights.view.hasTopic(topic) else { return completion(nil) }
-                hub.submit([.topics(.delete(topic))], for: rights) {
+                hub.submitInParts([.topics(.delete(topic))], for: rights, deadline: nil) {
                     completion(rights.view.hasTopic(topic) ? OperationError($0[0]) : nil)
                 }
             case .checkGroupIsEmpty: completion(hub.offsets.hasMembers(name) ? .refused(.groupNotEmpty) : nil)
