@@ -4,17 +4,17 @@ import HoldfastBytes
 /// The broker's state as one client may see it. A resource on which the client has no right at all looks as if it did
 /// not exist. A gateway still checks the exact right of each request, because its protocol has a code for the refusal.
 package struct BrokerView {
-    private let rights: Rights
+    let rights: Rights
 
     fileprivate init(_ rights: Rights) { self.rights = rights }
 
-    private var broker: Broker { rights.broker }
+    var broker: Broker { rights.broker }
 
-    private func sees(_ type: AclResourceType, _ name: ByteString) -> Bool {
+    func sees(_ type: AclResourceType, _ name: ByteString) -> Bool {
         rights.allow(.describe, type, name) || AclOperation.allCases.contains { rights.allow($0, type, name) }
     }
 
-    private func sees(topic: UInt32) -> Bool {
+    func sees(topic: UInt32) -> Bool {
         rights.areUnlimited || broker.name(ofTopic: topic).map { sees(.topic, $0) } ?? false
     }
 
@@ -32,7 +32,9 @@ package struct BrokerView {
 
     package func topic(number: UInt32) -> Topic? { sees(topic: number) ? broker.topic(number: number) : nil }
     package func topic(named name: ByteString) -> Topic? { topicNumber(named: name).flatMap(topic(number:)) }
-    package func name(ofTopic number: UInt32) -> ByteString? { sees(topic: number) ? broker.name(ofTopic: number) : nil }
+    package func name(ofTopic number: UInt32) -> ByteString? {
+        sees(topic: number) ? broker.name(ofTopic: number) : nil
+    }
     package func isQueue(topic number: UInt32) -> Bool? { sees(topic: number) ? broker.isQueue(topic: number) : nil }
 
     package func topicID(ofTopic number: UInt32) -> TopicID? {
@@ -53,11 +55,14 @@ package struct BrokerView {
 
     // MARK: Groups
 
-    package func group(named name: ByteString) -> ConsumerGroup? { sees(.group, name) ? broker.group(named: name) : nil }
+    package func group(named name: ByteString) -> ConsumerGroup? {
+        sees(.group, name) ? broker.group(named: name) : nil
+    }
 
     /// Committed offsets, sorted by partition. The names of their topics pass the filter of `name(ofTopic:)`.
     package func offsets(ofGroup name: ByteString) -> ChunkedArray<CommittedOffset> {
-        sees(.group, name) ? broker.offsets(ofGroup: name) : ChunkedArray()
+        let offsets = broker.offsets(ofGroup: name)
+        return offsets.isEmpty || sees(.group, name) ? offsets : ChunkedArray()
     }
 
     // MARK: Transactions

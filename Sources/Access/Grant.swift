@@ -13,7 +13,9 @@ package struct Grant {
     /// Log index of the last rule change when the grant was made; nil if the decision depends on more than the rules.
     private let rulesVersion: UInt64?
 
-    fileprivate init(_ rights: Rights, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString, topic: UInt32?) {
+    fileprivate init(
+        _ rights: Rights, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString, topic: UInt32?
+    ) {
         (self.rights, self.operation, self.type, self.name, self.topic) = (rights, operation, type, name, topic)
         let isByRules = !rights.areUnlimited && (type != .topic || rights.dependOnlyOnRules(forTopic: name))
         rulesVersion = isByRules ? rights.broker.acls.changedAt : nil
@@ -23,6 +25,9 @@ package struct Grant {
     package var isValid: Bool {
         rights.areUnlimited || rulesVersion == rights.broker.acls.changedAt || !rights.mustRefuse(operation, type, name)
     }
+
+    /// Whether the grant holds without a look at the rules. A caller that keeps a grant replaces it when this is false.
+    package var isCurrent: Bool { rights.areUnlimited || rulesVersion == rights.broker.acls.changedAt }
 
     /// Error unless this is a valid grant for `operation` on the topic with this number.
     package func refusal(_ operation: AclOperation, onTopic number: UInt32) -> BrokerError? {

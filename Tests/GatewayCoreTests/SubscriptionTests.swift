@@ -1,11 +1,12 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
 import Testing
+
+@testable import HoldfastGatewayCore
 
 /// The group "g" reads the topic "t", which begins with the messages a, b and c.
 struct SubscriptionTests {

@@ -33,4 +33,6 @@ package final class TopicTraffic {
     package func removeDeleted(in broker: Broker) {
         if topics.count > 2 * broker.topicCount { topics = topics.filter { broker.hasTopic($0.key) } }
     }
+
+    package func removeDeleted(in hub: GatewayHub) { removeDeleted(in: hub.broker) }
 }

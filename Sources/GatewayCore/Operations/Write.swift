@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -48,8 +49,17 @@ package struct Write {
 
     /// Appends the batches of one partition, and extends the condition for the acknowledgement. `rejection` is the
     /// error from a `RecordCheck`, if any, and `ids` are from the same check. For `earlier` and `mayJoin`, see
-    /// `Admission.admit`.
+    /// `Admission.admit`. The caller charges the whole request to the quota, with `ClientLink.chargeProduce`.
     package mutating func append(
+        _ batches: ByteSlice, to key: PartitionKey, with grant: Grant, rejection: OperationError? = nil,
+        ids: ProducedIDs? = nil, earlier: EarlierBatches = .unknown, mayJoin: Bool = false
+    ) -> Result<AppendedRecords, OperationError> {
+        if let error = grant.refusal(.write, onTopic: key.topic) { return .failure(.refused(error)) }
+        return append(batches, to: key, rejection: rejection, ids: ids, earlier: earlier, mayJoin: mayJoin)
+    }
+
+    /// Appends for an operation that has checked the grant itself.
+    mutating func append(
         _ batches: ByteSlice, to key: PartitionKey, rejection: OperationError? = nil, ids: ProducedIDs? = nil,
         earlier: EarlierBatches = .unknown, mayJoin: Bool = false
     ) -> Result<AppendedRecords, OperationError> {

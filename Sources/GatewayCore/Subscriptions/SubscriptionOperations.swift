@@ -15,7 +15,7 @@ package final class SubscriptionOperations {
     init(_ hub: GatewayHub) { self.hub = hub }
 
     /// The manager of the subscriptions, on the leader.
-    package func manager() throws(OperationError) -> SubscriptionManager {
+    func manager() throws(OperationError) -> SubscriptionManager {
         guard let manager = hub.replica.leader?.queues?.subscriptions else { throw .notLeader }
         return manager
     }

@@ -1,0 +1,26 @@
+import HoldfastAccess
+import HoldfastBroker
+import HoldfastNode
+
+/// What the leader knows beyond the applied state.
+extension GatewayHub {
+    /// Whether this node leads and accepts commands. This begins later than `Replica.isLeader`.
+    package var isActiveLeader: Bool { replica.leader != nil }
+
+    /// Whether `transaction` is open, counting the entries that are not applied yet. False on other nodes.
+    package func isOpen(_ transaction: Transaction) -> Bool { replica.leader?.isOpen(transaction) ?? false }
+
+    /// Whether the end of this producer's transaction is proposed but not applied yet.
+    package func isEndingTransaction(of producer: Int64) -> Bool {
+        replica.leader?.isEndingTransaction(of: producer) ?? false
+    }
+
+    /// Result that `submit` would have for `command` now. Nothing changes. Call it from a scan, which pays for it.
+    package func preview(_ command: Command, for rights: Rights) -> ApplyResult {
+        do { try rights.require(command) } catch { return .refused(error) }
+        // A preview may copy the table that the command changes.
+        scans.charge(4 * Steps.command + broker.reach(of: command))
+        let refusal = replica.ledger.refusal(of: command, by: rights.client.principal)
+        return refusal.map { .refused($0) } ?? broker.preview(command)
+    }
+}

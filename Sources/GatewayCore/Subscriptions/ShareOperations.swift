@@ -1,0 +1,136 @@
+import HoldfastAccess
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastQueues
+
+/// Takes and settles records for sessions that hold their locks in the leader's memory, like those of Kafka's share
+/// groups. Each operation runs on the leader, and needs grants to read the group and the topic. The caller charges the
+/// whole response to the quota, with `ClientLink.chargeFetch`.
+package struct ShareOperations {
+    /// Part of a take's answer, for one partition.
+    package enum Answer {
+        case taken(TakenMessages)
+        /// The client has lost a right during the wait. The records stay locked until their lock or the session ends.
+        case refused(PartitionKey, BrokerError)
+    }
+
+    fileprivate let hub: GatewayHub
+
+    private var queues: QueueManager? { hub.replica.leader?.queues }
+
+    /// Whether this node serves subscriptions now.
+    package var areServed: Bool { queues != nil }
+    /// Whether the queues' budget for this turn of the event loop is spent.
+    package var areBusy: Bool { queues?.isBusy == true }
+
+    /// Time for which a session holds a record of the group, in milliseconds.
+    package func lockMilliseconds(of group: Grant) -> Int64 {
+        SubscriptionSettings(group: group.name, .kafka, topics: [], hub.broker).lockMilliseconds
+    }
+
+    /// The manager of the subscriptions, if the grants allow the group to read the topic with this number.
+    private func manager(_ number: UInt32, _ group: Grant, _ topic: Grant) throws(OperationError) -> SubscriptionManager
+    {
+        if let error = Self.refusal(group.name, number, group, topic) { throw .refused(error) }
+        return try hub.subscriptions.manager()
+    }
+
+    private static func refusal(_ name: ByteString, _ number: UInt32, _ group: Grant, _ topic: Grant?) -> BrokerError? {
+        guard let topic else { return .notAllowed(.topic) }
+        return group.refusal(.read, onGroup: name) ?? topic.refusal(.read, onTopic: number)
+    }
+
+    // MARK: Records
+
+    /// See `SubscriptionManager.take`. `topics` has a grant for each source of the request, by the topic's number.
+    package func take(
+        _ request: TakeRequest, group: Grant, topics: [UInt32: Grant], demand: @escaping () -> Demand,
+        completion: @escaping (Result<[Answer], OperationError>) -> Void
+    ) {
+        let (name, rights, rulesChangedAt) = (request.group, group.rights, hub.broker.acls.changedAt)
+        for source in request.sources {
+            guard let error = Self.refusal(name, source.topic, group, topics[source.topic]) else { continue }
+            return completion(.failure(.refused(error)))
+        }
+        guard let manager = queues?.subscriptions else { return completion(.failure(.notLeader)) }
+        var request = request
+        request.user = rights.client.principal
+        manager.take(request) { [unowned hub] in
+            // After a change of the rules, the client's next request checks them. So a denied client locks no record.
+            rights.areUnlimited || hub.broker.acls.changedAt == rulesChangedAt ? demand() : .gone
+        } _: { result in
+            // A dead-letter topic may have got a new source during the wait, without any change of the rules.
+            let check = { (taken: TakenMessages) -> Answer in
+                let error = Self.refusal(name, taken.key.topic, group, topics[taken.key.topic])
+                return error.map { .refused(taken.key, $0) } ?? .taken(taken)
+            }
+            completion(result.map { $0.map(check) }.mapError { OperationError($0) })
+        }
+    }
+
+    /// See `SubscriptionManager.acknowledge`. Returns the id of the subscription, for `whenStored`; nil if the session
+    /// does not hold all the records.
+    package func acknowledge(
+        _ ranges: [(offsets: Range<Int64>, type: AckType)], at key: PartitionKey, token: UInt64, group: Grant,
+        topic: Grant
+    ) throws(OperationError) -> UInt64? {
+        let manager = try manager(key.topic, group, topic)
+        guard let id = hub.broker.subscriptions.id(group: group.name, topic: key.topic),
+            manager.acknowledge(ranges, group: group.name, at: key, token: token, by: group.rights.client.principal)
+        else { return nil }
+        return id
+    }
+
+    /// Waits until the acknowledgements so far are committed. `completion` gets those of `subscriptions` that have
+    /// ignored them, because a reset came first in the log. It gets nil if this node has lost leadership.
+    package func whenStored(in subscriptions: [UInt64], completion: @escaping (_ ignoring: Set<UInt64>?) -> Void) {
+        guard let queues else { return completion(nil) }
+        queues.whenStored { [unowned hub] isStored in
+            completion(isStored ? Set(subscriptions.filter { !hub.broker.subscriptions.has($0) }) : nil)
+        }
+    }
+
+    /// Ends the waiting take of a session, and releases its locks. The grant may have become invalid: the records must
+    /// return to the group all the more.
+    package func endSession(token: UInt64, group: Grant) {
+        queues?.subscriptions.endSession(group: group.name, token: token)
+    }
+
+    // MARK: Subscriptions
+
+    /// Makes the group's subscription to the topic, unless it exists. `completion` gets nil on success.
+    package func subscribe(group: Grant, topic: Grant, completion: @escaping (OperationError?) -> Void) {
+        change(group, topic, completion) { manager, number, reply in
+            manager.subscribe(group: group.name, topic: number, .kafka, by: group.rights.client.principal, reply)
+        }
+    }
+
+    /// Lets the group's subscription begin again at `offsets`, or makes it. `completion` gets nil on success.
+    package func reset(
+        group: Grant, topic: Grant, to offsets: [UInt32: Int64], completion: @escaping (OperationError?) -> Void
+    ) {
+        change(group, topic, completion) { manager, number, reply in
+            let (kind, user) = (group.subscription(to: topic)?.kind ?? .kafka, group.rights.client.principal)
+            manager.reset(group: group.name, topic: number, kind, to: .offsets(offsets), by: user, reply)
+        }
+    }
+
+    private func change(
+        _ group: Grant, _ topic: Grant, _ completion: @escaping (OperationError?) -> Void,
+        _ body: (SubscriptionManager, UInt32, @escaping SubscriptionReply<Void>) -> Void
+    ) {
+        guard let number = topic.topic else { return completion(.unknownTopic) }
+        do {
+            body(try manager(number, group, topic), number) { result in
+                if case .failure(let error) = result { completion(OperationError(error)) } else { completion(nil) }
+            }
+        } catch {
+            completion(error)
+        }
+    }
+}
+
+extension GatewayHub {
+    package var shares: ShareOperations { ShareOperations(hub: self) }
+}
