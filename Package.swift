@@ -56,7 +56,7 @@ let package = Package(
             name: "KafkaGateway",
             dependencies: [
                 "KafkaWire", "GatewayCore", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node",
-                "Queues",
+                "Queues", "Access",
             ]),
         .target(
             name: "AMQPGateway",
@@ -144,7 +144,7 @@ let package = Package(
             name: "KafkaGatewayTests",
             dependencies: [
                 "KafkaGateway", "GatewayCore", "KafkaWire", "Node", "Simulator", "SimulatedIO", "Broker", "Records",
-                "Digests", "Bytes", "Ports", "TestSupport",
+                "Digests", "Bytes", "Ports", "TestSupport", "Access",
             ]),
         .testTarget(name: "AMQPWireTests", dependencies: ["AMQPWire", "Records", "Bytes", "TestSupport"]),
         .testTarget(

@@ -7,6 +7,9 @@ import HoldfastNode
 
 /// Kafka's part of `/metrics` and of the admin API. Names and ids are those that Kafka clients see.
 extension KafkaGateway {
+    /// The node's own view. The port that serves a report checks the rights of its caller.
+    private var view: BrokerView { hub.authorizer.nodeRights.view }
+
     package var totalTraffic: Traffic { traffic.total }
     package func traffic(ofTopic number: UInt32) -> Traffic { traffic[number] }
 
@@ -15,7 +18,7 @@ extension KafkaGateway {
     }
 
     package func settings(of topic: Topic) -> [TopicSettingReport] {
-        TopicConfig.all(overrides: hub.replica.ownSettings(of: topic), brokers: broker.configs.brokers).map {
+        TopicConfig.all(overrides: hub.replica.ownSettings(of: topic), brokers: view.brokerConfigs).map {
             let fallback = $0.candidates[$0.source == .topic ? 1 : 0].value
             return ($0.definition.name, $0.value, fallback, $0.definition.documentation)
         }
@@ -29,7 +32,7 @@ extension KafkaGateway {
     /// Partitions that a classic member was given; none if the member is not a Kafka consumer.
     package func partitions(inAssignment bytes: ByteSlice) -> [PartitionKey] {
         do {
-            return TopicCatalog(gateway: self).keys(try ConsumerProtocolAssignment(from: bytes).partitions)
+            return coordinator.catalog.keys(try ConsumerProtocolAssignment(from: bytes).partitions)
         } catch {
             return []
         }
@@ -100,7 +103,7 @@ extension KafkaGateway {
 
     private func reportTransactions(to page: inout MetricsPage) {
         let timedOut = replica.metrics.timedOutTransactions
-        page.gauge("holdfast_open_transactions", "transactions in progress", broker.ongoingTransactions.count)
+        page.gauge("holdfast_open_transactions", "transactions in progress", view.ongoingTransactions.count)
         page.counter(
             "holdfast_committed_transactions_total", "transactions committed by this node as the leader",
             metrics.committedTransactions)

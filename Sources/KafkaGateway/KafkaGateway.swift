@@ -47,7 +47,6 @@ package final class KafkaGateway: Gateway {
     }
 
     package var node: Node { hub.node }
-    var broker: Broker { replica.broker }
 
     // MARK: Gateway
 
@@ -83,7 +82,7 @@ package final class KafkaGateway: Gateway {
 
     package func tick() {
         let now = hub.now
-        traffic.removeDeleted(in: broker)
+        traffic.removeDeleted(in: hub)
         checkTransfers()
         coordinator.tick()
         offsetsPublisher.tick(now: now)

@@ -46,10 +46,10 @@ extension KafkaSession {
     }
 
     /// Logs and proposes `commands`. `completion` gets their outcomes at about the deadline of `call`, or earlier.
-    func propose(
+    func submit(
         _ commands: [Command], for call: LeaderCall, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
-        gateway.hub.proposeInParts(
-            commands, by: link.client.principal, deadline: call.deadline, willPropose: audit, completion: completion)
+        gateway.hub.submitInParts(
+            commands, for: rights, deadline: call.deadline, willPropose: audit, completion: completion)
     }
 }

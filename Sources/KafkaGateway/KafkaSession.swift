@@ -16,6 +16,8 @@ package final class KafkaSession: ClientSession {
     private let flow = WriteFlow()
     /// Name and internal id of the last topic produced to. Comparing the name is cheaper than a lookup.
     var topicCache: (name: ByteSlice, number: UInt32)?
+    /// Grant for the last topic produced to.
+    var writeGrant: Grant?
     var gaps = SequenceGaps()
     /// Result of validating the records of the next produce request; nil if no check is needed or it is still running.
     var recordCheck: RecordCheck?
@@ -51,6 +53,7 @@ package final class KafkaSession: ClientSession {
     }
 
     var rights: Rights { link.rights }
+    var view: BrokerView { link.rights.view }
     var isClosed: Bool { link.isClosed }
     var scans: ClientScans { link.hub.scans }
 

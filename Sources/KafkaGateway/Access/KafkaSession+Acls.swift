@@ -6,22 +6,23 @@ import HoldfastKafkaWire
 
 /// ACL requests (KIP-140). As in Kafka, they are refused unless the cluster enforces ACLs.
 extension KafkaSession {
-    private var refusalOfAcls: ApiError? {
-        gateway.hub.settings.access.isEnforced
-            ? nil : ApiError(.securityDisabled, "ACLs are not enforced: start the nodes with authorization=true")
+    /// The ACLs, if the client may perform `operation` on the cluster.
+    private func acls(for operation: AclOperation) throws(ApiError) -> AclTable {
+        guard gateway.hub.settings.access.isEnforced else {
+            throw ApiError(.securityDisabled, "ACLs are not enforced: start the nodes with authorization=true")
+        }
+        return try rights.require(operation, for: view.aclTable)
     }
 
     func describeAcls(_ request: DescribeAclsRequest) -> DescribeAclsResponse {
-        let filter: AclFilter
+        let (table, filter): (AclTable, AclFilter)
         do throws(ApiError) {
-            if let refusal = refusalOfAcls ?? rights.error(.describe) {
-                throw refusal
-            }
+            table = try acls(for: .describe)
             filter = try AclFilter(request.filter)
         } catch {
             return DescribeAclsResponse(errorCode: error.code, errorMessage: error.message, resources: [])
         }
-        let resources = gateway.broker.acls.entries.compactMap { entry -> DescribeAclsResponse.Resource? in
+        let resources = table.entries.compactMap { entry -> DescribeAclsResponse.Resource? in
             let rules = entry.rules.filter { filter.accepts(AclBinding(resource: entry.resource, rule: $0)) }
             return rules.isEmpty ? nil : .init(entry.resource, rules)
         }
@@ -40,10 +41,12 @@ extension KafkaSession {
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in
-                var remaining = gateway.hub.settings.access.maximumAcls - gateway.broker.acls.count
+                var remaining = gateway.hub.settings.access.maximumAcls
+                do throws(ApiError) { remaining -= try acls(for: .alter).count } catch {
+                    return reply(call, request.creations.map { _ in error })
+                }
                 var bindings: [AclBinding] = []
                 let refusals = request.creations.map { acl -> ApiError? in
-                    if let refusal = refusalOfChanging { return refusal }
                     if remaining <= 0 { return ApiError(.policyViolation, "the maximum number of ACLs is reached") }
                     do throws(ApiError) { bindings.append(try AclBinding(acl)) } catch { return error }
                     remaining -= 1
@@ -88,8 +91,8 @@ extension KafkaSession {
     private func match(
         _ filters: [KafkaAclFilter], _ completion: @escaping ([Result<[AclBinding], ApiError>]) -> Void
     ) {
-        if let refusal = refusalOfChanging { return completion(filters.map { _ in .failure(refusal) }) }
-        let all = gateway.broker.acls.bindings
+        let all: [AclBinding]
+        do { all = try acls(for: .alter).bindings } catch { return completion(filters.map { _ in .failure(error) }) }
         // Limit for the matches of all filters: many filters that match every ACL would make the response huge.
         var remaining = 2 * gateway.hub.settings.access.maximumAcls
         var found: [Result<[AclBinding], ApiError>] = []
@@ -107,16 +110,12 @@ extension KafkaSession {
         }
     }
 
-    private var refusalOfChanging: ApiError? {
-        refusalOfAcls ?? rights.error(.alter)
-    }
-
     /// Proposes one command for all of `bindings`. `completion` receives nil on success.
     private func change(
         _ bindings: [AclBinding], _ command: ([AclBinding]) -> AccessCommand, for call: LeaderCall,
         completion: @escaping (ApiError?) -> Void
     ) {
-        propose(bindings.isEmpty ? [] : [.access(command(bindings))], for: call) { outcomes in
+        submit(bindings.isEmpty ? [] : [.access(command(bindings))], for: call) { outcomes in
             completion(outcomes.first.flatMap { ApiError($0) })
         }
     }

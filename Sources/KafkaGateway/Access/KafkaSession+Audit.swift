@@ -7,7 +7,7 @@ extension KafkaSession {
     /// Adds a command to the audit trail, if it is an administrative one.
     func audit(_ command: Command) {
         func add(_ action: String, topic: UInt32, _ details: String = "") {
-            rights.auditChange(action, AclResourceType.topic.label(gateway.broker.name(ofTopic: topic) ?? ""), details)
+            rights.auditChange(action, AclResourceType.topic.label(view.name(ofTopic: topic) ?? ""), details)
         }
         switch command {
         case .topics(.create(let name, _, let count, let configs, _)):

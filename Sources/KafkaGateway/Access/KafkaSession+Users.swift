@@ -7,11 +7,12 @@ import HoldfastKafkaWire
 /// Requests about SCRAM credentials of users (KIP-554). Clients send the salted password, never the password itself.
 extension KafkaSession {
     func describeUsers(_ request: DescribeUserScramCredentialsRequest) -> DescribeUserScramCredentialsResponse {
-        if let error = rights.error(.describe) {
+        let users: ScramUsers
+        do { users = try rights.require(.describe, for: view.scramUsers) } catch {
             return .init(errorCode: error.code, errorMessage: error.message, results: [])
         }
         var credentials: [ByteString: [DescribeUserScramCredentialsResponse.Credential]] = [:]
-        for entry in gateway.broker.users.entries {
+        for entry in users.entries {
             credentials[entry.name, default: []].append(
                 .init(
                     mechanism: Int8(entry.mechanism.rawValue), iterations: Int32(clamping: entry.credential.iterations))
@@ -40,7 +41,7 @@ extension KafkaSession {
     /// Without access rules, every client may change users. It must not become an administrator in this way.
     private func protectAdministrator(_ user: ByteString) throws(ApiError) {
         guard gateway.hub.users.areOpenToClients else { return }
-        if gateway.broker.lastImport.isRunning {
+        if view.isImportingDefinitions {
             throw ApiError(.policyViolation, "an import of definitions may be changing this user; try again after it")
         }
         guard gateway.hub.users.isOrBecomesAdministrator(user) else { return }
@@ -64,18 +65,18 @@ extension KafkaSession {
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in
-                let unauthorized = rights.error(.alter)
+                let allowed = Result { () throws(ApiError) in try rights.require(.alter, for: view.scramUsers) }
                 let plans = changes.map { change in
                     Result { () throws(ApiError) in
-                        if let unauthorized { throw unauthorized }
+                        let users = try allowed.get()
                         try protectAdministrator(change.user)
-                        return try change.commands(gateway.broker.users, gateway.hub.settings.access)
+                        return try change.commands(users, gateway.hub.settings.access)
                     }
                 }
                 let commands = plans.flatMap { (plan) -> [Command] in
                     if case .success(let commands) = plan { commands } else { [] }
                 }
-                propose(commands, for: call) { outcomes in
+                submit(commands, for: call) { outcomes in
                     var outcomes = outcomes[...]
                     reply(
                         call,

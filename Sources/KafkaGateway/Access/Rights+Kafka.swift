@@ -8,13 +8,7 @@ import HoldfastKafkaWire
 extension Rights {
     func refusal(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> KafkaErrorCode? {
         if let error = type.lengthError(of: name) { return error.code }
-        guard mustRefuse(operation, type, name) else { return nil }
-        switch type {
-        case .topic: return .topicAuthorizationFailed
-        case .group: return .groupAuthorizationFailed
-        case .transactionalID: return .transactionalIdAuthorizationFailed
-        case .cluster, .delegationToken, .user: return .clusterAuthorizationFailed
-        }
+        return mustRefuse(operation, type, name) ? KafkaErrorCode(.notAllowed(type)) : nil
     }
 
     func refusal(_ operation: AclOperation) -> KafkaErrorCode? {
@@ -23,28 +17,53 @@ extension Rights {
 
     /// Like `refusal`, with a message that names the missing right.
     func error(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> ApiError? {
-        type.lengthError(of: name)
-            ?? refusal(operation, type, name).map { ApiError($0, lack(of: "\(operation)", on: type.label(name))) }
+        type.lengthError(of: name) ?? (mustRefuse(operation, type, name) ? denial(operation, type, name) : nil)
+    }
+
+    /// Like `error`, but returns the grant if there is no error.
+    func requireGrant(
+        _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString
+    ) throws(ApiError) -> Grant {
+        if let error = type.lengthError(of: name) { throw error }
+        guard let grant = grant(operation, type, name) else { throw denial(operation, type, name) }
+        return grant
+    }
+
+    /// Grants by topic name. A name is missing if the client lacks the right.
+    func grants(_ operation: AclOperation, onTopics names: [ByteString]) -> [ByteString: Grant] {
+        names.reduce(into: [:]) { $0[$1] = grant(operation, .topic, $1) }
+    }
+
+    /// Error for an operation that was refused.
+    func denial(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> ApiError {
+        ApiError(KafkaErrorCode(.notAllowed(type)), lack(of: "\(operation)", on: type.label(name)))
     }
 
     func error(_ operation: AclOperation) -> ApiError? { error(operation, .cluster, AclResource.clusterName) }
 
-    /// Like `error`, but without the topic's name. Use it if the client may know only the topic's id, or if the
+    /// Returns `table` if the client may perform `operation` on the cluster. The table comes from the client's view.
+    func require<Table>(_ operation: AclOperation, for table: Table?) throws(ApiError) -> Table {
+        guard !mustRefuse(operation, .cluster, AclResource.clusterName), let table else {
+            throw denial(operation, .cluster, AclResource.clusterName)
+        }
+        return table
+    }
+
+    /// Like `denial`, but without the topic's name. Use it if the client may know only the topic's id, or if the
     /// response repeats the message for each partition.
-    func error(_ operation: AclOperation, unnamedTopic name: ByteString) -> ApiError? {
-        refusal(operation, .topic, name).map { ApiError($0, lack(of: "\(operation)", on: "the topic")) }
+    func denialOnTopic(_ operation: AclOperation) -> ApiError {
+        ApiError(.topicAuthorizationFailed, lack(of: "\(operation)", on: "the topic"))
     }
 
     /// Error code if a producer id belongs to another user. The code is `unknown` if this node knows no owner. That
     /// code must be retriable, because a deposed leader lacks the newest owners.
-    func refusal(ofProducer id: Int64, in broker: Broker, foreign: KafkaErrorCode, unknown: KafkaErrorCode)
-        -> KafkaErrorCode?
-    {
-        let owner = broker.owner(ofProducer: id)
-        if id < 0 || allowActing(for: owner) { return nil }
-        guard owner != nil else { return unknown }
-        auditRefusal("write", "producer id \(id)")
-        return foreign
+    func refusal(ofProducer id: Int64, foreign: KafkaErrorCode, unknown: KafkaErrorCode) -> KafkaErrorCode? {
+        if id < 0 { return nil }
+        return switch access(toProducer: id) {
+        case .allowed: nil
+        case .foreign: foreign
+        case .unknown: unknown
+        }
     }
 
     /// Error if the client may not describe all topics of a group.
@@ -85,6 +104,14 @@ extension Rights {
             let bit = Int32(1) << Int32(operation.rawValue)
             return mask & bit != 0 && allow(operation, type, name) ? bits | bit : bits
         }
+    }
+}
+
+extension Grant {
+    /// Key of a partition of the grant's topic; nil if the partition does not exist.
+    func key(_ partition: Int32) -> PartitionKey? {
+        guard let topic, 0..<partitionCount ~= Int(partition) else { return nil }
+        return PartitionKey(topic: topic, partition: UInt32(partition))
     }
 }
 

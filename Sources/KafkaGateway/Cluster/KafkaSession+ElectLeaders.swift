@@ -18,7 +18,7 @@ extension KafkaSession {
             header, frame: frame, timeoutMs: request.timeoutMs,
             execute: { [self] call in
                 guard let requested = request.topicPartitions else { return electForAll(type, request, for: call) }
-                let election = LeaderElection(requested, gateway)
+                let election = LeaderElection(requested, gateway, view)
                 guard election.namesPartitions else { return call.respond(election.response(nil)) }
                 elect(type, for: call) { call.respond(election.response($0)) }
             },
@@ -28,11 +28,11 @@ extension KafkaSession {
     /// Serves a request for all partitions. The response leaves out those that need no election.
     private func electForAll(_ type: LeaderElection.Kind, _ request: ElectLeadersRequest, for call: LeaderCall) {
         let nothing = ElectLeadersResponse(replicaElectionResults: [])
-        if gateway.broker.topicCount == 0 { return call.respond(nothing) }
+        if view.topicCount == 0 { return call.respond(nothing) }
         elect(type, for: call) { [self] outcome in
             if outcome?.code == .electionNotNeeded { return call.respond(nothing) }
-            fill(call.ticket, call.header, from: self.gateway.broker.topicNumbers) { [gateway] number in
-                gateway.broker.topic(number: number).map { topic in
+            fill(call.ticket, call.header, from: self.view.topicNumbers) { [view] number in
+                view.topic(number: number, byClusterRight: .alter).map { topic in
                     let partitions = topic.partitions.indices.map { ElectLeadersResponse.Partition(Int32($0), outcome) }
                     return KafkaTopic(name: topic.name, partitions: partitions)
                 }
@@ -79,10 +79,10 @@ private struct LeaderElection {
 
     private let topics: [Topic]
 
-    init(_ requested: [KafkaTopicIndexes], _ gateway: KafkaGateway) {
+    init(_ requested: [KafkaTopicIndexes], _ gateway: KafkaGateway, _ view: BrokerView) {
         var named = 0
         topics = requested.map { requested in
-            let count = gateway.broker.topic(named: requested.name)?.partitions.count ?? 0
+            let count = view.topic(named: requested.name, byClusterRight: .alter)?.partitions.count ?? 0
             return Topic(
                 name: requested.name,
                 partitions: requested.partitions.map { number in

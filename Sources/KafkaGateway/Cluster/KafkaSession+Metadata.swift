@@ -30,18 +30,18 @@ extension KafkaSession {
         guard let topics = request.topics else { return true }
         return topics.contains { topic in
             guard let name = topic.wantedName else {
-                return gateway.broker.topicNumber(id: TopicID(topic.topicId)) == nil
+                return view.topicNumber(id: TopicID(topic.topicId)) == nil
             }
             // A name with "%" or "/" is valid only as the topic of a queue. Clients do not retry after "invalid topic",
             // so only the leader may report such a name as invalid.
             let isEscaped = name.contains { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "/") }
-            return isEscaped ? gateway.broker.topicNumber(named: name) == nil : isUnknownHere(name)
+            return isEscaped ? view.topicNumber(named: name) == nil : isUnknownHere(name)
         }
     }
 
     /// Whether `name` is a legal topic name that this node does not know. Other nodes may know the topic already.
     func isUnknownHere(_ name: ByteString) -> Bool {
-        gateway.broker.topicNumber(named: name) == nil && TopicName.invalidReason(of: name) == nil
+        view.topicNumber(named: name) == nil && TopicName.invalidReason(of: name) == nil
     }
 
     /// Whether a Metadata request waits until the current election ends. If a response names no leader, librdkafka may
@@ -72,7 +72,7 @@ extension KafkaSession {
                     name: $0, id: gateway.hub.topics.makeID(), partitionCount: partitions, configs: [],
                     isAutomatic: true))
         }
-        propose(commands, for: call) { outcomes in
+        submit(commands, for: call) { outcomes in
             var refused = refused
             for (name, outcome) in zip(names, outcomes) {
                 switch outcome {

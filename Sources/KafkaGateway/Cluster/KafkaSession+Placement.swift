@@ -22,7 +22,7 @@ extension KafkaSession {
             AlterPartitionReassignmentsResponse(
                 allowReplicationFactorChange: request.allowReplicationFactorChange, errorMessage: nil,
                 responses: request.topics.map { topic in
-                    let count = gateway.broker.topic(named: topic.name)?.partitions.count ?? 0
+                    let count = view.topic(named: topic.name, byClusterRight: .alter)?.partitions.count ?? 0
                     return .init(
                         name: topic.name,
                         partitions: topic.partitions.map { partition in
@@ -62,7 +62,7 @@ extension KafkaSession {
         let refusal = rights.refusal(.alter)
         let topics = request.dirs.flatMap { directory in
             directory.topics.map { topic -> AlterReplicaLogDirsResponse.Topic in
-                let count = gateway.broker.topic(named: topic.name)?.partitions.count ?? 0
+                let count = view.topic(named: topic.name, byClusterRight: .alter)?.partitions.count ?? 0
                 return .init(
                     name: topic.name,
                     partitions: topic.partitions.map { index in
@@ -138,15 +138,16 @@ extension KafkaSession {
             return respond(header, ListConfigResourcesResponse(errorCode: refusal, configResources: []))
         }
         let requested = header.apiVersion == 0 ? [16] : request.resourceTypes.isEmpty ? known : request.resourceTypes
-        let topics = requested.contains(2) ? gateway.broker.topicNumbers : []
+        let topics = requested.contains(2) ? view.topicNumbers : []
         let voters = requested.contains(4) ? gateway.voters : []
-        let groups = requested.contains(32) ? gateway.broker.configs.groups : []
+        let groups = requested.contains(32) ? view.configuredGroups ?? [] : []
         fill(reserve(holding: 0), header, from: 0..<topics.count + voters.count + groups.count) {
-            [gateway] position -> ListConfigResourcesResponse.Resource? in
+            [gateway, view] position -> ListConfigResourcesResponse.Resource? in
             let (voter, group) = (position - topics.count, position - topics.count - voters.count)
             if group >= 0 { return .init(resourceName: groups[group].name, resourceType: 32) }
             if voter >= 0 { return .init(resourceName: "\(gateway.brokerID(of: voters[voter]))", resourceType: 4) }
-            return gateway.broker.name(ofTopic: topics[position]).map { .init(resourceName: $0, resourceType: 2) }
+            let topic = view.topic(number: topics[position], byClusterRight: .describeConfigs)
+            return topic.map { .init(resourceName: $0.name, resourceType: 2) }
         } response: {
             ListConfigResourcesResponse(configResources: $0)
         } failure: {

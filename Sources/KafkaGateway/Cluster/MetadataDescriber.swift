@@ -59,13 +59,11 @@ struct MetadataDescriber {
     private func describeAll(_ ticket: ResponseQueue.Ticket, _ replicas: Replicas) {
         var lists: [Int: [MetadataResponse.Partition]] = [:]
         let response = makeResponse()
-        session.fill(ticket, header, from: gateway.broker.topicNumbers) { number -> MetadataResponse.Topic? in
-            let broker = gateway.broker
-            guard let name = broker.name(ofTopic: number), rights.allow(.describe, .topic, name),
-                let id = broker.topicID(ofTopic: number), let count = broker.partitionCount(ofTopic: number)
-            else { return nil }
+        session.fill(ticket, header, from: rights.view.topicNumbers) { number -> MetadataResponse.Topic? in
+            guard let topic = rights.view.summary(ofTopic: number, for: .describe) else { return nil }
+            let count = topic.partitionCount
             if lists[count] == nil { lists[count] = partitions(count, replicas) }
-            return describe(name, id, lists[count] ?? [])
+            return describe(topic.name, topic.id, lists[count] ?? [])
         } response: {
             response($0)
         } failure: { _ in
@@ -79,17 +77,19 @@ struct MetadataDescriber {
         if let refusal = rights.refusal(.describe, .topic, name) {
             return .init(errorCode: refusal, name: name, partitions: [])
         }
-        if let topic = gateway.broker.topic(named: name) { return describe(topic, replicas) }
+        if let topic = rights.view.topic(named: name) { return describe(topic, replicas) }
         let isLegal = TopicName.invalidReason(of: name) == nil
         return .init(errorCode: isLegal ? error : .invalidTopicException, name: name, partitions: [])
     }
 
     private func describe(_ id: TopicID, _ error: KafkaErrorCode, _ replicas: Replicas) -> MetadataResponse.Topic {
-        if let topic = gateway.broker.topic(id: id) {
-            guard let refusal = rights.refusal(.describe, .topic, topic.name) else { return describe(topic, replicas) }
-            return .init(errorCode: refusal, name: nil, topicId: KafkaUUID(id), partitions: [])
+        guard let number = rights.view.topicNumber(id: id) else {
+            return .init(errorCode: error, name: nil, topicId: KafkaUUID(id), partitions: [])
         }
-        return .init(errorCode: error, name: nil, topicId: KafkaUUID(id), partitions: [])
+        guard rights.grant(.describe, onTopic: number) != nil, let topic = rights.view.topic(number: number) else {
+            return .init(errorCode: .topicAuthorizationFailed, name: nil, topicId: KafkaUUID(id), partitions: [])
+        }
+        return describe(topic, replicas)
     }
 
     private func describe(_ topic: Topic, _ replicas: Replicas) -> MetadataResponse.Topic {

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -31,8 +32,8 @@ package struct BrokerConfig {
         "transactional.id.expiration.ms": "transactional-id-expiration-ms",
     ]
 
-    static func all(_ gateway: KafkaGateway) -> [BrokerConfig] {
-        let set = gateway.broker.configs.brokers
+    static func all(_ gateway: KafkaGateway, _ view: BrokerView) -> [BrokerConfig] {
+        let set = view.brokerConfigs
         let changeable = ConfigCatalog.ofBrokers.map { definition in
             let own = set.first { $0.name == definition.name }
             return BrokerConfig(

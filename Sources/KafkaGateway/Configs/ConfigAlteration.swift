@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -38,20 +39,20 @@ struct ConfigAlteration {
         replacesAll = false
     }
 
-    func plan(_ gateway: KafkaGateway) throws(ApiError) -> Command {
+    func plan(_ gateway: KafkaGateway, _ view: BrokerView) throws(ApiError) -> Command {
         switch resource.type {
-        case ConfigResource.topic: return try planTopic(gateway.hub)
-        case ConfigResource.broker: return try planBrokers(gateway)
-        case ConfigResource.group: return try planGroup(gateway)
+        case ConfigResource.topic: return try planTopic(gateway.hub, view)
+        case ConfigResource.broker: return try planBrokers(gateway, view)
+        case ConfigResource.group: return try planGroup(gateway, view)
         default:
             throw ApiError(.invalidRequest, "resource type \(resource.type) is not 2 (topic), 4 (broker) or 32 (group)")
         }
     }
 
-    private func planTopic(_ hub: GatewayHub) throws(ApiError) -> Command {
+    private func planTopic(_ hub: GatewayHub, _ view: BrokerView) throws(ApiError) -> Command {
         let name = resource.name
         let topic = try ApiError.translating { () throws(OperationError) in try hub.topics.findConfigurable(name) }
-        let changes = try resolved(ConfigCatalog.all, hub.broker.configs.topicDefaults + topic.overrides)
+        let changes = try resolved(ConfigCatalog.all, view.topicDefaults + topic.overrides)
         return try ApiError.translating { () throws(OperationError) in
             try hub.topics.planConfigs(of: name, changes, replacesAll: replacesAll)
         }
@@ -59,28 +60,28 @@ struct ConfigAlteration {
 
     /// Builds the command that changes broker settings. The change applies to all brokers, whichever broker the request
     /// names, because all brokers have the same partitions.
-    private func planBrokers(_ gateway: KafkaGateway) throws(ApiError) -> Command {
+    private func planBrokers(_ gateway: KafkaGateway, _ view: BrokerView) throws(ApiError) -> Command {
         let brokers: [ByteString] = gateway.voters.map { "\(gateway.brokerID(of: $0))" }
         guard resource.name.isEmpty || brokers.contains(resource.name) else {
             throw ApiError(.invalidRequest, "there is no broker '\(resource.name)', only \(brokers)")
         }
         let set = Set(changes.filter { $0.operation != Operation.delete.rawValue }.map(\.name))
-        if let fixed = BrokerConfig.all(gateway).first(where: { $0.isReadOnly && set.contains($0.name) }) {
+        if let fixed = BrokerConfig.all(gateway, view).first(where: { $0.isReadOnly && set.contains($0.name) }) {
             let advice = BrokerConfig.nodeSettings[fixed.name].map { "set '\($0)' in the configuration of each node" }
             throw ApiError(
                 .invalidRequest,
                 "'\(fixed.name)' cannot be changed while a node runs; " + (advice ?? "it has no setting in Holdfast"))
         }
-        let changes = try resolved(ConfigCatalog.ofBrokers, gateway.broker.configs.brokers)
+        let changes = try resolved(ConfigCatalog.ofBrokers, view.brokerConfigs)
         return .configuration(.set(.brokers, changes: changes, replacesAll: replacesAll))
     }
 
-    private func planGroup(_ gateway: KafkaGateway) throws(ApiError) -> Command {
+    private func planGroup(_ gateway: KafkaGateway, _ view: BrokerView) throws(ApiError) -> Command {
         guard !resource.name.isEmpty else { throw ApiError(.invalidRequest, "the name of a group must not be empty") }
-        let configs = gateway.broker.configs
+        let configs = view.configs(ofGroup: resource.name)
         let owner = ConfigOwner.group(resource.name)
-        let changes = try resolved(ConfigCatalog.ofGroups, configs[owner])
-        let kept = replacesAll ? [] : configs[owner].filter { entry in !changes.contains { $0.name == entry.name } }
+        let changes = try resolved(ConfigCatalog.ofGroups, configs)
+        let kept = replacesAll ? [] : configs.filter { entry in !changes.contains { $0.name == entry.name } }
         let set = changes.compactMap { change in change.value.map { ConfigEntry(name: change.name, value: $0) } }
         let next = gateway.settings.groups.applying(kept + set)
         for (type, heartbeat, session) in [

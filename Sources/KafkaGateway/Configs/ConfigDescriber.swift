@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -40,7 +41,7 @@ struct ConfigDescriber {
             return Self.refused(resource, ApiError(error))
         }
         let own = gateway.hub.replica.ownSettings(of: topic)
-        let configs = TopicConfig.all(overrides: own, brokers: gateway.broker.configs.brokers)
+        let configs = TopicConfig.all(overrides: own, brokers: session.view.brokerConfigs)
         return described(
             resource,
             configs.map { config in
@@ -57,7 +58,7 @@ struct ConfigDescriber {
         if name.isEmpty {
             return Self.refused(resource, ApiError(.invalidRequest, "the name of a group must not be empty"))
         }
-        let own = gateway.broker.configs[.group(name)]
+        let own = session.view.configs(ofGroup: name)
         let settings = gateway.settings.groups.applying(own)
         return described(
             resource,
@@ -96,7 +97,7 @@ struct ConfigDescriber {
 
     /// Describes the settings of this broker. An empty resource name selects the settings that are set cluster-wide.
     private func describeBroker(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
-        let configs = BrokerConfig.all(gateway)
+        let configs = BrokerConfig.all(gateway, session.view)
         if resource.resourceName.isEmpty {
             return described(resource, configs.filter { $0.source == .brokers }.map(describe))
         }

@@ -48,9 +48,9 @@ extension KafkaSession {
                 return .failure(refusal)
             }
             if repeated.contains(resource) { return .failure(.repeatedResource) }
-            return Result { () throws(ApiError) in try alteration.plan(gateway) }
+            return Result { () throws(ApiError) in try alteration.plan(gateway, view) }
         }
-        proposeOrValidate(plans.commands { $0 }, validateOnly: validateOnly, for: call) { outcomes in
+        submitOrValidate(plans.commands { $0 }, validateOnly: validateOnly, for: call) { outcomes in
             completion(
                 zip(alterations, plans.results(from: outcomes)).map { alteration, result in
                     guard case .failure(let refusal) = result else { return (alteration.resource, nil) }

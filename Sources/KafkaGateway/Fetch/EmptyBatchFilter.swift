@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
@@ -7,6 +8,7 @@ import HoldfastRecords
 struct EmptyBatchFilter {
     /// Position of the partition in the request.
     let partition: Int
+    let grant: Grant
     private let fetchOffset: Int64
     /// The ranges that `add` has not seen yet.
     private(set) var unread: ArraySlice<StoredRange>
@@ -14,7 +16,8 @@ struct EmptyBatchFilter {
     /// Whether a kept batch may have records that the consumer lacks.
     private(set) var hasRecords = false
 
-    init(partition: Int, _ ranges: ArraySlice<StoredRange>, from offset: Int64) {
+    init(partition: Int, _ grant: Grant, _ ranges: ArraySlice<StoredRange>, from offset: Int64) {
+        self.grant = grant
         (self.partition, unread, fetchOffset) = (partition, ranges, offset)
     }
 

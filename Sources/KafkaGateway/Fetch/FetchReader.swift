@@ -23,6 +23,8 @@ struct FetchReader {
     private struct PartitionResult {
         var error: KafkaErrorCode
         var topic: UInt32?
+        /// Grant with which `ranges` were found; nil if the partition has none.
+        var grant: Grant?
         /// Broker id of the node from which the client should fetch instead; -1 for this node.
         var redirect: Int32 = -1
         var fetchOffset: Int64 = 0
@@ -52,6 +54,7 @@ struct FetchReader {
     struct Cut {
         /// Position of the partition in `found`.
         let partition: Int
+        let grant: Grant
         /// Position of the range in `ranges`.
         let range: Int
         /// Offset that the client has requested. The first batch to send is the one that has this offset.
@@ -108,29 +111,30 @@ struct FetchReader {
         route = session.route(of: request)
         gateway.metrics.fetchSearches += 1
         gateway.metrics.searchedPartitions += UInt64(request.partitions.count)
-        let broker = gateway.broker
-        let limit = limit(of: request)
+        let (view, limit) = (session.view, limit(of: request))
         for topic in request.topics {
-            let number = broker.topicNumber(of: topic)
-            let refusal = refusal(of: topic, number, rack: request.rackId)
+            let number = view.topicNumber(of: topic)
+            let (grant, isDenied) = grant(for: topic, number, rack: request.rackId)
             for partition in request.partitions[topic.partitions] {
                 locate(
-                    partition, topic: number, broker, limit: limit, isCommitted: request.isReadCommitted,
-                    unknown: topic.unknown, refusal: refusal)
+                    partition, topic: number, grant, limit: limit, isCommitted: request.isReadCommitted,
+                    unknown: topic.unknown, isDenied: isDenied)
             }
         }
     }
 
-    private func refusal(of topic: KafkaTopicRange, _ number: UInt32?, rack: ByteString) -> KafkaErrorCode? {
-        if let number, gateway.mayFetch?(number, rack) == false { return .topicAuthorizationFailed }
-        if session.rights.areUnlimited { return nil }
-        let name = topic.id == nil ? topic.nameText : number.flatMap { gateway.broker.topic(number: $0)?.name }
-        return name.flatMap { session.rights.refusal(.read, .topic, $0) }
+    /// Grant to read a topic; nil if the client is denied, or if the topic does not exist.
+    private func grant(for topic: KafkaTopicRange, _ number: UInt32?, rack: ByteString) -> (Grant?, isDenied: Bool) {
+        guard let number else {
+            return (nil, topic.id == nil && session.rights.mustRefuse(.read, .topic, topic.nameText))
+        }
+        let grant = gateway.mayFetch?(number, rack) == false ? nil : session.rights.grant(.read, onTopic: number)
+        return (grant, grant == nil)
     }
 
     private mutating func locate(
-        _ partition: FetchRequest.Partition, topic: UInt32?, _ broker: Broker, limit: Int, isCommitted: Bool,
-        unknown: KafkaErrorCode, refusal: KafkaErrorCode?
+        _ partition: FetchRequest.Partition, topic: UInt32?, _ grant: Grant?, limit: Int, isCommitted: Bool,
+        unknown: KafkaErrorCode, isDenied: Bool
     ) {
         let first = ranges.count
         var result = PartitionResult(error: .none, topic: topic, ranges: first..<first)
@@ -139,8 +143,8 @@ struct FetchReader {
             hasError = hasError || result.error.isError || result.redirect >= 0
             found.append(result)
         }
-        if let refusal {
-            result.error = refusal
+        if isDenied {
+            result.error = .topicAuthorizationFailed
             return
         }
         switch route {
@@ -149,16 +153,12 @@ struct FetchReader {
             return
         case .own, .follower, .toFollowers: break
         }
-        guard let topic else {
+        guard let topic, let grant else {
             result.error = unknown
             return
         }
-        guard partition.index >= 0 else {
-            result.error = .unknownTopicOrPartition
-            return
-        }
-        let key = PartitionKey(topic: topic, partition: UInt32(partition.index))
-        guard let state = broker.partition(key) else {
+        let key = PartitionKey(topic: topic, partition: UInt32(bitPattern: partition.index))
+        guard partition.index >= 0, let state = grant.partition(key.partition) else {
             result.error = .unknownTopicOrPartition
             return
         }
@@ -176,21 +176,22 @@ struct FetchReader {
         }
         let remaining = min(Int(partition.maxBytes), limit - bytes - expectedBytes)
         guard remaining > 0 || bytes + expectedBytes == 0 else { return checkOffset(partition, state, &result) }
-        let outcome = gateway.replica.reader.locate(
-            key, from: partition.fetchOffset, before: isCommitted ? state.lastStableOffset : .max,
+        let outcome = gateway.hub.batches.locate(
+            key, with: grant, from: partition.fetchOffset, before: isCommitted ? state.lastStableOffset : .max,
             maximumBytes: max(remaining, 0), held: loaded[key] ?? nil, into: &ranges)
         switch outcome {
-        case .found(let isCut): self.isCut = self.isCut || isCut
-        case .atEnd: break
-        case .missing(let place) where loaded[key] == nil:
+        case .success(.found(let isCut)): self.isCut = self.isCut || isCut
+        case .success(.atEnd): break
+        case .success(.missing(let place)) where loaded[key] == nil:
             missing.append(MissingIndex(key: key, place: place))
             expectedBytes += max(remaining, 1)
         // The loaded part of the index was unreadable or not enough. The error makes the client fetch again.
-        case .missing: result.error = .kafkaStorageError
-        case .outOfRange: result.error = .offsetOutOfRange
-        case .unknownPartition: result.error = unknown
+        case .success(.missing): result.error = .kafkaStorageError
+        case .success(.outOfRange): result.error = .offsetOutOfRange
+        case .success(.unknownPartition): result.error = unknown
+        case .failure(let error): result.error = KafkaErrorCode(error)
         }
-        if ranges.count > first { take(first, partition, state, maximumBytes: max(remaining, 0), &result) }
+        if ranges.count > first { take(first, partition, state, grant, maximumBytes: max(remaining, 0), &result) }
     }
 
     /// Replaces an error of a follower in the client's rack, which may lack the newest records, topics and rights. The
@@ -210,7 +211,7 @@ struct FetchReader {
 
     /// Adds `ranges[first...]` to the partition's result. The first range may be larger than `maximumBytes`.
     private mutating func take(
-        _ first: Int, _ partition: FetchRequest.Partition, _ state: PartitionState, maximumBytes: Int,
+        _ first: Int, _ partition: FetchRequest.Partition, _ state: PartitionState, _ grant: Grant, maximumBytes: Int,
         _ result: inout PartitionResult
     ) {
         let isTooLarge = ranges[first].length > maximumBytes
@@ -220,7 +221,7 @@ struct FetchReader {
             isCut = true
             return ranges.removeSubrange(first...)
         }
-        result.ranges = first..<ranges.count
+        (result.ranges, result.grant) = (first..<ranges.count, grant)
         for range in ranges[first...] { bytes += range.length }
         if result.aborted != nil {
             result.aborted = state.transactions.aborted(
@@ -232,7 +233,7 @@ struct FetchReader {
         guard isTooEarly || (isTooLarge && !isOneBatch) else { return }
         cuts.append(
             Cut(
-                partition: found.count, range: first, offset: partition.fetchOffset,
+                partition: found.count, grant: grant, range: first, offset: partition.fetchOffset,
                 maximumBytes: isTooLarge ? maximumBytes : .max, sendsFirst: isFirstData))
     }
 
@@ -275,12 +276,10 @@ struct FetchReader {
 
     /// Filters for the partitions whose topics have had repeats. Call this after the cuts.
     var emptyBatchFilters: [EmptyBatchFilter] {
-        let broker = gateway.broker
-        guard broker.hasDedupWindows, !readsOwnCopy else { return [] }
+        guard session.view.hasDedupWindows, !readsOwnCopy else { return [] }
         return found.enumerated().compactMap { position, result in
-            guard !result.ranges.isEmpty, let topic = result.topic, broker.dedup[topic]?.repeatCount ?? 0 > 0
-            else { return nil }
-            return EmptyBatchFilter(partition: position, ranges[result.ranges], from: result.fetchOffset)
+            guard !result.ranges.isEmpty, let grant = result.grant, grant.hasRemovedRepeats else { return nil }
+            return EmptyBatchFilter(partition: position, grant, ranges[result.ranges], from: result.fetchOffset)
         }
     }
 
@@ -320,7 +319,7 @@ struct FetchReader {
 
     /// Builds the response frame. `read`: location of the bytes of `ranges`, in memory or in files.
     func response(
-        to header: KafkaRequestHeader, _ request: FetchRequest, _ read: StoredRead, throttleTimeMs: Int32
+        to header: KafkaRequestHeader, _ request: FetchRequest, _ read: OpenedBatches, throttleTimeMs: Int32
     ) -> [StoredBytes] {
         var response = FetchResponse(throttleTimeMs: throttleTimeMs, sessionId: request.sessionId)
         let fetchSession = session.fetchSession(of: request)
@@ -332,13 +331,11 @@ struct FetchReader {
             for partition in request.partitions[topic.partitions] {
                 var result = found[ordinal]
                 ordinal += 1
-                let stored = read.pieces(of: result.ranges)
-                // The log entry is damaged, or has just been deleted. The error is retriable.
-                if stored == nil { result.error = .kafkaStorageError }
-                let length = stored?.reduce(0) { $0 + $1.length } ?? 0
+                let stored = recordPieces(of: partition, &result, in: read)
+                let length = stored.reduce(0) { $0 + $1.length }
                 let described = describe(partition, result, length: length)
                 if fetchSession?.record(described, topic: result.topic) == false, request.isIncremental { continue }
-                pieces.append(stored ?? [])
+                pieces.append(stored)
                 partitions.append(described)
                 if result.redirect >= 0 { gateway.metrics.fetchRedirects += 1 }
                 guard length > 0, let number = result.topic else { continue }
@@ -364,6 +361,23 @@ struct FetchReader {
             }
         }
         return output
+    }
+
+    /// Bytes of a partition's records. If they cannot be sent, this sets the partition's error.
+    private func recordPieces(
+        of partition: FetchRequest.Partition, _ result: inout PartitionResult, in read: OpenedBatches
+    ) -> [StoredBytes] {
+        guard let grant = result.grant else { return [] }
+        switch read.pieces(of: result.ranges, with: grant) {
+        case .success(let pieces): return pieces
+        // The log entry is damaged, or has just been deleted. The error is retriable.
+        case .failure(.unreadable): result.error = .kafkaStorageError
+        // The client has lost its right while the disk was read.
+        case .failure(let error):
+            result = PartitionResult(error: KafkaErrorCode(error), topic: result.topic, ranges: result.ranges)
+            leaveToLeader(partition, &result)
+        }
+        return []
     }
 
     private func describe(

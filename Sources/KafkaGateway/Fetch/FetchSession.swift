@@ -11,9 +11,19 @@ import HoldfastNode
 /// A session has only partitions that exist and that its client may read, and it lasts for one term at most. Any other
 /// case ends the session. The client then sends a full fetch, which reports the error of each partition.
 final class FetchSession {
+    /// Topic that has entries.
+    fileprivate final class Source {
+        let grant: Grant
+        let id: KafkaUUID
+        var entryCount = 0
+
+        init(_ grant: Grant, id: TopicID) { (self.grant, self.id) = (grant, KafkaUUID(id)) }
+    }
+
     final class Entry {
         unowned let session: FetchSession
         let key: PartitionKey
+        fileprivate let source: Source
         fileprivate var wanted: FetchRequest.Partition
         /// Offsets that the client was last told; nil before the first response, and after an error.
         fileprivate var reported: Offsets?
@@ -24,8 +34,11 @@ final class FetchSession {
         /// Position in the partition's list in `FetchSessions`; nil once the entry is removed.
         var slot: Int?
 
-        fileprivate init(_ session: FetchSession, _ key: PartitionKey, _ wanted: FetchRequest.Partition) {
+        fileprivate init(
+            _ session: FetchSession, _ key: PartitionKey, _ source: Source, _ wanted: FetchRequest.Partition
+        ) {
             self.session = session
+            self.source = source
             self.key = key
             self.wanted = wanted
         }
@@ -45,8 +58,8 @@ final class FetchSession {
     /// Whether the last request has named topics by their ids.
     private var usesIDs = false
     private(set) var entries: [PartitionKey: Entry] = [:]
-    /// Number of entries for each topic, by its internal id.
-    private var topics: [UInt32: Int] = [:]
+    /// Topics of the entries, by their internal id.
+    private var topics: [UInt32: Source] = [:]
     /// Entries that may have something to report, in the order in which they are served.
     private var due: [Entry] = []
     /// Whether partitions outside `due` may have changed, too.
@@ -84,15 +97,15 @@ final class FetchSession {
     /// Adds, changes and removes the partitions that `request` names. Returns false if the session must end.
     func update(_ request: FetchRequest, usesIDs: Bool) -> Bool {
         self.usesIDs = usesIDs
-        let broker = gateway.broker
+        let view = owner.view
         for topic in request.topics {
-            guard let number = broker.topicNumber(of: topic), mayRead(number),
-                let count = broker.partitionCount(ofTopic: number)
-            else { return false }
+            guard let number = view.topicNumber(of: topic), let found = view.summary(ofTopic: number, for: .read) else {
+                return false
+            }
             for wanted in request.partitions[topic.partitions] {
-                guard wanted.index >= 0, wanted.index < count else { return false }
+                guard wanted.index >= 0, wanted.index < found.partitionCount else { return false }
                 let key = PartitionKey(topic: number, partition: UInt32(wanted.index))
-                let entry = entries[key] ?? add(key, wanted)
+                guard let entry = entries[key] ?? add(key, of: found.id, wanted) else { return false }
                 entry.wanted = wanted
                 markDue(entry)
             }
@@ -100,7 +113,7 @@ final class FetchSession {
         for topic in request.forgottenTopics {
             let named = KafkaTopicRange(name: topic.name, id: usesIDs ? topic.id : nil, partitions: 0..<0)
             // Without the check of rights, the response would tell whether a topic exists.
-            guard let number = broker.topicNumber(of: named), mayRead(number) else { return false }
+            guard let number = view.topicNumber(of: named), mayRead(number) else { return false }
             for index in topic.partitions { remove(PartitionKey(topic: number, partition: UInt32(bitPattern: index))) }
         }
         // A dictionary keeps its memory when it shrinks, but the node's limit counts only entries.
@@ -111,23 +124,27 @@ final class FetchSession {
         return true
     }
 
-    private func add(_ key: PartitionKey, _ wanted: FetchRequest.Partition) -> Entry {
-        let entry = Entry(self, key, wanted)
+    /// Returns nil if the client may not read the topic.
+    private func add(_ key: PartitionKey, of id: TopicID, _ wanted: FetchRequest.Partition) -> Entry? {
+        if topics[key.topic] == nil {
+            topics[key.topic] = owner.rights.grant(.read, onTopic: key.topic).map { Source($0, id: id) }
+        }
+        guard let source = topics[key.topic] else { return nil }
+        let entry = Entry(self, key, source, wanted)
         entries[key] = entry
-        topics[key.topic, default: 0] += 1
+        source.entryCount += 1
         gateway.fetchSessions.add(entry)
         return entry
     }
 
     private func remove(_ key: PartitionKey) {
         guard let entry = entries.removeValue(forKey: key) else { return }
-        topics[key.topic] = topics[key.topic].flatMap { $0 > 1 ? $0 - 1 : nil }
+        entry.source.entryCount -= 1
+        if entry.source.entryCount == 0 { topics[key.topic] = nil }
         gateway.fetchSessions.remove(entry)
     }
 
-    private func mayRead(_ topic: UInt32) -> Bool {
-        gateway.broker.name(ofTopic: topic).map { owner.rights.allow(.read, .topic, $0) } ?? false
-    }
+    private func mayRead(_ topic: UInt32) -> Bool { owner.view.summary(ofTopic: topic, for: .read) != nil }
 
     /// Returns a request with the limits of `request`, for the partitions that have something to report. Returns nil if
     /// the session must end.
@@ -136,35 +153,35 @@ final class FetchSession {
             isReadCommitted == request.isReadCommitted, owner.route(of: request).servesRecords,
             !needsCheck || topics.keys.allSatisfy(mayRead)
         else { return nil }
-        let broker = gateway.broker
         if entries.count > KafkaSession.manyItems {
             let checked = (needsScan ? entries.count : 0) + (needsCheck ? topics.count : 0)
             owner.scans.charge((checked + due.count) * Steps.item)
         }
         if needsScan {
-            entries.values.filter { !$0.isDue && hasNews($0, broker) }.sorted { $0.key < $1.key }.forEach(markDue)
+            entries.values.filter { !$0.isDue && hasNews($0) }.sorted { $0.key < $1.key }.forEach(markDue)
         }
         (needsCheck, needsScan) = (false, false)
-        for entry in due { entry.isDue = entry.slot != nil && hasNews(entry, broker) }
+        for entry in due { entry.isDue = entry.slot != nil && hasNews(entry) }
         due = due.filter(\.isDue)
         var next = FetchRequest(
             maxWaitMs: request.maxWaitMs, minBytes: request.minBytes, maxBytes: request.maxBytes,
             isolationLevel: request.isolationLevel, sessionId: id, sessionEpoch: request.sessionEpoch,
             rackId: request.rackId)
         var rest = due[...]
-        while let topic = rest.first?.key.topic {
-            guard let name = broker.name(ofTopic: topic), let id = broker.topicID(ofTopic: topic) else { return nil }
-            let run = rest.prefix { $0.key.topic == topic }
+        while let first = rest.first {
+            let source = first.source
+            guard owner.view.hasTopic(first.key.topic) else { return nil }
+            let run = rest.prefix { $0.source === source }
             next.append(
-                topic: ByteSlice(name), id: usesIDs ? KafkaUUID(id) : nil, partitions: run.map(\.wanted))
+                topic: ByteSlice(source.grant.name), id: usesIDs ? source.id : nil, partitions: run.map(\.wanted))
             rest = rest.dropFirst(run.count)
         }
         return next
     }
 
     /// Whether the partition has records, an error, or offsets that the client does not know.
-    private func hasNews(_ entry: Entry, _ broker: Broker) -> Bool {
-        guard let state = broker.partition(entry.key) else { return true }
+    private func hasNews(_ entry: Entry) -> Bool {
+        guard let state = entry.source.grant.partition(entry.key.partition) else { return true }
         let now = Offsets(start: state.logStartOffset, stable: state.lastStableOffset, end: state.endOffset)
         let offset = entry.wanted.fetchOffset
         return now != entry.reported || offset < max(now.start, isReadCommitted ? now.stable : now.end)

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastGatewayCore
 import HoldfastKafkaWire
@@ -56,11 +57,11 @@ final class FetchWait: LongPollRequest {
 }
 
 extension PollQuery {
-    init(_ header: KafkaRequestHeader, _ request: FetchRequest, _ broker: Broker) {
+    init(_ header: KafkaRequestHeader, _ request: FetchRequest, _ view: BrokerView) {
         var positions: [Position] = []
         positions.reserveCapacity(request.partitions.count)
         for topic in request.topics {
-            let number = broker.topicNumber(of: topic) ?? .max
+            let number = view.topicNumber(of: topic) ?? .max
             for partition in request.partitions[topic.partitions] {
                 let key = PartitionKey(topic: number, partition: UInt32(bitPattern: partition.index))
                 positions.append(

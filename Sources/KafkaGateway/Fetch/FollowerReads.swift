@@ -87,7 +87,7 @@ final class FollowerReads {
 
     /// Route for a consumer in `clientRack`, which is empty if the consumer names no rack.
     func route(rack clientRack: ByteString, listener: ClientListener) -> FetchRoute {
-        if replica.leader != nil {
+        if hub.isActiveLeader {
             guard !clientRack.isEmpty, clientRack != rack else { return .own }
             let offering = offers.filter { hub.now < $0.value }.keys.map(gateway.brokerID)
             let near = gateway.brokers(by: listener).filter {
@@ -120,10 +120,10 @@ struct RedirectHistory {
     private(set) var pausedUntil = Instant.zero
 
     /// Notes a fetch that the leader is about to redirect.
-    mutating func add(_ request: FetchRequest, _ broker: Broker, now: Instant) {
+    mutating func add(_ request: FetchRequest, _ view: BrokerView, now: Instant) {
         let offsets = request.partitions.reduce(0) { $0 &+ $1.fetchOffset }
         defer { self.last = (offsets, now) }
-        guard let last, last.offsets == offsets, now - last.time < Self.quickReturn || hasRecords(request, broker)
+        guard let last, last.offsets == offsets, now - last.time < Self.quickReturn || hasRecords(request, view)
         else {
             returns = 0
             return
@@ -132,12 +132,12 @@ struct RedirectHistory {
         if returns == Self.maximumReturns { (returns, pausedUntil) = (0, now + Self.pause) }
     }
 
-    private func hasRecords(_ request: FetchRequest, _ broker: Broker) -> Bool {
+    private func hasRecords(_ request: FetchRequest, _ view: BrokerView) -> Bool {
         request.topics.contains { topic in
-            guard let number = broker.topicNumber(of: topic) else { return false }
+            guard let found = view.topicNumber(of: topic).flatMap(view.topic(number:)) else { return false }
             return request.partitions[topic.partitions].contains { wanted in
-                let key = PartitionKey(topic: number, partition: UInt32(bitPattern: wanted.index))
-                guard let state = broker.partition(key) else { return false }
+                guard found.partitions.indices.contains(Int(wanted.index)) else { return false }
+                let state = found.partitions[Int(wanted.index)]
                 return wanted.fetchOffset < (request.isReadCommitted ? state.lastStableOffset : state.endOffset)
             }
         }

@@ -17,7 +17,7 @@ extension KafkaSession {
             request.sessionId = gateway.fetchSessions.open(for: self, request, usesIDs: header.hasFetchTopicIDs)
         }
         if case .toFollowers = route {
-            redirects.add(request, gateway.broker, now: gateway.hub.now)
+            redirects.add(request, view, now: gateway.hub.now)
             // The follower must know that the records before the client's offsets are committed.
             replica.announceCommit()
         }
@@ -56,7 +56,7 @@ extension KafkaSession {
 
     func route(of request: FetchRequest) -> FetchRoute {
         if request.replicaId == KafkaGateway.debuggingReplica { return .own }
-        if replica.leader != nil, gateway.hub.now < redirects.pausedUntil { return .own }
+        if gateway.hub.isActiveLeader, gateway.hub.now < redirects.pausedUntil { return .own }
         return gateway.followerReads.route(rack: request.rackId, listener: link.client.listener)
     }
 
@@ -69,7 +69,7 @@ extension KafkaSession {
         let hasPartitions = request.isIncremental || !request.partitions.isEmpty
         let mayWait = request.maxWaitMs > 0 && request.minBytes > 0 && hasPartitions
         if mayWait, let watch = watches.spare, isQuiet(watch, request),
-            watch.query == PollQuery(header, request, gateway.broker)
+            watch.query == PollQuery(header, request, view)
         {
             return wait(on: watch, header, request, frame: frame)
         }
@@ -87,7 +87,7 @@ extension KafkaSession {
 
     /// An incremental fetch gets a watch without partitions, because its session wakes it.
     private func watch(_ header: KafkaRequestHeader, _ request: FetchRequest) -> PartitionWatch {
-        let query = request.isIncremental ? PollQuery([]) : PollQuery(header, request, gateway.broker)
+        let query = request.isIncremental ? PollQuery([]) : PollQuery(header, request, view)
         let watch = link.hub.longPolls.watch(query, for: watches)
         if request.isIncremental { fetchSession(of: request)?.watch = watch }
         return watch
@@ -122,7 +122,7 @@ extension KafkaSession {
         let reader = fetch.searchAgain()
         // Only a response without records and errors may be cached.
         if reader.bytes > 0 || reader.isSatisfied(by: fetch.request) { return complete(fetch, reader) }
-        replica.reader.open([]) { [self] read in
+        gateway.hub.batches.open([]) { [self] read in
             let pieces = reader.response(to: fetch.header, fetch.request, read, throttleTimeMs: 0)
             if case .memory(let empty)? = pieces.first, empty.count <= PartitionWatch.maximumResponseBytes {
                 watch.emptyResponse = empty.detached()
@@ -185,7 +185,7 @@ extension KafkaSession {
             guard position < filters.count, let range = filters[position].unread.first else {
                 return completion(filters)
             }
-            replica.reader.readRecords(range) { bytes in
+            gateway.hub.batches.readRecords(range, with: filters[position].grant) { bytes in
                 filters[position].add(bytes)
                 if filters[position].unread.isEmpty { position += 1 }
                 loop.next()
@@ -199,7 +199,7 @@ extension KafkaSession {
     ) {
         guard !isClosed else { return }
         responses.hold(ticket, bytes: reader.bytes)
-        replica.reader.open(reader.ranges) { [self] read in
+        gateway.hub.batches.open(reader.ranges) { [self] read in
             guard !isClosed else { return }
             let throttle = link.chargeFetch(reader.bytes)
             fill(ticket, reader.response(to: header, request, read, throttleTimeMs: throttle))
@@ -209,10 +209,10 @@ extension KafkaSession {
     /// Reads each range from which only some batches are sent, and shortens it to these batches.
     private func applyCuts(of reader: FetchReader, _ completion: @escaping (FetchReader) -> Void) {
         var reader = reader
-        StepLoop.run { [replica] loop in
+        StepLoop.run { [batches = gateway.hub.batches] loop in
             guard let cut = reader.cuts.last else { return completion(reader) }
             let range = reader.ranges[cut.range]
-            replica.reader.read(range) { bytes in
+            batches.read(range, with: cut.grant) { bytes in
                 reader.cut(bytes)
                 loop.next()
             }
@@ -228,7 +228,7 @@ extension KafkaSession {
         var loaded: [PartitionKey: OffsetIndex?] = [:]
         var waiting = missing.count
         for item in missing {
-            gateway.replica.reader.loadOffsetIndex(item.key, at: item.place) { [self] offsetIndex in
+            gateway.hub.batches.loadIndex(of: item.key, at: item.place) { [self] offsetIndex in
                 loaded.updateValue(offsetIndex, forKey: item.key)
                 waiting -= 1
                 guard waiting == 0, !isClosed else { return }

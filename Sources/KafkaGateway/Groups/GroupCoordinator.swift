@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -17,7 +18,7 @@ final class GroupCoordinator {
     private var rotation = Deque<any CoordinatedGroup>()
     /// Number of groups that have entered `rotation` since the last tick.
     private var addedCount = 0
-    /// Number of `Broker.storedGroups` that this leader has still to load. It begins with the last, because a removal
+    /// Number of stored groups that this leader has still to load. It begins with the last, because a removal
     /// moves the last group into the free position.
     private(set) var unloadedCount = 0
     /// Groups of earlier terms, whose waiting requests have still to fail.
@@ -31,6 +32,9 @@ final class GroupCoordinator {
 
     private var settings: GroupSettings { gateway.settings.groups }
     private var now: Instant { gateway.hub.now }
+    /// The node's own rights. Groups are loaded, and their members time out, without any request. So each request must
+    /// check the client's right on its group before it comes here.
+    private var rights: Rights { gateway.hub.authorizer.nodeRights }
     private var scans: ClientScans { gateway.hub.scans }
 
     /// Error code if this node cannot coordinate groups now; nil if it can.
@@ -51,14 +55,14 @@ final class GroupCoordinator {
 
     /// Loads the stored groups if this node has become the leader, and drops all if it has lost leadership.
     func syncWithLeadership() {
-        let leadingTerm = gateway.replica.leader != nil ? gateway.replica.term : nil
+        let leadingTerm = gateway.hub.isActiveLeader ? gateway.replica.term : nil
         if leadingTerm == term { return }
         retired.append(exchange(&rotation, with: Deque()))
         groupOfName = [:]
         consumerGroupOfName = [:]
         shareGroups = ShareGroups()
         term = leadingTerm
-        unloadedCount = term == nil ? 0 : gateway.broker.storedGroups.count
+        unloadedCount = term == nil ? 0 : rights.view.storedGroups.count
         continueChangeOfTerm()
     }
 
@@ -76,7 +80,7 @@ final class GroupCoordinator {
         while scans.spent < end, unloadedCount > 0 {
             unloadedCount -= 1
             scans.charge(1)
-            guard let stored = gateway.broker.storedGroups.dropFirst(unloadedCount).first, stored.memberCount > 0
+            guard let stored = rights.view.storedGroups.dropFirst(unloadedCount).first, stored.memberCount > 0
             else { continue }
             _ = findAny(stored.name)
         }
@@ -85,11 +89,11 @@ final class GroupCoordinator {
     private func make(_ state: ConsumerMembership, _ name: ByteString, isStored: Bool) -> ConsumerProtocolGroup {
         let group = ConsumerProtocolGroup(
             name: name, state: state, isStored: isStored, now: now,
-            settings: { [unowned self] in settings.applying(gateway.broker.configs[.group(name)]) }, catalog: catalog,
+            settings: { [unowned self] in settings.applying(rights.view.configs(ofGroup: name)) }, catalog: catalog,
             makeSuffix: { [unowned self] in makeSuffix() },
             store: { [unowned self] change, completion in
                 let command = Command.groups(.change(change))
-                gateway.hub.propose([command], by: user(of: name)) { completion($0[0].coordinatorCode) }
+                gateway.hub.submit([command], for: rights, by: user(of: name)) { completion($0[0].coordinatorCode) }
             })
         group.user = user(of: name)
         return group
@@ -97,10 +101,10 @@ final class GroupCoordinator {
 
     /// Author of the group's next command.
     private func user(of name: ByteString) -> Principal {
-        active(name)?.user ?? gateway.broker.group(named: name)?.payer ?? .anonymous
+        active(name)?.user ?? rights.view.group(named: name)?.payer ?? .anonymous
     }
 
-    private var catalog: TopicCatalog { TopicCatalog(gateway: gateway) }
+    var catalog: TopicCatalog { TopicCatalog(gateway: gateway, view: rights.view) }
 
     private func add(_ group: ConsumerProtocolGroup) {
         enter(group)
@@ -145,7 +149,7 @@ final class GroupCoordinator {
     }
 
     private func store(_ generation: GroupGeneration, _ completion: @escaping (Bool) -> Void) {
-        gateway.hub.propose([.groups(.store(generation))], by: user(of: generation.group)) { outcomes in
+        gateway.hub.submit([.groups(.store(generation))], for: rights, by: user(of: generation.group)) { outcomes in
             // Only a group that was never stored needs room to become empty. It is forgotten instead.
             if case .applied(.refused(.exhausted)) = outcomes[0] { return completion(generation.members.isEmpty) }
             if case .applied(.done) = outcomes[0] { completion(true) } else { completion(false) }
@@ -157,7 +161,7 @@ final class GroupCoordinator {
     /// Classic group with this name, in memory or in the replicated state.
     func find(_ name: ByteString) -> ClassicGroup? {
         if let group = groupOfName[name] { return charged(group) }
-        guard consumerGroupOfName[name] == nil, let stored = gateway.broker.group(named: name) else { return nil }
+        guard consumerGroupOfName[name] == nil, let stored = rights.view.group(named: name) else { return nil }
         guard let membership = stored.membership else { return load(stored.generation) }
         if membership.isClassic { rebalance(membership, name) }
         return groupOfName[name]
@@ -166,7 +170,7 @@ final class GroupCoordinator {
     func findConsumerGroup(_ name: ByteString) -> ConsumerProtocolGroup? {
         if let group = consumerGroupOfName[name] { return charged(group) }
         guard groupOfName[name] == nil else { return nil }
-        return gateway.broker.group(named: name)?.membership.flatMap { $0.isClassic ? nil : load($0, name) }
+        return rights.view.group(named: name)?.membership.flatMap { $0.isClassic ? nil : load($0, name) }
     }
 
     /// Charges one search through the group's members to this turn.
@@ -227,7 +231,9 @@ final class GroupCoordinator {
     private func drop(_ group: ConsumerProtocolGroup) { consumerGroupOfName[group.name] = nil }
 
     /// Names of all groups, in memory and in the replicated state, in no particular order. A name may occur twice.
-    var names: [ByteString] { gateway.broker.groupNames + rotation.map { $0.name } }
+    var names: [ByteString] { rights.view.namesOfAllGroups + rotation.map { $0.name } }
+
+    func hasSubscriptions(_ name: ByteString) -> Bool { rights.view.hasSubscriptions(group: name) }
 
     /// Group with this name if it is in memory. Unlike `findAny`, this does not load it from the replicated state.
     func active(_ name: ByteString) -> (any CoordinatedGroup)? { groupOfName[name] ?? consumerGroupOfName[name] }

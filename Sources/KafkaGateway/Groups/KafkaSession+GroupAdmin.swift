@@ -30,8 +30,7 @@ extension KafkaSession {
 
     /// Names of all groups. A name may occur more than once.
     private func groupNames() -> [ByteString] {
-        let shared = gateway.coordinator.shareGroups.names.sorted() + gateway.broker.subscriptions.all.map(\.group)
-        let names = gateway.coordinator.names + shared
+        let names = gateway.coordinator.names + gateway.coordinator.shareGroups.names.sorted()
         scans.charge(names.count)
         return names
     }
@@ -110,7 +109,7 @@ extension KafkaSession {
         }
         let deleted = zip(names, codes).filter { $0.1 == .none }.map(\.0)
         for name in deleted { rights.auditChange("delete group", AclResourceType.group.label(name)) }
-        gateway.hub.offsets.deleteEmptyGroups(deleted, deadline: call.deadline) { errors in
+        gateway.hub.offsets.deleteEmptyGroups(deleted, for: rights, deadline: call.deadline) { errors in
             let tried = Dictionary(uniqueKeysWithValues: zip(deleted, errors.map { $0?.coordinatorCode ?? .none }))
             let results = zip(names, codes).map { name, code in
                 DeleteGroupsResponse.Group(groupId: name, errorCode: tried[name] ?? code)

@@ -12,9 +12,9 @@ extension KafkaSession {
         var items: [(key: PartitionKey?, refusal: KafkaErrorCode)] = []
         var offsets: [CommittedOffset] = []
         for topic in request.topics {
-            let (number, refused) = find(topic, for: .read)
+            let (grant, refused) = find(topic, for: .read)
             for partition in topic.partitions {
-                let key = gateway.key(number, partition.partitionIndex)
+                let key = grant?.key(partition.partitionIndex)
                 let metadata = partition.committedMetadata ?? ""
                 let isTooLong = metadata.count > gateway.settings.groups.maximumMetadataBytes
                 let refusal = refused ?? (isTooLong ? .offsetMetadataTooLarge : .unknownTopicOrPartition)
@@ -36,12 +36,12 @@ extension KafkaSession {
         let isRepeated = auditedCommit.group == request.groupId && gateway.hub.now - auditedCommit.time < .seconds(60)
         if request.generationIdOrMemberEpoch < 0, !offsets.isEmpty, !isRepeated {
             auditedCommit = (request.groupId, gateway.hub.now)
-            let topics = offsets.map(\.key.topic).uniqued { $0 }.compactMap(gateway.broker.name(ofTopic:))
+            let topics = offsets.map(\.key.topic).uniqued { $0 }.compactMap(view.name(ofTopic:))
             rights.auditOffsets("set offsets", of: request.groupId, in: topics)
         }
         scans.charge(Steps.command)
         let ticket = reserve(holding: 0)
-        gateway.hub.offsets.commit(offsets, group: request.groupId, by: link.client.principal) { [weak self] result in
+        gateway.hub.offsets.commit(offsets, group: request.groupId, for: rights) { [weak self] result in
             let (committed, unknown): (KafkaErrorCode, Set<PartitionKey>) =
                 switch result {
                 case .success(let unknown): (.none, Set(unknown))
@@ -57,17 +57,19 @@ extension KafkaSession {
         }
     }
 
-    /// Finds a topic's internal id by its name or UUID. `refusal` is set if the UUID is unknown, or if the client may
-    /// not perform `operation`.
+    /// Makes the grant for a topic that is given by its name or UUID. `refusal` is set instead if the UUID is unknown,
+    /// or if the client may not perform `operation`.
     private func find<Partition>(
         _ topic: KafkaOffsetTopic<Partition>, for operation: AclOperation
-    ) -> (number: UInt32?, refusal: KafkaErrorCode?) {
-        guard let id = topic.topicId else {
-            return (gateway.broker.topicNumber(named: topic.name), rights.refusal(operation, .topic, topic.name))
+    ) -> (grant: Grant?, refusal: KafkaErrorCode?) {
+        let grant: Grant?
+        if let id = topic.topicId {
+            guard let number = view.topicNumber(id: TopicID(id)) else { return (nil, .unknownTopicId) }
+            grant = rights.grant(operation, onTopic: number)
+        } else {
+            grant = rights.grant(operation, .topic, topic.name)
         }
-        guard let number = gateway.broker.topicNumber(id: TopicID(id)), let name = gateway.broker.name(ofTopic: number)
-        else { return (nil, .unknownTopicId) }
-        return (number, rights.refusal(operation, .topic, name))
+        return (grant, grant == nil ? .topicAuthorizationFailed : nil)
     }
 
     private func refusal(of request: OffsetCommitRequest, _ keys: [PartitionKey], version: Int16) -> KafkaErrorCode {
@@ -97,7 +99,7 @@ extension KafkaSession {
         }
         if let refusal = gateway.coordinator.refusal { return respond(header, failing(refusal)) }
         let ticket = reserve(holding: Self.expectedBytes)
-        gateway.hub.offsets.fetch(groups: request.groups.map(\.groupId)) { [weak self] result in
+        gateway.hub.offsets.fetch(groups: request.groups.map(\.groupId), for: rights) { [weak self] result in
             guard let self else { return }
             switch result {
             case .success(let committed): respond(ticket, header, request, committed, failing: failing)
@@ -129,27 +131,26 @@ extension KafkaSession {
         else {
             return call.respond(OffsetDeleteResponse(errorCode: .nonEmptyGroup, topics: []))
         }
-        let unauthorized = Set(request.topics.map(\.name).filter { rights.mustRefuse(.read, .topic, $0) })
-        let deletable = request.topics.filter { !subscribed.contains($0.name) && !unauthorized.contains($0.name) }
+        let grants = rights.grants(.read, onTopics: request.topics.map(\.name))
+        let deletable = request.topics.filter { !subscribed.contains($0.name) && grants[$0.name] != nil }
         let keys = deletable.flatMap { topic in
-            let number = gateway.broker.topicNumber(named: topic.name)
-            return topic.partitions.compactMap { self.gateway.key(number, $0) }
+            grants[topic.name].map { topic.partitions.compactMap($0.key) } ?? []
         }
         rights.auditOffsets("delete offsets", of: request.groupId, in: deletable.map(\.name))
-        gateway.hub.offsets.delete(keys, group: request.groupId, deadline: call.deadline) { [gateway] error in
+        gateway.hub.offsets.delete(keys, group: request.groupId, for: rights, deadline: call.deadline) { error in
             let code = error?.coordinatorCode ?? .none
             let topics: [OffsetDeleteResponse.Topic] =
                 code != .none
                 ? []
                 : request.topics.map { topic in
-                    let number = gateway.broker.topicNumber(named: topic.name)
+                    let grant = grants[topic.name]
                     return OffsetDeleteResponse.Topic(
                         name: topic.name,
                         partitions: topic.partitions.map { index in
-                            let isKnown = gateway.key(number, index) != nil
+                            let isKnown = grant?.key(index) != nil
                             return .init(
                                 partitionIndex: index,
-                                errorCode: unauthorized.contains(topic.name)
+                                errorCode: grant == nil
                                     ? .topicAuthorizationFailed
                                     : subscribed.contains(topic.name)
                                         ? .groupSubscribedToTopic
@@ -158,15 +159,6 @@ extension KafkaSession {
                 }
             call.respond(OffsetDeleteResponse(errorCode: code, topics: topics))
         }
-    }
-}
-
-extension KafkaGateway {
-    /// Key of a partition; nil if the partition does not exist.
-    func key(_ topic: UInt32?, _ partition: Int32) -> PartitionKey? {
-        guard let topic, partition >= 0 else { return nil }
-        let key = PartitionKey(topic: topic, partition: UInt32(partition))
-        return broker.partition(key) == nil ? nil : key
     }
 }
 
@@ -179,12 +171,17 @@ extension KafkaSession {
         // Both are read in the same turn. A transaction that commits between two rows would else leave a stale offset.
         var unstable: [ByteString: Tally<PartitionKey>] = [:]
         for group in request.groups where request.requireStable {
-            let counts = gateway.broker.unstableOffsets(ofGroup: group.groupId)
+            let counts = view.unstableOffsets(ofGroup: group.groupId)
             if counts.total > 0 { unstable[group.groupId] = counts }
         }
+        let rulesChangedAt = view.rulesChangedAt
         let parts = zip(request.groups, committed).lazy.flatMap { $0.parts(committed: $1) }
         fill(ticket, header, from: parts) { [self] part, committed in
             try requireCoordinator()
+            // The view may have hidden the offsets from a client that has got the right since.
+            if committed.isEmpty, !rights.areUnlimited, view.rulesChangedAt != rulesChangedAt {
+                throw ApiError(.coordinatorLoadInProgress, "the access rules have changed; try again")
+            }
             // Offsets that the client may not see cost time, too.
             if part.topics == nil { scans.charge(committed.count * Steps.item) }
             return offsets(part, committed, unstable: unstable[part.groupId] ?? Tally())
@@ -215,12 +212,12 @@ extension KafkaSession {
         return .init(
             groupId: request.groupId,
             topics: topics.map { topic in
-                let (number, refusal) = find(topic, for: .describe)
+                let (grant, refusal) = find(topic, for: .describe)
                 return .init(
                     name: topic.name, topicId: topic.topicId,
                     partitions: topic.partitions.map { index in
                         if let refusal { return .failed(index, refusal) }
-                        guard let number, index >= 0 else { return .init(index, nil) }
+                        guard let number = grant?.topic, index >= 0 else { return .init(index, nil) }
                         let key = PartitionKey(topic: number, partition: UInt32(index))
                         return unstable[key] > 0 ? .unstable(index) : .init(index, committed.offset(of: key))
                     })
@@ -231,16 +228,14 @@ extension KafkaSession {
         _ offsets: ChunkedArray<CommittedOffset>, _ unstable: Tally<PartitionKey>
     ) -> [OffsetFetchResponse.Topic] {
         var topics: [OffsetFetchResponse.Topic] = []
-        var last: UInt32?
+        var last: (topic: UInt32, isVisible: Bool)?
         for offset in offsets {
-            guard let name = gateway.broker.topic(number: offset.key.topic)?.name,
-                rights.allow(.describe, .topic, name)
-            else { continue }
-            if last != offset.key.topic {
-                let id = gateway.broker.topicID(ofTopic: offset.key.topic).map { KafkaUUID($0) }
-                topics.append(.init(name: name, topicId: id, partitions: []))
+            if last?.topic != offset.key.topic {
+                let found = view.summary(ofTopic: offset.key.topic, for: .describe)
+                if let found { topics.append(.init(name: found.name, topicId: KafkaUUID(found.id), partitions: [])) }
+                last = (offset.key.topic, found != nil)
             }
-            last = offset.key.topic
+            guard last?.isVisible == true else { continue }
             let index = Int32(offset.key.partition)
             topics[topics.count - 1].partitions.append(
                 unstable[offset.key] > 0 ? .unstable(index) : .init(index, offset))

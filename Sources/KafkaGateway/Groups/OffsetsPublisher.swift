@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -44,18 +45,22 @@ final class OffsetsPublisher {
 
     init(gateway: KafkaGateway) { self.gateway = gateway }
 
+    /// The node's own rights: no client requests these copies, and no client may write them.
+    private var rights: Rights { gateway.hub.authorizer.nodeRights }
+
     func tick(now: Instant) {
-        guard gateway.settings.publishesOffsets, gateway.replica.leader != nil else {
+        guard gateway.settings.publishesOffsets, gateway.hub.isActiveLeader else {
             (published, sources, cursor) = ([:], [], Cursor())
             return
         }
         guard now >= nextRun else { return }
         nextRun = now + Self.interval
-        guard let number = gateway.broker.topicNumber(named: Self.topic) else {
+        guard let number = rights.view.topicNumber(named: Self.topic), let grant = rights.grant(.write, onTopic: number)
+        else {
             // If the creation of the topic fails, this method tries again a second later.
-            return gateway.hub.propose([creation], by: .cluster) { _ in }
+            return gateway.hub.submit([creation], for: rights, by: .cluster) { _ in }
         }
-        if publish(to: PartitionKey(topic: number, partition: 0)) { nextRun = now }
+        if publish(to: PartitionKey(topic: number, partition: 0), with: grant) { nextRun = now }
     }
 
     private var creation: Command {
@@ -66,9 +71,9 @@ final class OffsetsPublisher {
     }
 
     /// Copies the changes in the next part of the sweep. Returns true if the sweep should go on in the next tick.
-    private func publish(to partition: PartitionKey) -> Bool {
-        let (broker, time) = (gateway.broker, gateway.node.clock.wallMilliseconds)
-        let groups = broker.committedOffsets
+    private func publish(to partition: PartitionKey, with grant: Grant) -> Bool {
+        let (view, time) = (rights.view, gateway.node.clock.wallMilliseconds)
+        let groups = view.committedOffsets
         var (batch, next) = (RecordBatchBuilder(), cursor)
         var (changed, removed) = ([(GroupPartition, Published)](), [Int]())
         next.source = min(next.source, sources.count)
@@ -77,7 +82,7 @@ final class OffsetsPublisher {
             if next.group >= groups.count {
                 next.source -= 1
                 let source = sources[next.source]
-                guard broker.offsets(ofGroup: source.group).offset(of: source.key) == nil, let old = published[source]
+                guard view.offsets(ofGroup: source.group).offset(of: source.key) == nil, let old = published[source]
                 else { continue }
                 batch.append(key: Self.key(source, topic: old.topic), value: nil, timestamp: time)
                 removed.append(next.source)
@@ -90,7 +95,7 @@ final class OffsetsPublisher {
                 }
                 let source = GroupPartition(group: groups[next.group].name, key: offset.key)
                 next.key = offset.key
-                guard published[source]?.offset != offset, let topic = broker.topic(number: offset.key.topic)?.name
+                guard published[source]?.offset != offset, let topic = view.name(ofTopic: offset.key.topic)
                 else { continue }
                 batch.append(key: Self.key(source, topic: topic), value: Self.value(offset), timestamp: time)
                 changed.append((source, Published(topic: topic, offset: offset)))
@@ -98,7 +103,9 @@ final class OffsetsPublisher {
         }
         let (isFull, isDone) = (batch.byteCount >= Self.maximumBytes, next.group >= groups.count && next.source == 0)
         if batch.recordCount > 0 {
-            guard case .accepted = gateway.replica.leader?.admit(batch.finish(), to: partition) else { return false }
+            guard gateway.hub.batches.appendUnacknowledged(batch.finish(), to: partition, with: grant) else {
+                return false
+            }
         }
         for position in removed {
             sources.swapAt(position, sources.count - 1)

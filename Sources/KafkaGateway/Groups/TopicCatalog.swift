@@ -7,8 +7,8 @@ import HoldfastKafkaWire
 /// Topics as the group coordinator needs them, from the state that this node has applied.
 struct TopicCatalog {
     unowned let gateway: KafkaGateway
-
-    private var broker: Broker { gateway.broker }
+    /// The coordinator's view. A group's assignment does not depend on the rights of the member that causes it.
+    let view: BrokerView
 
     /// Value that changes with the topics, their partitions, and the access rules.
     struct Stamp: Equatable {
@@ -16,15 +16,16 @@ struct TopicCatalog {
         let rulesChangedAt: UInt64
     }
 
-    var stamp: Stamp { Stamp(directory: broker.directoryVersion, rulesChangedAt: broker.acls.changedAt) }
+    var stamp: Stamp { Stamp(directory: view.directoryVersion, rulesChangedAt: view.rulesChangedAt) }
     var checksRights: Bool { gateway.hub.settings.access.isEnforced }
 
     func find(_ name: ByteString) -> (number: UInt32, partitions: Int)? {
-        guard let number = broker.topicNumber(named: name) else { return nil }
-        return broker.partitionCount(ofTopic: number).map { (number, $0) }
+        guard let number = view.topicNumber(named: name) else { return nil }
+        return view.partitionCount(ofTopic: number).map { (number, $0) }
     }
 
-    func name(ofTopic number: UInt32) -> ByteString? { broker.name(ofTopic: number) }
+    func name(ofTopic number: UInt32) -> ByteString? { view.name(ofTopic: number) }
+    func id(ofTopic number: UInt32) -> KafkaUUID? { view.topicID(ofTopic: number).map { KafkaUUID($0) } }
 
     /// Counts a failed comparison of a topic with a pattern.
     func countPatternFailure() { gateway.metrics.patternFailures += 1 }
@@ -32,7 +33,7 @@ struct TopicCatalog {
     /// Keys of the partitions that a member of the consumer protocol names. Deleted topics are left out.
     func keys(_ topics: [KafkaTopicPartitions]) -> [PartitionKey] {
         topics.flatMap { topic -> [PartitionKey] in
-            guard let number = broker.topicNumber(id: TopicID(topic.topicId)) else { return [] }
+            guard let number = view.topicNumber(id: TopicID(topic.topicId)) else { return [] }
             return topic.partitions.filter { $0 >= 0 }.map { PartitionKey(topic: number, partition: UInt32($0)) }
         }
     }
@@ -58,13 +59,13 @@ struct TopicCatalog {
     /// Sorted partitions grouped by topic id, for members of the consumer protocol. Deleted topics are left out.
     func partitions(_ keys: [PartitionKey]) -> [KafkaTopicPartitions] {
         byTopic(keys).compactMap { number, partitions in
-            broker.topicID(ofTopic: number).map { .init(topicId: KafkaUUID($0), partitions: partitions) }
+            view.topicID(ofTopic: number).map { .init(topicId: KafkaUUID($0), partitions: partitions) }
         }
     }
 
     func describe(_ keys: [PartitionKey]) -> [ConsumerGroupDescribeResponse.TopicPartitions] {
         byTopic(keys).compactMap { number, partitions in
-            broker.topic(number: number).map {
+            view.topic(number: number).map {
                 .init(topicId: KafkaUUID($0.id), topicName: $0.name, partitions: partitions)
             }
         }

@@ -42,7 +42,7 @@ final class TopicMatches {
         if isCurrent { return false }
         if rest == nil { begin() }
         guard let number = rest?.next() else {
-            found = found.filter { catalog.gateway.broker.hasTopic($0.number) }.sorted { $0.name < $1.name }
+            found = found.filter { rights.view.hasTopic($0.number) }.sorted { $0.name < $1.name }
             (names, rest) = (found.map(\.name), nil)
             catalog.gateway.hub.scans.charge(4 * found.count)
             return false
@@ -66,7 +66,7 @@ final class TopicMatches {
         if let stamp, stamp.rulesChangedAt == now.rulesChangedAt, stamp.directory.numbers <= now.directory.numbers {
             rest = AnyIterator((stamp.directory.numbers..<now.directory.numbers).makeIterator())
         } else {
-            (found, rest) = ([], AnyIterator(catalog.gateway.broker.topicNumbers.makeIterator()))
+            (found, rest) = ([], AnyIterator(rights.view.topicNumbers.makeIterator()))
             refusal = nil
         }
         stamp = now

@@ -11,13 +11,16 @@ extension KafkaSession {
     /// allow it, `acks=1` waits only for the leader's disk. With `acks=0` there is no response, but an error closes the
     /// connection.
     func produce(_ header: KafkaRequestHeader, _ request: ProduceRequest, frame: ByteSlice) {
-        if let code = refusal(of: request) {
-            if request.acks == 0 { return link.close(reason: "a produce request with acks=0 failed: \(code)") }
-            return respond(header, failing(request, code))
+        if let code = refusal(of: request) { return refuse(header, request, code) }
+        var transaction: Grant?
+        if let name = request.transactionalId {
+            do { transaction = try rights.requireGrant(.write, .transactionalID, name) } catch {
+                return refuse(header, request, error.code)
+            }
         }
         let throttle = link.chargeProduce(frame.count, hasResponse: request.acks != 0)
         writes.isTransactional = request.transactionalId != nil
-        var task = ProduceTask(request, version: header.apiVersion, self)
+        var task = ProduceTask(request, version: header.apiVersion, transaction: transaction?.transaction, self)
         let result = task.run(header, frame: frame, throttleTimeMs: throttle)
         if task.write.isUpgraded { gateway.metrics.upgradedAcks += 1 }
         if request.acks == 0 {
@@ -35,8 +38,12 @@ extension KafkaSession {
 
     private func refusal(of request: ProduceRequest) -> KafkaErrorCode? {
         guard (-1...1).contains(request.acks) else { return .invalidRequiredAcks }
-        if let error = Write.error(on: replica) { return KafkaErrorCode(error) }
-        return request.transactionalId.flatMap { rights.refusal(.write, .transactionalID, $0) }
+        return Write.error(on: replica).map { KafkaErrorCode($0) }
+    }
+
+    private func refuse(_ header: KafkaRequestHeader, _ request: ProduceRequest, _ code: KafkaErrorCode) {
+        if request.acks == 0 { return link.close(reason: "a produce request with acks=0 failed: \(code)") }
+        respond(header, failing(request, code))
     }
 
     /// Confirms leadership before a transactional request is refused: a deposed leader may not know that a partition
@@ -50,28 +57,35 @@ extension KafkaSession {
     }
 
     /// Normalises a request: fills in the names of topics that are given by id, and turns an empty transactional id
-    /// into nil. The name of an unknown topic stays empty.
+    /// into nil. The name stays empty if the topic is unknown, or if the client may not see it.
     func complete(_ request: inout ProduceRequest) {
         if request.transactionalId?.isEmpty == true { request.transactionalId = nil }
         guard request.topics.first?.id != nil else { return }
         request.nameTopics { id in
-            guard let number = gateway.broker.topicNumber(id: TopicID(id)) else { return .empty }
+            guard let number = view.topicNumber(id: TopicID(id)) else { return .empty }
             if let cached = topicCache, cached.number == number { return cached.name }
-            let name = ByteSlice(gateway.broker.name(ofTopic: number) ?? "")
+            guard let name = view.name(ofTopic: number).map({ ByteSlice($0) }) else { return .empty }
             topicCache = (name, number)
             return name
         }
     }
 
     func topicNumber(_ name: ByteSlice) -> UInt32? {
-        if let cached = topicCache, cached.name == name, gateway.broker.hasTopic(cached.number) {
+        if let cached = topicCache, cached.name == name, view.hasTopic(cached.number) {
             return cached.number
         }
         guard name.count <= QueueName.maximumTopicLength,
-            let number = gateway.broker.topicNumber(named: ByteString(name))
+            let number = view.topicNumber(named: ByteString(name))
         else { return nil }
         topicCache = (name.detached(), number)
         return number
+    }
+
+    /// Grant to write to the topic with this number; nil if the client lacks the right.
+    func grantToWrite(_ number: UInt32) -> Grant? {
+        if let grant = writeGrant, grant.topic == number, grant.rights === rights, grant.isCurrent { return grant }
+        writeGrant = rights.grant(.write, onTopic: number)
+        return writeGrant
     }
 }
 
@@ -151,7 +165,7 @@ extension KafkaSession: WriteTrackerDelegate {
     package func onRejected(_ rejected: [RejectedItem], at index: UInt64) {
         responses.changeProduces(at: index) { result in
             result.failStored { [self] topic, partition, _ in
-                let exists = gateway.broker.topicNumber(named: topic.nameText) != nil
+                let exists = view.topicNumber(named: topic.nameText) != nil
                 let isRejected = !exists || rejected.contains { $0.holds(partition.index, partition.baseOffset) }
                 return isRejected ? failure(partition.index, .unknownTopicOrPartition) : nil
             }
@@ -165,7 +179,7 @@ extension KafkaSession: WriteTrackerDelegate {
                 if error != .notEnoughReplicasAfterAppend {
                     return failure(partition.index, recordGap(origin, topic, partition.index, code))
                 }
-                guard let number = gateway.broker.topicNumber(named: ByteString(topic.name)),
+                guard let number = view.topicNumber(named: ByteString(topic.name)),
                     !writes.hasEnoughCopies(of: condition.lastIndex, topic: number)
                 else { return nil }
                 return failure(partition.index, code)

@@ -12,6 +12,8 @@ struct ProduceTask {
     private let request: ProduceRequest
     /// Producer that owns the request's transactional id; -1 if no producer does; nil without a transactional id.
     private let owner: Int64?
+    /// Id that the owner had before it used up its epochs; nil if there is none.
+    private let previousOwner: Int64?
     /// Whether a transactional batch adds its partition to the transaction (transaction version 2).
     private let mayJoin: Bool
     /// Position in `request.partitions` of the partition that is being added.
@@ -23,11 +25,21 @@ struct ProduceTask {
         case refused(ProduceResponse.Partition)
     }
 
-    init(_ request: ProduceRequest, version: Int16, _ session: KafkaSession) {
+    /// Result of looking up one topic of the request.
+    private enum Target {
+        /// The client may write to the topic, which need not exist.
+        case granted(Grant)
+        case denied
+        case unknownID
+    }
+
+    /// `transaction` is the state of the request's transactional id; nil if there is none.
+    init(_ request: ProduceRequest, version: Int16, transaction: Transaction?, _ session: KafkaSession) {
         mayJoin = request.transactionalId != nil && version >= ProduceRequest.firstJoining
         self.request = request
         self.session = session
-        owner = request.transactionalId.map { session.gateway.broker.transaction(named: $0)?.producer.id ?? -1 }
+        owner = request.transactionalId == nil ? nil : transaction?.producer.id ?? -1
+        previousOwner = transaction?.previous?.id
         let level: AcknowledgementLevel = request.acks == 0 ? .none : request.acks == 1 ? .leader : .quorum
         write = Write(level, session.link.hub, isTransactional: owner != nil)
     }
@@ -41,11 +53,12 @@ struct ProduceTask {
         var origins: [BatchOrigin?] = []
         for topic in request.topics {
             var results: [ProduceResponse.Partition] = []
+            let target = target(of: topic)
             for position in topic.partitions {
                 self.position = position
                 let partition = request.partitions[position]
                 let origin = partition.records.flatMap { BatchOrigin($0) }
-                switch append(partition, to: topic, origin) {
+                switch append(partition, to: topic, target, origin) {
                 case .stored(let appended) where isSingle:
                     return ProduceResult(
                         to: frame, header, topic: topic, appended, origin, throttleTimeMs: throttleTimeMs)
@@ -59,19 +72,38 @@ struct ProduceTask {
         return ProduceResult(to: frame, header, response, origins)
     }
 
+    private func target(of topic: KafkaTopicRange) -> Target {
+        let grant: Grant?
+        if let id = topic.id, topic.name.isEmpty {
+            guard let number = session.view.topicNumber(id: TopicID(id)) else { return .unknownID }
+            grant = session.grantToWrite(number)
+        } else if let number = session.topicNumber(topic.name) {
+            grant = session.grantToWrite(number)
+        } else {
+            grant = session.rights.grant(.write, .topic, ByteString(topic.name))
+        }
+        return grant.map { .granted($0) } ?? .denied
+    }
+
     /// Adds the batches of one partition to the log. If they are refused, `SequenceGaps` may change the error code.
     private mutating func append(
-        _ partition: ProduceRequest.Partition, to topic: KafkaTopicRange, _ origin: BatchOrigin?
+        _ partition: ProduceRequest.Partition, to topic: KafkaTopicRange, _ target: Target, _ origin: BatchOrigin?
     ) -> Outcome {
         let outcome: Outcome
-        if topic.id != nil, topic.name.isEmpty {
-            outcome = .refused(session.failure(partition.index, .unknownTopicId))
-        } else if let refusal = refusal(of: partition, topic.name) {
-            outcome = .refused(refusal)
-        } else if let records = partition.records, let number = session.topicNumber(topic.name) {
-            outcome = append(records, PartitionKey(topic: number, partition: UInt32(partition.index)), topic, origin)
-        } else {
-            outcome = .refused(session.failure(partition.index, .unknownTopicOrPartition))
+        switch target {
+        case .unknownID: outcome = .refused(session.failure(partition.index, .unknownTopicId))
+        case .denied:
+            let error = session.rights.denialOnTopic(.write)
+            outcome = .refused(session.failure(partition.index, error.code, message: error.message))
+        case .granted(let grant):
+            if let refusal = refusal(of: partition, topic.name) {
+                outcome = .refused(refusal)
+            } else if let records = partition.records, let number = grant.topic {
+                let key = PartitionKey(topic: number, partition: UInt32(partition.index))
+                outcome = append(records, key, grant, topic, origin)
+            } else {
+                outcome = .refused(session.failure(partition.index, .unknownTopicOrPartition))
+            }
         }
         guard case .refused(var refusal) = outcome else {
             if !session.gaps.isEmpty { _ = session.recordGap(origin, topic, partition.index, .none) }
@@ -85,17 +117,13 @@ struct ProduceTask {
 
     /// Reason to refuse a partition's batches that is known without reading their records; nil if there is none.
     private func refusal(of partition: ProduceRequest.Partition, _ topic: ByteSlice) -> ProduceResponse.Partition? {
-        let rights = session.rights
-        if !rights.areUnlimited, let error = rights.error(.write, unnamedTopic: ByteString(topic)) {
-            return session.failure(partition.index, error.code, message: error.message)
-        }
         if InternalTopics.contains(topic) {
             return session.failure(
                 partition.index, .invalidTopicException, message: InternalTopics.reservationReason)
         }
         guard let records = partition.records else { return session.failure(partition.index, .invalidRecord) }
         if partition.index < 0 { return session.failure(partition.index, .unknownTopicOrPartition) }
-        if owner == nil, rights.areUnlimited { return nil }
+        if owner == nil, session.rights.areUnlimited { return nil }
         guard let writer = BatchOrigin(transactional: records)?.producer else {
             return BatchOrigin(records).flatMap { refusal(ofProducer: $0.producer, in: partition.index) }
         }
@@ -104,29 +132,28 @@ struct ProduceTask {
         if writer == owner { return refusal(ofProducer: writer, in: partition.index) }
         // The producer used up its epochs and got a new id, so this batch is from an ended transaction. Report a wrong
         // epoch, because other errors are fatal for the producer.
-        if request.transactionalId.flatMap({ gateway.broker.transaction(named: $0) })?.previous?.id == writer {
-            return session.failure(partition.index, .invalidProducerEpoch)
-        }
+        if previousOwner == writer { return session.failure(partition.index, .invalidProducerEpoch) }
         return session.failure(
             partition.index, .invalidProducerIdMapping,
             message: "producer \(writer) does not have the request's transactional id")
     }
 
     private func refusal(ofProducer id: Int64, in partition: Int32) -> ProduceResponse.Partition? {
-        session.rights.refusal(
-            ofProducer: id, in: gateway.broker, foreign: .clusterAuthorizationFailed, unknown: .notLeaderOrFollower
-        ).map { session.failure(partition, $0, message: "producer id \(id) does not belong to this user") }
+        session.rights.refusal(ofProducer: id, foreign: .clusterAuthorizationFailed, unknown: .notLeaderOrFollower)
+            .map { session.failure(partition, $0, message: "producer id \(id) does not belong to this user") }
     }
 
     private mutating func append(
-        _ records: ByteSlice, _ key: PartitionKey, _ topic: KafkaTopicRange, _ origin: BatchOrigin?
+        _ records: ByteSlice, _ key: PartitionKey, _ grant: Grant, _ topic: KafkaTopicRange, _ origin: BatchOrigin?
     ) -> Outcome {
         let partition = Int32(key.partition)
         gateway.metrics.producedBytes += UInt64(records.count)
         // In transaction version 2, each transaction has its own epoch. Its sequence numbers begin at 0.
         let earlier = mayJoin ? .missing : session.earlierBatches(origin, topic, partition)
         let (rejection, ids) = (session.recordCheck?.error(at: position), session.recordCheck?.ids(at: position))
-        switch write.append(records, to: key, rejection: rejection, ids: ids, earlier: earlier, mayJoin: mayJoin) {
+        let result = write.append(
+            records, to: key, with: grant, rejection: rejection, ids: ids, earlier: earlier, mayJoin: mayJoin)
+        switch result {
         case .success(let appended):
             if !appended.isDuplicate {
                 gateway.metrics.producedBatches += 1

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -36,9 +37,11 @@ extension KafkaSession {
             if repeated.contains(Self.sorted(entry.entity)) {
                 return .failure(ApiError(.invalidRequest, "the request names this entity twice"))
             }
-            return Result { () throws(ApiError) in try QuotaAlteration(entry: entry).plan(gateway.broker.quotas) }
+            return Result { () throws(ApiError) in
+                try QuotaAlteration(entry: entry).plan(try rights.require(.alterConfigs, for: view.quotaTable))
+            }
         }
-        proposeOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
+        submitOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
             let results = plans.results(from: outcomes)
             call.respond(
                 AlterClientQuotasResponse(
@@ -54,12 +57,10 @@ extension KafkaSession {
     }
 
     func describeClientQuotas(_ request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
-        if let error = rights.error(.describeConfigs) {
-            return .init(errorCode: error.code, errorMessage: error.message, entries: nil)
-        }
-        do {
+        do throws(ApiError) {
+            let table = try rights.require(.describeConfigs, for: view.quotaTable)
             let filter = try QuotaFilter(request)
-            let entries = gateway.broker.quotas.entries.filter { filter.accepts($0.entity) }.map { entry in
+            let entries = table.entries.filter { filter.accepts($0.entity) }.map { entry in
                 DescribeClientQuotasResponse.Entry(
                     entity: Self.parts(entry.entity),
                     values: entry.values.map { .init(key: $0.kind.name, valueBits: $0.bits) })

@@ -9,19 +9,19 @@ extension KafkaSession {
     /// Handles DeleteRecords (key 21). Confirms leadership first: a deposed leader may have a stale end offset, and
     /// refuse a valid offset.
     func deleteRecords(_ header: KafkaRequestHeader, _ request: DeleteRecordsRequest) {
-        guard replica.leader != nil else {
+        guard gateway.hub.isActiveLeader else {
             return respond(header, DeleteRecordsResponse(failing: request, .notLeaderOrFollower))
         }
         let ticket = reserve(holding: 0)
         let timeout = Duration.milliseconds(max(request.timeoutMs, 1))
         let deadline = gateway.hub.now + timeout
         replica.readBarrier { [self] isCurrent in
-            guard isCurrent, !isClosed, replica.leader != nil else {
+            guard isCurrent, !isClosed, gateway.hub.isActiveLeader else {
                 return fill(ticket, header, DeleteRecordsResponse(failing: request, .notLeaderOrFollower))
             }
             let deletion = RecordDeletion(request, gateway, rights)
             deletion.commands.forEach(audit)
-            gateway.hub.propose(deletion.commands, deadline: deadline) { [self] outcomes in
+            gateway.hub.submit(deletion.commands, for: rights, deadline: deadline) { [self] outcomes in
                 fill(ticket, header, deletion.response(outcomes))
             }
         }
@@ -45,7 +45,7 @@ private struct RecordDeletion {
             let refusal =
                 rights.refusal(.delete, .topic, topic.name)
                 ?? (InternalTopics.contains(topic.name) ? .invalidTopicException : nil)
-            let found = gateway.broker.topic(named: topic.name)
+            let found = refusal == nil ? rights.view.topic(named: topic.name) : nil
             var steps: [Step] = []
             for requested in topic.partitions {
                 named += 1

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -14,7 +15,7 @@ extension KafkaSession {
                 self.fill(ticket, header, response)
             }.run()
         }
-        guard replica.leader != nil else {
+        guard gateway.hub.isActiveLeader else {
             return respond(header, OffsetLookup.failing(request, .notLeaderOrFollower))
         }
         let ticket = reserve(holding: 0)
@@ -37,13 +38,13 @@ extension KafkaSession {
                 topic.partitions.parts(of: 512).lazy.map { (topic.name, $0) }
             }
             fill(ticket, header, from: parts) { [self] name, partitions -> OffsetForLeaderEpochResponse.Topic? in
-                let refusal = rights.refusal(.describe, .topic, name) ?? (isCurrent ? nil : .notLeaderOrFollower)
-                let number = gateway.broker.topicNumber(named: name)
+                let grant = rights.grant(.describe, .topic, name)
                 return .init(
                     name: name,
                     partitions: partitions.map { partition in
-                        guard let refusal else { return endOffset(of: partition, in: number) }
-                        return .init(errorCode: refusal, partition: partition.partition)
+                        if let grant, isCurrent { return endOffset(of: partition, grant) }
+                        let code: KafkaErrorCode = grant == nil ? .topicAuthorizationFailed : .notLeaderOrFollower
+                        return .init(errorCode: code, partition: partition.partition)
                     })
             } response: { parts in
                 OffsetForLeaderEpochResponse(topics: parts.joiningParts())
@@ -54,7 +55,7 @@ extension KafkaSession {
     }
 
     private func endOffset(
-        of partition: OffsetForLeaderEpochRequest.Partition, in topic: UInt32?
+        of partition: OffsetForLeaderEpochRequest.Partition, _ topic: Grant
     ) -> OffsetForLeaderEpochResponse.Partition {
         switch gateway.find(partition.partition, of: topic, leaderEpoch: partition.currentLeaderEpoch) {
         case .failed(let code): return .init(errorCode: code, partition: partition.partition)
@@ -77,11 +78,11 @@ extension KafkaGateway {
 
     /// Finds a partition. Fails if the client's leader epoch is not the current one, or if this node does not lead and
     /// the request is not for its `ownCopy`.
-    func find(_ partition: Int32, of topic: UInt32?, leaderEpoch: Int32, ownCopy: Bool = false) -> PartitionLookup {
-        guard ownCopy || replica.leader != nil else { return .failed(.notLeaderOrFollower) }
-        guard let topic, partition >= 0,
-            let state = broker.partition(PartitionKey(topic: topic, partition: UInt32(partition)))
-        else { return .failed(.unknownTopicOrPartition) }
+    func find(_ partition: Int32, of topic: Grant, leaderEpoch: Int32, ownCopy: Bool = false) -> PartitionLookup {
+        guard ownCopy || hub.isActiveLeader else { return .failed(.notLeaderOrFollower) }
+        guard partition >= 0, let state = topic.partition(UInt32(partition)) else {
+            return .failed(.unknownTopicOrPartition)
+        }
         let code = check(leaderEpoch: leaderEpoch)
         return code.isError ? .failed(code) : .found(state)
     }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -23,7 +24,7 @@ final class OffsetLookup {
     private enum Step {
         case result(ListOffsetsResponse.Partition)
         /// Search for the first record whose timestamp is at least `reaching`. Nil selects the largest timestamp.
-        case search(PartitionKey, reaching: Int64?)
+        case search(PartitionKey, Grant, reaching: Int64?)
     }
 
     init(
@@ -70,16 +71,16 @@ final class OffsetLookup {
         case .result(let result):
             partitions.append(result)
             loop.next()
-        case .search(let key, let timestamp): search(key, reaching: timestamp, loop)
+        case .search(let key, let grant, let timestamp): search(key, grant, reaching: timestamp, loop)
         }
     }
 
     private func step(_ requested: ListOffsetsRequest.Partition, of topic: ByteString) -> Step {
         let index = requested.partitionIndex
-        if let refusal = session.rights.refusal(.describe, .topic, topic) {
-            return .result(.init(partitionIndex: index, errorCode: refusal))
+        guard let grant = session.rights.grant(.describe, .topic, topic) else {
+            return .result(.init(partitionIndex: index, errorCode: .topicAuthorizationFailed))
         }
-        let number = gateway.broker.topicNumber(named: topic)
+        let number = grant.topic
         // As in Kafka, a repeated partition is an error: the same records could otherwise be read a million times.
         if let number, !seen.insert(PartitionKey(topic: number, partition: UInt32(bitPattern: index))).inserted {
             return .result(.init(partitionIndex: index, errorCode: .invalidRequest))
@@ -87,7 +88,7 @@ final class OffsetLookup {
         let state: PartitionState
         let key = PartitionKey(topic: number ?? 0, partition: UInt32(bitPattern: index))
         let ownCopy = request.replicaId == KafkaGateway.debuggingReplica
-        switch gateway.find(index, of: number, leaderEpoch: requested.currentLeaderEpoch, ownCopy: ownCopy) {
+        switch gateway.find(index, of: grant, leaderEpoch: requested.currentLeaderEpoch, ownCopy: ownCopy) {
         case .failed(let code): return .result(.init(partitionIndex: index, errorCode: code))
         case .found(let found): state = found
         }
@@ -103,32 +104,35 @@ final class OffsetLookup {
             return .result(.init(partitionIndex: index, offset: start, leaderEpoch: epoch(at: start, state)))
         // Timestamps -5 and -6 ask about remote storage, which has no records.
         case -5, -6: return .result(.init(partitionIndex: index))
-        case (-3)...: return .search(key, reaching: requested.timestamp == -3 ? nil : requested.timestamp)
+        case (-3)...: return .search(key, grant, reaching: requested.timestamp == -3 ? nil : requested.timestamp)
         default: return .result(.init(partitionIndex: index, errorCode: .unsupportedVersion))
         }
     }
 
-    private func search(_ key: PartitionKey, reaching timestamp: Int64?, _ loop: StepLoop) {
-        let schedule: TimestampLookup.Scheduler = { [session] in session.gateway.lookups.add(session.link, $0) }
-        TimestampLookup(session.replica, key, reaching: timestamp, schedule: schedule) { [self] outcome in
-            partitions.append(result(outcome, of: key))
+    private func search(_ key: PartitionKey, _ grant: Grant, reaching timestamp: Int64?, _ loop: StepLoop) {
+        gateway.hub.batches.findRecord(
+            in: key, with: grant, reaching: timestamp, for: session.link, in: gateway.lookups
+        ) { [self] outcome in
+            partitions.append(result(outcome, of: key, grant))
             loop.next()
-        }.run()
+        }
     }
 
-    private func result(_ outcome: TimestampLookup.Outcome, of key: PartitionKey) -> ListOffsetsResponse.Partition {
+    private func result(
+        _ outcome: Result<TimestampedOffset?, OperationError>, of key: PartitionKey, _ grant: Grant
+    ) -> ListOffsetsResponse.Partition {
         let index = Int32(key.partition)
         switch outcome {
-        case .found(let record):
-            guard let state = gateway.broker.partition(key) else {
+        case .success(let record?):
+            guard let state = grant.partition(key.partition) else {
                 return .init(partitionIndex: index, errorCode: .unknownTopicOrPartition)
             }
             if record.offset >= end(of: state) { return .init(partitionIndex: index) }
             return .init(
                 partitionIndex: index, timestamp: record.timestamp, offset: record.offset,
                 leaderEpoch: epoch(at: record.offset, state))
-        case .none: return .init(partitionIndex: index)
-        case .unreadable: return .init(partitionIndex: index, errorCode: .kafkaStorageError)
+        case .success(nil): return .init(partitionIndex: index)
+        case .failure(let error): return .init(partitionIndex: index, errorCode: KafkaErrorCode(error))
         }
     }
 

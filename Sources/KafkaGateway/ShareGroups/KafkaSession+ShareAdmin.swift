@@ -37,7 +37,7 @@ extension KafkaSession {
     /// Describes a group. `room` is the size that the response may still grow by, in bytes.
     private func describe(shareGroup name: ByteString, room: inout Int) throws(ApiError) -> DescribedShareGroup {
         try check(.describe, shareGroup: name)
-        _ = try shareCoordinator()
+        try requireShareCoordinator()
         guard let state = gateway.state(ofShareGroup: name) else { throw Self.unknownShareGroup }
         var group = DescribedShareGroup(groupId: name, groupState: state, assignorName: "simple")
         for member in gateway.coordinator.shareGroups.members(of: name) {
@@ -71,10 +71,10 @@ extension KafkaSession {
                 }
                 fill(ticket, header, from: request.groups) { [self] query -> ShareGroupOffsets? in
                     do throws(ApiError) {
-                        try check(.describe, shareGroup: query.groupId)
+                        let grant = try check(.describe, shareGroup: query.groupId)
                         guard isCurrent else { throw ApiError(ofCoordinator: .notLeader) }
                         var group = ShareGroupOffsets(groupId: query.groupId)
-                        group.topics = try offsets(query, room: &room)
+                        group.topics = try offsets(query, grant, room: &room)
                         return group
                     } catch {
                         return failed(query, error)
@@ -90,28 +90,27 @@ extension KafkaSession {
 
     /// Answers one query. `room` is the number of topics and partitions that the response may still get.
     private func offsets(
-        _ query: ShareOffsetsQuery, room: inout Int
+        _ query: ShareOffsetsQuery, _ group: Grant, room: inout Int
     ) throws(ApiError) -> [NamedShareTopic<SharePartitionOffset>] {
         if room < 0 { throw Self.tooLarge }
-        let broker = gateway.broker
         let topics =
             query.topics
-            ?? broker.subscriptions.all(ofGroup: query.groupId).map {
-                let count = Int32(broker.partitionCount(ofTopic: $0.topic) ?? 0)
-                return KafkaTopicIndexes(name: broker.name(ofTopic: $0.topic) ?? "", partitions: Array(0..<count))
+            ?? view.subscribedTopics(ofGroup: query.groupId).compactMap { number in
+                scans.charge(Steps.item)
+                return view.summary(ofTopic: number, for: .describe).map {
+                    KafkaTopicIndexes(name: $0.name, partitions: Array(0..<Int32($0.partitionCount)))
+                }
             }
         room -= topics.reduce(0) { $0 + 1 + $1.partitions.count }
         if room < 0 { throw Self.tooLarge }
-        return topics.filter { query.topics != nil || rights.allow(.describe, .topic, $0.name) }.map { topic in
-            let refusal = rights.error(.describe, unnamedTopic: topic.name)
-            let number = refusal == nil ? broker.topicNumber(named: topic.name) : nil
-            let subscription = number.flatMap { broker.subscriptions.find(group: query.groupId, topic: $0) }
+        return topics.map { topic in
+            let grant = rights.grant(.describe, .topic, topic.name)
+            let refusal = grant == nil ? rights.denialOnTopic(.describe) : nil
+            let subscription = grant.flatMap(group.subscription(to:))
             return NamedShareTopic(
-                name: topic.name, topicId: id(number),
+                name: topic.name, topicId: id(grant),
                 partitions: topic.partitions.map { index in
-                    guard let subscription, index >= 0,
-                        let state = broker.partition(PartitionKey(topic: subscription.topic, partition: UInt32(index)))
-                    else {
+                    guard let subscription, index >= 0, let state = grant?.partition(UInt32(index)) else {
                         return .init(index: index, errorCode: refusal?.code ?? .none, errorMessage: refusal?.message)
                     }
                     let position = subscription[UInt32(index)]
@@ -123,29 +122,25 @@ extension KafkaSession {
         }
     }
 
-    private func id(_ topic: UInt32?) -> KafkaUUID {
-        topic.flatMap { gateway.broker.topicID(ofTopic: $0) }.map { KafkaUUID($0) } ?? .zero
-    }
+    private func id(_ topic: Grant?) -> KafkaUUID { topic?.topicID.map { KafkaUUID($0) } ?? .zero }
 
     // MARK: Changes
 
     /// Checks a request that changes the offsets of `group` in `topics`.
     private func beginChange(
         _ operation: AclOperation, _ group: ByteString, topics: [ByteString]
-    ) throws(ApiError) -> SubscriptionManager {
-        try check(operation, shareGroup: group)
-        let manager = try shareCoordinator()
+    ) throws(ApiError) -> Grant {
+        let grant = try check(operation, shareGroup: group)
+        try requireShareCoordinator()
         if topics.count > gateway.settings.maximumItemsPerRequest { throw .tooManyItems }
         if Set(topics).count < topics.count { throw .repeatedTopic }
         if gateway.hub.offsets.hasMembers(group) { throw ApiError(.groupNotEmpty) }
-        return manager
+        return grant
     }
 
-    /// Number of a topic that the client may read, or else the error.
-    private func readable(_ name: ByteString) -> (number: UInt32?, error: ApiError?) {
-        if let error = rights.error(.read, unnamedTopic: name) { return (nil, error) }
-        guard let number = gateway.broker.topicNumber(named: name) else { return (nil, .unknownTopic) }
-        return shareRefusal(ofTopic: number).map { (nil, $0) } ?? (number, nil)
+    /// Grant for a topic that the client may read, or else the error.
+    private func readable(_ name: ByteString) -> (grant: Grant?, error: ApiError?) {
+        do { return (try shareable(rights.grant(.read, .topic, name)), nil) } catch { return (nil, error) }
     }
 
     /// AlterShareGroupOffsets (key 91).
@@ -157,11 +152,11 @@ extension KafkaSession {
                 if missing == 0 { fill(ticket, header, response) }
             }
             do throws(ApiError) {
-                let manager = try beginChange(.read, request.groupId, topics: request.topics.map(\.name))
+                let group = try beginChange(.read, request.groupId, topics: request.topics.map(\.name))
                 missing += request.topics.count
                 response.topics = request.topics.map { _ in .init() }
                 for (slot, topic) in request.topics.enumerated() {
-                    reset(topic, group: request.groupId, manager) { result, error in
+                    reset(topic, group: group) { result, error in
                         response.topics[slot] = result
                         // Tools look for the new coordinator only if the whole request fails.
                         if error?.code == .notCoordinator { response.errorCode = .notCoordinator }
@@ -176,29 +171,27 @@ extension KafkaSession {
     }
 
     private func reset(
-        _ topic: KafkaTopic<ShareStartOffset>, group: ByteString, _ manager: SubscriptionManager,
+        _ topic: KafkaTopic<ShareStartOffset>, group: Grant,
         _ completion: @escaping (NamedShareTopic<AlteredSharePartition>, ApiError?) -> Void
     ) {
-        let (number, refusal) = readable(topic.name)
-        let known = 0..<Int32(number.flatMap { gateway.broker.partitionCount(ofTopic: $0) } ?? 0)
+        let (grant, refusal) = readable(topic.name)
+        let known = 0..<Int32(grant?.partitionCount ?? 0)
         func finish(_ error: ApiError?) {
             let partitions = topic.partitions.map {
                 let error = error ?? (known.contains($0.index) ? nil : .unknownPartition)
                 return AlteredSharePartition(
                     index: $0.index, errorCode: error?.code ?? .none, errorMessage: error?.message)
             }
-            completion(NamedShareTopic(name: topic.name, topicId: id(number), partitions: partitions), error)
+            completion(NamedShareTopic(name: topic.name, topicId: id(grant), partitions: partitions), error)
         }
         var offsets: [UInt32: Int64] = [:]
         for start in topic.partitions where known.contains(start.index) {
             offsets[UInt32(start.index)] = max(start.startOffset, 0)
         }
-        guard let number, !offsets.isEmpty else { return finish(refusal) }
-        let kind = gateway.broker.subscriptions.find(group: group, topic: number)?.kind ?? .kafka
-        rights.auditOffsets("reset offsets", of: group, in: [topic.name])
-        manager.reset(group: group, topic: number, kind, to: .offsets(offsets), by: link.client.principal) { result in
-            guard case .failure(let error) = result else { return finish(nil) }
-            finish(ApiError(ofCoordinator: OperationError(error)))
+        guard let grant, !offsets.isEmpty else { return finish(refusal) }
+        rights.auditOffsets("reset offsets", of: group.name, in: [topic.name])
+        gateway.hub.shares.reset(group: group, topic: grant, to: offsets) {
+            finish($0.map(ApiError.init(ofCoordinator:)))
         }
     }
 
@@ -209,7 +202,7 @@ extension KafkaSession {
             var response = DeleteShareGroupOffsetsResponse()
             do throws(ApiError) {
                 _ = try beginChange(.delete, group, topics: names)
-                guard gateway.broker.subscriptions.has(group: group) else { throw Self.unknownShareGroup }
+                guard view.hasSubscriptions(group: group) else { throw Self.unknownShareGroup }
             } catch {
                 (response.errorCode, response.errorMessage) = (error.code, error.message)
                 return fill(ticket, header, response)
@@ -217,11 +210,12 @@ extension KafkaSession {
             let found = names.map(readable)
             response.topics = zip(names, found).map {
                 DeletedShareTopic(
-                    name: $0, topicId: id($1.number), errorCode: $1.error?.code ?? .none,
+                    name: $0, topicId: id($1.grant), errorCode: $1.error?.code ?? .none,
                     errorMessage: $1.error?.message)
             }
             rights.auditOffsets("delete offsets", of: group, in: zip(names, found).filter { $1.error == nil }.map(\.0))
-            gateway.hub.propose([.subscriptions(.delete(group: group, topics: found.compactMap(\.number)))]) { [self] in
+            let topics = found.compactMap { $0.grant?.topic }
+            gateway.hub.submit([.subscriptions(.delete(group: group, topics: topics))], for: rights) { [self] in
                 response.errorCode = $0[0].coordinatorCode
                 fill(ticket, header, response)
             }

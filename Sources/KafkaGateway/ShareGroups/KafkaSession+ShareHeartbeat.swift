@@ -4,15 +4,17 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
-import HoldfastQueues
 
 extension KafkaSession {
     /// Checks the ids in a request about a share group, and the client's right on the group.
-    func check(_ operation: AclOperation, shareGroup group: ByteString, member: ByteString? = nil) throws(ApiError) {
-        if let error = rights.error(operation, .group, group) { throw error }
+    @discardableResult func check(
+        _ operation: AclOperation, shareGroup group: ByteString, member: ByteString? = nil
+    ) throws(ApiError) -> Grant {
+        let grant = try rights.requireGrant(operation, .group, group)
         guard 1...255 ~= group.count, 1...255 ~= member?.count ?? 1 else {
             throw ApiError(.invalidRequest, "the ids of a share group and of its members must have 1 to 255 bytes")
         }
+        return grant
     }
 
     /// Refuses the name of a consumer group that has members. The code is the one that Kafka sends.
@@ -21,25 +23,27 @@ extension KafkaSession {
         throw ApiError(.groupIdNotFound, "group \(name) is not a share group: it has members of a consumer group")
     }
 
-    /// Error if the client may not read the topic through a share group; nil if it may.
-    func shareRefusal(ofTopic number: UInt32) -> ApiError? {
-        let name = gateway.broker.name(ofTopic: number) ?? ""
-        if let error = rights.error(.read, unnamedTopic: name) { return error }
+    /// Returns the grant for a topic that the client may read through a share group. `grant` is nil if it was refused.
+    func shareable(_ grant: Grant?) throws(ApiError) -> Grant {
+        guard let grant else { throw rights.denialOnTopic(.read) }
+        guard let number = grant.topic else { throw .unknownTopic }
         if gateway.mayFetch?(number, "") == false {
-            return ApiError(.topicAuthorizationFailed, "this node lets no client read the topic")
+            throw ApiError(.topicAuthorizationFailed, "this node lets no client read the topic")
         }
-        guard gateway.broker.isQueue(topic: number) == true else { return nil }
-        return ApiError(.policyViolation, "a share group cannot read a queue; use an AMQP consumer")
+        if grant.isOnQueue {
+            throw ApiError(.policyViolation, "a share group cannot read a queue; use an AMQP consumer")
+        }
+        return grant
     }
 
-    /// The manager of the subscriptions, for a request to the coordinator.
-    func shareCoordinator() throws(ApiError) -> SubscriptionManager {
+    /// Throws unless this node coordinates share groups.
+    func requireShareCoordinator() throws(ApiError) {
         try requireCoordinator()
-        do { return try gateway.hub.subscriptions.manager() } catch { throw ApiError(ofCoordinator: error) }
+        guard gateway.hub.shares.areServed else { throw ApiError(ofCoordinator: .notLeader) }
     }
 
     /// Runs a request about share groups on the leader. If that is not possible, `body` runs on this node, where
-    /// `shareCoordinator` throws.
+    /// `requireShareCoordinator` throws.
     func runOnShareCoordinator(
         _ header: KafkaRequestHeader, frame: ByteSlice, _ body: @escaping (ResponseQueue.Ticket) -> Void
     ) {
@@ -61,24 +65,25 @@ extension KafkaSession {
         _ header: KafkaRequestHeader, _ request: ShareGroupHeartbeatRequest,
         _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) throws(ApiError) {
-        try check(.read, shareGroup: request.groupId, member: request.memberId)
-        let (manager, broker, group) = (try shareCoordinator(), gateway.broker, request.groupId)
+        let (group, catalog) = (request.groupId, gateway.coordinator.catalog)
+        let grant = try check(.read, shareGroup: group, member: request.memberId)
+        try requireShareCoordinator()
         if request.memberEpoch == -1 {
             gateway.coordinator.shareGroups.remove(request.memberId, from: group)
             return reply(.init(memberId: request.memberId, memberEpoch: -1))
         }
         let member = try member(header, request)
-        let settings = gateway.settings.groups.applying(broker.configs[.group(group)])
+        let settings = gateway.settings.groups.applying(view.configs(ofGroup: group))
         let deadline = gateway.hub.now + .milliseconds(settings.shareSessionMilliseconds)
         gateway.coordinator.shareGroups.keep(member, until: deadline)
-        var (assignment, new): ([ShareMember.AssignedTopic], [UInt32]) = ([], [])
+        var (assignment, new): ([ShareMember.AssignedTopic], [Grant]) = ([], [])
         for name in member.topics {
-            guard let number = broker.topicNumber(named: name), let id = broker.topicID(ofTopic: number),
-                let count = broker.partitionCount(ofTopic: number)
-            else { continue }
-            assignment.append(.init(id: KafkaUUID(id), name: name, partitionCount: count))
-            let isNew = broker.subscriptions.id(group: group, topic: number) == nil
-            if isNew, shareRefusal(ofTopic: number) == nil { new.append(number) }
+            guard let (number, count) = catalog.find(name), let id = catalog.id(ofTopic: number) else { continue }
+            assignment.append(.init(id: id, name: name, partitionCount: count))
+            if grant.isSubscribed(to: number) { continue }
+            if case .success(let topic) = Result(catching: { try shareable(rights.grant(.read, onTopic: number)) }) {
+                new.append(topic)
+            }
         }
         if assignment != member.assignment { (member.assignment, member.epoch) = (assignment, member.epoch % .max + 1) }
         let isKnown = member.epoch == request.memberEpoch
@@ -90,8 +95,8 @@ extension KafkaSession {
         // The response waits, so that the group gets all records that are written after it. Fetches report refusals.
         var missing = new.count
         for topic in new {
-            manager.subscribe(group: group, topic: topic, .kafka, by: link.client.principal) { result in
-                if case .failure(.notLeading) = result { response = .failed(.notCoordinator) }
+            gateway.hub.shares.subscribe(group: grant, topic: topic) { error in
+                if error == .notLeader { response = .failed(.notCoordinator) }
                 missing -= 1
                 if missing == 0 { reply(response) }
             }

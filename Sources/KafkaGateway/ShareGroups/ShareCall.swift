@@ -17,12 +17,9 @@ final class ShareCall {
 
     private let connection: KafkaSession
     private let gateway: KafkaGateway
-    private let user: Principal
     private let header: KafkaRequestHeader
     private let ticket: ResponseQueue.Ticket
     private let frameBytes: Int
-    /// Log index of the last change of access rules when the request arrived.
-    private let rulesChangedAt: UInt64
     private var response = ShareFetchResponse()
     private var topicSlots: [KafkaUUID: Int] = [:]
     private var partitionSlots: [[Int32: Int]] = []
@@ -34,8 +31,6 @@ final class ShareCall {
     init(_ connection: KafkaSession, _ header: KafkaRequestHeader, frame: ByteSlice) {
         (self.connection, gateway, self.header) = (connection, connection.gateway, header)
         (ticket, frameBytes) = (connection.reserve(holding: 0), frame.count)
-        rulesChangedAt = connection.gateway.broker.acls.changedAt
-        user = connection.link.client.principal
     }
 
     /// ShareAcknowledge (key 79), which is a ShareFetch that neither changes the session's partitions nor takes.
@@ -49,14 +44,15 @@ final class ShareCall {
     /// ShareFetch (key 78).
     func run(_ request: ShareFetchRequest) {
         do {
-            let session = try session(of: request)
-            let settings = SubscriptionSettings(group: session.key.group, .kafka, topics: [], gateway.broker)
-            response.acquisitionLockTimeoutMs = Int32(clamping: settings.lockMilliseconds)
-            acknowledge(request, in: session)
+            let key = ShareSession.Key(group: request.groupId ?? "", member: request.memberId ?? "")
+            let group = try connection.check(.read, shareGroup: key.group, member: key.member)
+            let session = try session(of: request, key, group)
+            response.acquisitionLockTimeoutMs = Int32(clamping: shares.lockMilliseconds(of: group))
+            acknowledge(request, in: session, group)
             if request.shareSessionEpoch == -1 {
                 gateway.shareSessions.close(session)
             } else if request.maxRecords > 0, !request.isRenewAck {
-                take(request, in: session)
+                take(request, in: session, group)
             }
         } catch {
             (response.errorCode, response.errorMessage) = (error.code, error.message)
@@ -65,9 +61,11 @@ final class ShareCall {
         endStep()
     }
 
-    private func session(of request: ShareFetchRequest) throws(ApiError) -> ShareSession {
-        let key = ShareSession.Key(group: request.groupId ?? "", member: request.memberId ?? "")
-        try connection.check(.read, shareGroup: key.group, member: key.member)
+    private var shares: ShareOperations { gateway.hub.shares }
+
+    private func session(
+        of request: ShareFetchRequest, _ key: ShareSession.Key, _ group: Grant
+    ) throws(ApiError) -> ShareSession {
         let (topics, partitions) = (ShareMember.maximumTopics, ShareSessions.maximumPartitionsOfSession)
         guard max(request.topics.count, request.forgottenTopics.count) <= topics,
             request.topics.reduce(0, { $0 + $1.partitions.count }) <= partitions
@@ -80,56 +78,68 @@ final class ShareCall {
                 throw ApiError(.invalidRequest, "the first request of a share session must not acknowledge records")
             }
         }
-        let session = epoch == 0 ? sessions.open(key, for: connection) : try sessions.resume(key, epoch: epoch)
-        try sessions.update(session, request, by: user)
+        let session =
+            epoch == 0 ? sessions.open(key, with: group, for: connection) : try sessions.resume(key, epoch: epoch)
+        try sessions.update(session, request, by: connection.link.client.principal)
         return session
     }
 
     /// Finds a topic that this node can serve to the client now.
-    private func find(_ id: KafkaUUID) throws(ApiError) -> (number: UInt32, partitionCount: Int) {
-        guard gateway.replica.leader?.queues != nil else { throw Self.notLeader }
-        guard let number = gateway.broker.topicNumber(id: TopicID(id)) else {
+    private func find(_ id: KafkaUUID) throws(ApiError) -> (number: UInt32, grant: Grant) {
+        guard shares.areServed else { throw Self.notLeader }
+        guard let number = connection.view.topicNumber(id: TopicID(id)) else {
             throw ApiError(.unknownTopicId, "no topic has this id")
         }
-        if let refusal = connection.shareRefusal(ofTopic: number) { throw refusal }
-        return (number, gateway.broker.partitionCount(ofTopic: number) ?? 0)
+        return (number, try connection.shareable(connection.rights.grant(.read, onTopic: number)))
+    }
+
+    private func refusal(_ error: OperationError, _ group: Grant) -> ApiError {
+        switch error {
+        case .notLeader: Self.notLeader
+        case .refused(.notAllowed(.group)): connection.rights.denial(.read, .group, group.name)
+        case .refused(.notAllowed(.topic)): connection.rights.denialOnTopic(.read)
+        default: ApiError(error)
+        }
     }
 
     // MARK: Acknowledgements
 
-    private func acknowledge(_ request: ShareFetchRequest, in session: ShareSession) {
-        let (queues, group) = (gateway.replica.leader?.queues, session.key.group)
+    private func acknowledge(_ request: ShareFetchRequest, in session: ShareSession, _ group: Grant) {
         var applied: [(place: Place, subscription: UInt64)] = []
         var seen: Set<PartitionKey> = []
         for topic in request.topics {
+            var known: (number: UInt32, grant: Grant)?
             for partition in topic.partitions {
                 let place = place(topic.topicId, partition.index)
                 if partition.batches.isEmpty { continue }
                 do throws(ApiError) {
-                    let found = try find(topic.topicId)
-                    guard 0..<found.partitionCount ~= Int(partition.index) else { throw .unknownPartition }
-                    let key = PartitionKey(topic: found.number, partition: UInt32(partition.index))
+                    let found = if let known { known } else { try find(topic.topicId) }
+                    known = found
+                    guard let key = found.grant.key(partition.index) else { throw .unknownPartition }
                     // Each repetition could cost a visit of all the session's locks.
                     guard seen.insert(key).inserted else {
                         throw ApiError(.invalidRequest, "the request acknowledges this partition twice")
                     }
                     let ranges = try Self.ranges(partition.batches, mayRenew: request.isRenewAck)
-                    guard let id = gateway.broker.subscriptions.id(group: group, topic: key.topic),
-                        queues?.subscriptions.acknowledge(ranges, group: group, at: key, token: session.token, by: user)
-                            == true
-                    else { throw Self.notHeld }
+                    let id: UInt64?
+                    do throws(OperationError) {
+                        id = try shares.acknowledge(
+                            ranges, at: key, token: session.token, group: group, topic: found.grant)
+                    } catch {
+                        throw refusal(error, group)
+                    }
+                    guard let id else { throw Self.notHeld }
                     applied.append((place, id))
                 } catch {
                     fail(place, error, ofAcknowledgement: true)
                 }
             }
         }
-        guard let queues, !applied.isEmpty else { return }
+        guard !applied.isEmpty else { return }
         openSteps += 1
-        queues.whenStored { [self] isStored in
-            // A reset may have come first in the log. The acknowledgements were ignored then.
-            for (place, id) in applied where !isStored || !gateway.broker.subscriptions.has(id) {
-                fail(place, isStored ? Self.notHeld : Self.notLeader, ofAcknowledgement: true)
+        shares.whenStored(in: applied.map(\.subscription)) { [self, applied] ignoring in
+            for (place, id) in applied where ignoring?.contains(id) ?? true {
+                fail(place, ignoring == nil ? Self.notLeader : Self.notHeld, ofAcknowledgement: true)
             }
             endStep()
         }
@@ -167,56 +177,52 @@ final class ShareCall {
 
     // MARK: Records
 
-    private func take(_ request: ShareFetchRequest, in session: ShareSession) {
-        var (sources, ids): ([TakeRequest.Source], [UInt32: KafkaUUID]) = ([], [:])
+    private func take(_ request: ShareFetchRequest, in session: ShareSession, _ group: Grant) {
+        var (sources, ids, grants): ([TakeRequest.Source], [UInt32: KafkaUUID], [UInt32: Grant]) = ([], [:], [:])
         for topic in session.topics {
             do {
-                let (number, count) = try find(topic.id)
+                let (number, grant) = try find(topic.id)
+                let count = grant.partitionCount
                 let missing: Set = topic.highest < count ? [] : topic.partitions.filter { $0 >= count }
                 fail(missing, of: topic.id, .unknownPartition)
                 if missing.count == topic.partitions.count { continue }
                 sources.append(.init(topic: number, partitions: topic.partitions))
-                ids[number] = topic.id
+                (ids[number], grants[number]) = (topic.id, grant)
             } catch {
                 fail(topic.partitions, of: topic.id, error)
             }
         }
-        guard !sources.isEmpty, let manager = gateway.replica.leader?.queues?.subscriptions else { return }
+        guard !sources.isEmpty else { return }
         var take = TakeRequest(group: session.key.group, sources: sources, token: session.token, invisibleTime: nil)
         (take.maximumCount, take.maximumBytes) = (Int(request.maxRecords), Int(request.maxBytes))
         take.waitMilliseconds = request.minBytes > 0 ? Int64(request.maxWaitMs) : 0
-        take.user = user
         openSteps += 1
-        manager.take(take, demand: demand) { [self, sources, ids, group = take.group] result in
+        shares.take(take, group: group, topics: grants, demand: demand) { [self, sources, ids] result in
             switch result {
-            case .success(let answer):
-                for taken in answer { add(taken, topic: ids[taken.key.topic] ?? .zero, for: group) }
+            case .success(let answers):
+                for answer in answers {
+                    switch answer {
+                    case .taken(let taken): add(taken, topic: ids[taken.key.topic] ?? .zero)
+                    case .refused(let key, let error):
+                        fail([key.partition], of: ids[key.topic] ?? .zero, refusal(.refused(error), group))
+                    }
+                }
             case .failure(let error):
-                let refusal = error == .notLeading ? Self.notLeader : ApiError(OperationError(error))
+                let refusal = refusal(error, group)
                 for source in sources { fail(source.partitions ?? [], of: ids[source.topic] ?? .zero, refusal) }
             }
             endStep()
         }
     }
 
-    private var hasNewRules: Bool { gateway.broker.acls.changedAt != rulesChangedAt && !connection.rights.areUnlimited }
-
     private func demand() -> Demand {
-        // After a change of the rules, the client's next request checks them. So a denied client locks no record.
-        guard connection.link.isOpen, !hasNewRules else { return .gone }
+        guard connection.link.isOpen else { return .gone }
         let limit = connection.link.responseBudget < 0 ? 0 : TakeRequest.maximumAnswerBytes
         return connection.link.queuedBytes > limit ? .paused : .ready
     }
 
-    private func add(_ taken: TakenMessages, topic id: KafkaUUID, for group: ByteString) {
+    private func add(_ taken: TakenMessages, topic id: KafkaUUID) {
         let (topic, partition) = place(id, Int32(taken.key.partition))
-        // A dead-letter topic may have got a new source during the wait, without any change of the rules.
-        if !connection.rights.areUnlimited,
-            let refusal = connection.rights.error(.read, .group, group)
-                ?? connection.shareRefusal(ofTopic: taken.key.topic)
-        {
-            return fail((topic, partition), refusal)
-        }
         var records = taken.batches.first ?? .empty
         if taken.batches.count > 1 {
             var writer = ByteWriter(capacity: taken.batches.reduce(0) { $0 + $1.count })

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -22,7 +23,9 @@ final class ShareSession {
     }
 
     let key: Key
-    /// Holder of the locks, for the `SubscriptionManager`.
+    /// Grant with which the session was opened. It only serves to end the session: each request has its own grant.
+    fileprivate let group: Grant
+    /// Holder of the locks, for `ShareOperations`.
     let token: UInt64
     /// Epoch of the next request.
     fileprivate var epoch: Int32 = 1
@@ -32,7 +35,9 @@ final class ShareSession {
     /// Charge for `partitionCount`.
     fileprivate var reservation: Reservation?
 
-    fileprivate init(_ key: Key, token: UInt64) { (self.key, self.token) = (key, token) }
+    fileprivate init(_ key: Key, _ group: Grant, token: UInt64) {
+        (self.key, self.group, self.token) = (key, group, token)
+    }
 
     /// Position of a topic in `topics`, or the position at which it belongs.
     private func find(_ id: KafkaUUID) -> (slot: Int, exists: Bool) {
@@ -79,10 +84,10 @@ final class ShareSessions {
 
     var count: Int { sessions.count }
 
-    func open(_ key: ShareSession.Key, for connection: KafkaSession) -> ShareSession {
+    func open(_ key: ShareSession.Key, with group: Grant, for connection: KafkaSession) -> ShareSession {
         close(connection.shareSession)
         close(sessions[key])
-        let session = ShareSession(key, token: gateway.node.entropy.next() >> 1 | 1)
+        let session = ShareSession(key, group, token: gateway.node.entropy.next() >> 1 | 1)
         (sessions[key], connection.shareSession) = (session, session)
         return session
     }
@@ -131,6 +136,6 @@ final class ShareSessions {
         partitionCount -= session.partitionCount
         session.topics = []
         session.reservation = nil
-        gateway.replica.leader?.queues?.subscriptions.endSession(group: session.key.group, token: session.token)
+        gateway.hub.shares.endSession(token: session.token, group: session.group)
     }
 }

@@ -2,7 +2,6 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
-import HoldfastQueues
 
 /// Holds ShareFetch and ShareAcknowledge requests while the queues' budget for this turn of the event loop is spent.
 /// Held requests run in every second turn. The other turns are for AMQP sessions, which use the same budget.
@@ -15,7 +14,7 @@ final class ShareTurns {
 
     init(_ hub: GatewayHub) { self.hub = hub }
 
-    private var isBusy: Bool { hub.replica.leader?.queues?.isBusy == true }
+    private var isBusy: Bool { hub.shares.areBusy }
 
     /// Holds the frame if it is such a request and must wait. Returns whether it has done so.
     func hold(_ frame: ByteSlice, of link: ClientLink) -> Bool {

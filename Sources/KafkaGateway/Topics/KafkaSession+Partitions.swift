@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -34,13 +35,15 @@ extension KafkaSession {
         }
         let (space, path) = (replica.diskSpace.lastReading?.space, gateway.settings.dataDirectory)
         let (total, usable) = (space.map { Int64(clamping: $0.total) }, space.map { Int64(clamping: $0.free) })
-        let (all, requested) = (gateway.broker.topicNumbers, request.topics)
+        let (all, requested) = (view.topicNumbers, request.topics)
         fill(reserve(holding: 0), header, from: requested?.indices ?? all.indices) {
-            [gateway] position -> DescribeLogDirsResponse.Topic? in
+            [view] position -> DescribeLogDirsResponse.Topic? in
             guard let named = requested?[position] else {
-                return gateway.broker.topic(number: all[position]).map { .init($0, Array($0.partitions.indices)) }
+                return view.topic(number: all[position], byClusterRight: .describe).map {
+                    .init($0, Array($0.partitions.indices))
+                }
             }
-            guard let topic = gateway.broker.topic(named: named.name) else { return nil }
+            guard let topic = view.topic(named: named.name, byClusterRight: .describe) else { return nil }
             let numbers = named.partitions.map(Int.init).filter(topic.partitions.indices.contains)
             return numbers.isEmpty ? nil : .init(topic, numbers.sorted())
         } response: {

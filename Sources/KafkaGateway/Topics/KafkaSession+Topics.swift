@@ -22,12 +22,12 @@ extension KafkaSession {
             if let refusal = rights.creationError(topic.name) { return .failure(refusal) }
             return repeated.contains(topic.name) ? .failure(.repeatedTopic) : TopicPlan.make(topic, gateway)
         }
-        proposeOrValidate(plans.commands(\.command), validateOnly: request.validateOnly, for: call) {
-            [gateway] outcomes in
+        submitOrValidate(plans.commands(\.command), validateOnly: request.validateOnly, for: call) {
+            [gateway, view] outcomes in
             let topics = zip(request.topics, plans.results(from: outcomes)).map { topic, result in
                 switch result {
                 case .failure(let refusal): Self.refused(topic.name, refusal)
-                case .success(let plan): plan.created(validated: request.validateOnly, gateway)
+                case .success(let plan): plan.created(validated: request.validateOnly, gateway, view)
                 }
             }
             call.respond(CreateTopicsResponse(topics: topics))
@@ -46,17 +46,14 @@ extension KafkaSession {
     }
 
     /// Proposes the commands, or only previews their results if `validateOnly` is set.
-    func proposeOrValidate(
+    func submitOrValidate(
         _ commands: [Command], validateOnly: Bool, for call: LeaderCall,
         completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
-        guard validateOnly else { return propose(commands, for: call, completion: completion) }
+        guard validateOnly else { return submit(commands, for: call, completion: completion) }
         var outcomes: [CommandBatch.Outcome] = []
         scans.run(for: link, commands) { [self] command in
-            // A preview may copy the table that the command changes.
-            scans.charge(4 * Steps.command + gateway.broker.reach(of: command))
-            let refusal = replica.ledger.refusal(of: command, by: link.client.principal)
-            outcomes.append(.applied(refusal.map { .refused($0) } ?? gateway.broker.preview(command)))
+            outcomes.append(.applied(gateway.hub.preview(command, for: rights)))
         } then: { isComplete in
             if isComplete { completion(outcomes) }
         }
@@ -80,7 +77,7 @@ extension KafkaSession {
                 numbers.insert($0.number).inserted ? .success($0) : .failure(.repeatedTopic)
             }
         }
-        propose(plans.commands { .topics(.delete($0.number)) }, for: call) { outcomes in
+        submit(plans.commands { .topics(.delete($0.number)) }, for: call) { outcomes in
             let responses = zip(request.topics, plans.results(from: outcomes)).map { requested, result in
                 switch result {
                 case .failure(let refusal): Self.refused(requested, refusal)
@@ -93,29 +90,23 @@ extension KafkaSession {
     }
 
     private func findDeletable(_ requested: DeleteTopicsRequest.Topic) -> Result<TopicReference, ApiError> {
-        let found = find(requested)
-        // To learn that a topic id is unknown, a client needs no rights, because this reveals nothing.
-        guard let name = if case .success(let topic) = found { topic.name } else { requested.name }, !name.isEmpty
-        else {
-            return found
+        if let name = requested.name, !name.isEmpty, let error = rights.error(.delete, .topic, name) {
+            return .failure(error)
         }
-        let error =
-            requested.name == name
-            ? rights.error(.delete, .topic, name) : rights.error(.delete, unnamedTopic: name)
-        return error.map { .failure($0) } ?? found
-    }
-
-    private func find(_ requested: DeleteTopicsRequest.Topic) -> Result<TopicReference, ApiError> {
         if let name = requested.name, !name.isEmpty || requested.topicId == .zero {
             if requested.topicId != .zero {
                 return .failure(ApiError(.invalidRequest, "name the topic by its name or by its id, not by both"))
             }
-            guard let topic = gateway.broker.topic(named: name) else { return .failure(.unknownTopic) }
+            guard let topic = view.topic(named: name) else { return .failure(.unknownTopic) }
             return .success(TopicReference(topic))
         }
         if requested.topicId == .zero { return .failure(ApiError(.invalidRequest, "the topic has no name and no id")) }
-        guard let topic = gateway.broker.topic(id: TopicID(requested.topicId)) else {
+        // To learn that a topic id is unknown, a client needs no rights, because this reveals nothing.
+        guard let number = view.topicNumber(id: TopicID(requested.topicId)) else {
             return .failure(ApiError(.unknownTopicId, "this node knows no topic with that id"))
+        }
+        guard rights.grant(.delete, onTopic: number) != nil, let topic = view.topic(number: number) else {
+            return .failure(rights.denialOnTopic(.delete))
         }
         return .success(TopicReference(topic))
     }
@@ -155,7 +146,7 @@ extension KafkaSession {
         let plans = AdminItems(request.topics, limit: gateway.settings.maximumItemsPerRequest) { topic in
             repeated.contains(topic.name) ? .failure(.repeatedTopic) : plan(topic)
         }
-        proposeOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
+        submitOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
             let results = zip(request.topics, plans.results(from: outcomes)).map { topic, result in
                 switch result {
                 case .failure(let refusal): Self.result(topic, refusal)
@@ -182,7 +173,7 @@ extension KafkaSession {
         } catch {
             return .failure(ApiError(error))
         }
-        if let assignments = requested.assignments, let topic = gateway.broker.topic(named: requested.name) {
+        if let assignments = requested.assignments, let topic = view.topic(named: requested.name) {
             let added = Int(requested.count) - topic.partitions.count
             if assignments.count != added {
                 return .failure(

@@ -27,7 +27,6 @@ final class PartitionPages {
         remaining = min(max(Int(request.responsePartitionLimit), 1), Self.maximumPartitions)
     }
 
-    private var gateway: KafkaGateway { session.gateway }
     private var rights: Rights { session.rights }
 
     /// Builds the page in steps: the client may have the right to see only a few of very many topics.
@@ -37,14 +36,12 @@ final class PartitionPages {
             return completion(failing(.invalidRequest))
         }
         var names = requested.filter { $0 >= start }.sorted()[...]
-        var numbers = requested.isEmpty ? gateway.broker.topicNumbers(from: start) : []
+        var numbers = requested.isEmpty ? rights.view.topicNumbers(from: start) : []
         session.scans.run(for: session.link) { [self] in
             if let name = names.popFirst() { return visit(name) }
             guard let number = numbers.popFirst() else { return false }
-            guard let name = gateway.broker.name(ofTopic: number), rights.allow(.describe, .topic, name) else {
-                return true
-            }
-            return visit(name)
+            guard let topic = rights.view.summary(ofTopic: number, for: .describe) else { return true }
+            return visit(topic.name)
         } then: { [self] isComplete in
             if isComplete { completion(response) }
         }
@@ -66,7 +63,7 @@ final class PartitionPages {
             remaining -= 1
             return
         }
-        guard let topic = gateway.broker.topic(named: name) else {
+        guard let topic = rights.view.topic(named: name) else {
             let isLegal = TopicName.invalidReason(of: name) == nil
             let missing: KafkaErrorCode = isAuthoritative ? .unknownTopicOrPartition : .leaderNotAvailable
             response.topics.append(

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastKafkaWire
 
@@ -9,7 +10,7 @@ extension KafkaUUID {
     package init(_ id: TopicID) { self.init(high: id.high, low: id.low) }
 }
 
-extension Broker {
+extension BrokerView {
     /// Internal id of the topic; nil if it does not exist. The UUID of a deleted topic does not match a new topic of
     /// the same name.
     func topicNumber(of topic: KafkaTopicRange) -> UInt32? {

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastGatewayCore
 import HoldfastKafkaWire
@@ -43,11 +44,11 @@ extension TopicPlan {
     }
 
     /// Response for the new topic. `validated`: the request was only checked, and no topic was created.
-    func created(validated: Bool, _ gateway: KafkaGateway) -> CreateTopicsResponse.Topic {
+    func created(validated: Bool, _ gateway: KafkaGateway, _ view: BrokerView) -> CreateTopicsResponse.Topic {
         .init(
             name: name, topicId: validated ? .zero : KafkaUUID(id), errorMessage: nil,
             numPartitions: Int32(clamping: partitionCount), replicationFactor: Int16(clamping: gateway.voters.count),
-            configs: TopicConfig.all(overrides: configs, brokers: gateway.broker.configs.brokers).map {
+            configs: TopicConfig.all(overrides: configs, brokers: view.brokerConfigs).map {
                 .init(
                     name: $0.definition.name, value: $0.definition.type.javaText($0.value), readOnly: false,
                     configSource: $0.source.rawValue, isSensitive: false)

@@ -12,14 +12,22 @@ extension KafkaSession {
         let bumping =
             request.producerId < 0
             ? nil : ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
-        if let refusal = refusalOfRights(request) { return respond(header, Self.failed(refusal)) }
         if let name = request.transactionalId {
-            return initTransactionalProducer(header, request, name, expected: bumping)
+            do {
+                let grant = try rights.requireGrant(.write, .transactionalID, name)
+                return initTransactionalProducer(header, request, grant, expected: bumping)
+            } catch {
+                return respond(header, Self.failed(error.code))
+            }
+        }
+        // The right to write to any topic is enough, as in Kafka (KIP-679). This node refuses without a leader, too.
+        if !rights.allowWritingSomewhere, let refusal = rights.refusal(.idempotentWrite) {
+            return respond(header, Self.failed(refusal))
         }
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [unowned self] call in
-                propose([.producers(.allocate(bumping: bumping))], for: call) { outcomes in
+                submit([.producers(.allocate(bumping: bumping))], for: call) { outcomes in
                     if case .applied(.refused(let error)) = outcomes[0] {
                         return call.respond(Self.failed(KafkaErrorCode(error)))
                     }
@@ -30,13 +38,6 @@ extension KafkaSession {
                 }
             },
             refusal: { $0.respond(Self.failed(.coordinatorLoadInProgress)) })
-    }
-
-    /// Error if the client may not get a producer id; otherwise nil. Without a transactional id, the right to write to
-    /// any topic is enough, as in Kafka (KIP-679).
-    private func refusalOfRights(_ request: InitProducerIdRequest) -> KafkaErrorCode? {
-        if let name = request.transactionalId { return rights.refusal(.write, .transactionalID, name) }
-        return rights.allowWritingSomewhere ? nil : rights.refusal(.idempotentWrite)
     }
 
     private static func refusal(of request: InitProducerIdRequest) -> KafkaErrorCode? {

@@ -25,11 +25,12 @@ extension KafkaSession {
         } catch {
             return respond(header, ListTransactionsResponse(errorCode: .invalidRegularExpression))
         }
-        let isEmpty = known.isEmpty && !unknown.isEmpty
-        fill(reserve(holding: 0), header, from: isEmpty ? [] : self.gateway.broker.allTransactions) {
+        if known.isEmpty, !unknown.isEmpty {
+            return respond(header, ListTransactionsResponse(unknownStateFilters: unknown))
+        }
+        fill(reserve(holding: 0), header, from: self.view.describableTransactions) {
             [self] transaction -> ListTransactionsResponse.State? in
-            guard rights.allow(.describe, .transactionalID, transaction.name),
-                known.isEmpty || known.contains(transaction.kafkaState),
+            guard let transaction, known.isEmpty || known.contains(transaction.kafkaState),
                 producers.isEmpty || producers.contains(transaction.producer.id),
                 request.durationFilter < 0
                     || (transaction.isOngoing && now - transaction.startedAt > request.durationFilter),
@@ -63,7 +64,7 @@ extension KafkaSession {
             }
             if number >= limit { return .failed(name, .policyViolation) }
             if name.isEmpty { return .failed(name, .invalidRequest) }
-            guard let transaction = gateway.broker.transaction(named: name) else {
+            guard let transaction = view.transaction(named: name) else {
                 return .failed(name, .transactionalIdNotFound)
             }
             scans.charge(transaction.partitions.count)
@@ -72,7 +73,7 @@ extension KafkaSession {
                 transactionTimeoutMs: transaction.timeoutMilliseconds,
                 transactionStartTimeMs: transaction.isOngoing ? transaction.startedAt : -1,
                 producerId: transaction.producer.id, producerEpoch: transaction.producer.epoch,
-                topics: gateway.describe(transaction.partitions).filter { rights.allow(.describe, .topic, $0.name) })
+                topics: view.describe(transaction.partitions))
         } response: {
             DescribeTransactionsResponse(transactionStates: $0)
         } failure: { error in
@@ -86,8 +87,7 @@ extension KafkaSession {
         let parts = request.topics.lazy.flatMap { topic in topic.partitions.parts(of: 16).lazy.map { (topic.name, $0) }
         }
         fill(reserve(holding: 0), header, from: parts) { [self] name, indexes -> DescribeProducersResponse.Topic? in
-            let number = gateway.broker.topicNumber(named: name)
-            let unauthorized = rights.error(.read, unnamedTopic: name)
+            let grant = rights.grant(.read, .topic, name)
             return .init(
                 name: name,
                 partitions: indexes.map { index in
@@ -95,8 +95,8 @@ extension KafkaSession {
                     if left < 0 {
                         return .init(partitionIndex: index, errorCode: .policyViolation, activeProducers: [])
                     }
-                    if let unauthorized { return .failed(index, unauthorized) }
-                    switch gateway.find(index, of: number, leaderEpoch: -1, ownCopy: true) {
+                    guard let grant else { return .failed(index, rights.denialOnTopic(.read)) }
+                    switch gateway.find(index, of: grant, leaderEpoch: -1, ownCopy: true) {
                     case .failed(let code): return .init(partitionIndex: index, errorCode: code, activeProducers: [])
                     case .found(let state):
                         return .init(partitionIndex: index, activeProducers: gateway.describeProducers(of: state))
@@ -136,20 +136,21 @@ extension Transaction {
     }
 }
 
-extension KafkaGateway {
-    /// Groups sorted partitions by topic. Deleted topics are left out.
+extension BrokerView {
+    /// Groups sorted partitions by topic. It leaves out deleted topics, and those that the client may not describe.
     fileprivate func describe(_ keys: [PartitionKey]) -> [DescribeTransactionsResponse.Topic] {
-        var topics: [DescribeTransactionsResponse.Topic] = []
-        var last: UInt32?
-        for key in keys {
-            guard let name = broker.topic(number: key.topic)?.name else { continue }
-            if last != key.topic { topics.append(.init(name: name, partitions: [])) }
-            last = key.topic
-            topics[topics.count - 1].partitions.append(Int32(key.partition))
+        var (topics, rest) = ([DescribeTransactionsResponse.Topic](), keys[...])
+        while let number = rest.first?.topic {
+            let run = rest.prefix { $0.topic == number }
+            rest = rest.dropFirst(run.count)
+            guard let found = summary(ofTopic: number, for: .describe) else { continue }
+            topics.append(.init(name: found.name, partitions: run.map { Int32($0.partition) }))
         }
         return topics
     }
+}
 
+extension KafkaGateway {
     fileprivate func describeProducers(of state: PartitionState) -> [DescribeProducersResponse.Producer] {
         let starts = Dictionary(state.transactions.open.map { ($0.producer, $0.firstOffset) }) { first, _ in first }
         return state.producers.states.map { producer in

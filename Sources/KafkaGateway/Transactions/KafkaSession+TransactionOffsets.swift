@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -6,7 +7,8 @@ import HoldfastKafkaWire
 extension KafkaSession {
     /// TxnOffsetCommit (key 28): stores offsets that take effect when the transaction commits.
     func txnOffsetCommit(_ header: KafkaRequestHeader, _ request: TxnOffsetCommitRequest) {
-        let (offsets, refused) = split(request)
+        let grants = rights.grants(.read, onTopics: request.topics.map(\.name))
+        let (offsets, refused) = split(request, grants)
         if let refusal = refusal(of: request, offsets.map(\.key)) {
             return respond(header, request.response { _, _ in refusal })
         }
@@ -19,17 +21,19 @@ extension KafkaSession {
         let joins = header.apiVersion >= TxnOffsetCommitRequest.firstJoining
         var commands = [TransactionCommand.addOffsets(name: name, producer: producer, group: group, offsets: offsets)]
         if joins { commands.insert(.add(name: name, producer: producer, partitions: [], group: group), at: 0) }
-        gateway.hub.propose(commands.map { .transactions($0) }) { [weak self] outcomes in
+        gateway.hub.submit(commands.map { .transactions($0) }, for: rights) { [weak self] outcomes in
             guard let self else { return }
             var code = outcomes.map(\.coordinatorCode).first { $0.isError } ?? .none
-            if joins, gateway.transactions.isAbortable(name, producer, after: code) { code = .transactionAbortable }
+            if joins, view.transaction(named: name)?.isAbortable(by: producer, after: code) == true {
+                code = .transactionAbortable
+            }
             var unknown: Set<PartitionKey> = []
             if case .applied(.offsetsCommitted(let keys)) = outcomes.last { unknown = Set(keys) }
             fill(
                 ticket, header,
                 request.response { topic, partition in
                     if let refusal = refused[TopicPartition(topic: topic, partition: partition)] { return refusal }
-                    let key = self.gateway.key(self.gateway.broker.topicNumber(named: topic), partition)
+                    let key = grants[topic]?.key(partition)
                     if key.map(unknown.contains) ?? true { return .unknownTopicOrPartition }
                     // As in Kafka, no version of this response has PRODUCER_FENCED.
                     return code == .producerFenced ? .invalidProducerEpoch : code
@@ -67,21 +71,20 @@ private struct TopicPartition: Hashable {
 
 extension KafkaSession {
     private func split(
-        _ request: TxnOffsetCommitRequest
+        _ request: TxnOffsetCommitRequest, _ grants: [ByteString: Grant]
     ) -> (offsets: [CommittedOffset], refused: [TopicPartition: KafkaErrorCode]) {
         var offsets: [CommittedOffset] = []
         var refused: [TopicPartition: KafkaErrorCode] = [:]
         for topic in request.topics {
-            let number = gateway.broker.topicNumber(named: topic.name)
-            let unauthorized = rights.refusal(.read, .topic, topic.name)
+            let grant = grants[topic.name]
             for partition in topic.partitions {
                 let metadata = partition.committedMetadata ?? ""
                 let named = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
-                if let unauthorized {
-                    refused[named] = unauthorized
+                if grant == nil {
+                    refused[named] = .topicAuthorizationFailed
                 } else if metadata.count > gateway.settings.groups.maximumMetadataBytes {
                     refused[named] = .offsetMetadataTooLarge
-                } else if let key = gateway.key(number, partition.partitionIndex) {
+                } else if let key = grant?.key(partition.partitionIndex) {
                     offsets.append(
                         CommittedOffset(
                             key: key, offset: partition.committedOffset, leaderEpoch: partition.committedLeaderEpoch,

@@ -9,7 +9,7 @@ import HoldfastNode
 extension KafkaSession {
     /// Fences the previous producer with this transactional id, and aborts the transaction that it left open.
     func initTransactionalProducer(
-        _ header: KafkaRequestHeader, _ request: InitProducerIdRequest, _ name: ByteString, expected: ProducerIdentity?
+        _ header: KafkaRequestHeader, _ request: InitProducerIdRequest, _ grant: Grant, expected: ProducerIdentity?
     ) {
         var refusal = gateway.coordinator.refusal
         if request.transactionTimeoutMs <= 0
@@ -20,7 +20,7 @@ extension KafkaSession {
         if let refusal { return respond(header, InitProducerIdResponse(errorCode: refusal, producerEpoch: -1)) }
         let ticket = reserve(holding: 0)
         gateway.transactions.initialize(
-            name, for: rights, timeoutMilliseconds: request.transactionTimeoutMs, expected: expected
+            grant, timeoutMilliseconds: request.transactionTimeoutMs, expected: expected
         ) { [weak self] outcome in
             switch outcome {
             case .applied(.producer(let producer)):
@@ -37,35 +37,32 @@ extension KafkaSession {
     /// AddPartitionsToTxn (key 24): adds all partitions, or none if one is refused.
     func addPartitionsToTxn(_ header: KafkaRequestHeader, _ request: AddPartitionsToTxnRequest) {
         let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
+        let grants = rights.grants(.write, onTopics: request.topics.map(\.name).filter { !InternalTopics.contains($0) })
         var isComplete = true
         var keys: [PartitionKey] = []
         for topic in request.topics {
-            let number = gateway.broker.topicNumber(named: topic.name)
+            let grant = grants[topic.name]
+            if grant == nil { isComplete = false }
             for partition in topic.partitions {
-                if let key = gateway.key(number, partition) { keys.append(key) } else { isComplete = false }
+                if let key = grant?.key(partition) { keys.append(key) } else { isComplete = false }
             }
         }
-        let unauthorized = Set(
-            request.topics.map(\.name).filter {
-                InternalTopics.contains($0) || rights.mustRefuse(.write, .topic, $0)
-            })
         if let refusal = transactionRefusal(request.transactionalId, producer) {
             return respond(header, request.response { _, _ in refusal })
         }
-        guard isComplete, unauthorized.isEmpty else {
+        guard isComplete else {
             return respond(
                 header,
-                request.response { [gateway] topic, partition in
-                    if unauthorized.contains(topic) { return .topicAuthorizationFailed }
-                    let number = gateway.broker.topicNumber(named: topic)
-                    return gateway.key(number, partition) == nil ? .unknownTopicOrPartition : .operationNotAttempted
+                request.response { topic, partition in
+                    guard let grant = grants[topic] else { return .topicAuthorizationFailed }
+                    return grant.key(partition) == nil ? .unknownTopicOrPartition : .operationNotAttempted
                 })
         }
         let ticket = reserve(holding: 0)
         let command = Command.transactions(
             .add(
                 name: request.transactionalId, producer: producer, partitions: keys, group: nil))
-        gateway.hub.propose([command]) { [weak self] outcomes in
+        gateway.hub.submit([command], for: rights) { [weak self] outcomes in
             let code = outcomes[0].transactionCode(fencedFrom: 2, header)
             self?.fill(ticket, header, request.response { _, _ in code })
         }
@@ -81,7 +78,7 @@ extension KafkaSession {
         let command = Command.transactions(
             .add(
                 name: request.transactionalId, producer: producer, partitions: [], group: request.groupId))
-        gateway.hub.propose([command]) { [weak self] outcomes in
+        gateway.hub.submit([command], for: rights) { [weak self] outcomes in
             let code = outcomes[0].transactionCode(fencedFrom: 2, header)
             self?.fill(ticket, header, AddOffsetsToTxnResponse(errorCode: code))
         }
@@ -89,22 +86,25 @@ extension KafkaSession {
 
     /// EndTxn (key 26): commits or aborts the transaction with one log entry.
     func endTxn(_ header: KafkaRequestHeader, _ request: EndTxnRequest) {
-        let refusal =
-            rights.refusal(.write, .transactionalID, request.transactionalId) ?? gateway.coordinator.refusal
-            ?? refusal(ofTransactionalProducer: request.producerId)
+        let grant: Grant
+        do { grant = try rights.requireGrant(.write, .transactionalID, request.transactionalId) } catch {
+            return respond(header, EndTxnResponse(errorCode: error.code))
+        }
+        let refusal = gateway.coordinator.refusal ?? refusal(ofTransactionalProducer: request.producerId)
         if let refusal { return respond(header, EndTxnResponse(errorCode: refusal)) }
         if request.transactionalId.isEmpty { return respond(header, EndTxnResponse(errorCode: .invalidRequest)) }
         if request.committed { gateway.hub.acknowledgements.willCommit(transaction: request.transactionalId) }
         let ticket = reserve(holding: 0)
-        let (name, coordinator) = (request.transactionalId, gateway.transactions)
         let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
         let bumps = header.apiVersion >= EndTxnRequest.firstBumping
-        coordinator.end(name, producer, commits: request.committed, bumps: bumps) {
+        gateway.transactions.end(grant, producer, commits: request.committed, bumps: bumps) {
             [weak self, hub = gateway.hub] outcome in
             var response = EndTxnResponse(errorCode: outcome.transactionCode(fencedFrom: 2, header))
             if bumps, case .applied(.producer(let next)) = outcome {
                 (response.producerId, response.producerEpoch) = (next.id, next.epoch)
-            } else if bumps, request.committed, coordinator.isAbortable(name, producer, after: response.errorCode) {
+            } else if bumps, request.committed,
+                grant.transaction?.isAbortable(by: producer, after: response.errorCode) == true
+            {
                 response.errorCode = .transactionAbortable
             }
             hub.acknowledgements.whenReleased { [weak self] in self?.fill(ticket, header, response) }
@@ -113,7 +113,7 @@ extension KafkaSession {
 
     /// Error code if another user has the producer id. The broker checks that the id is that of the transaction.
     func refusal(ofTransactionalProducer id: Int64) -> KafkaErrorCode? {
-        rights.refusal(ofProducer: id, in: gateway.broker, foreign: .invalidProducerIdMapping, unknown: .notCoordinator)
+        rights.refusal(ofProducer: id, foreign: .invalidProducerIdMapping, unknown: .notCoordinator)
     }
 
     /// Error code for a request that adds partitions or offsets to a transaction; nil if the request is accepted.
@@ -121,7 +121,7 @@ extension KafkaSession {
         if let refusal = rights.refusal(.write, .transactionalID, name) { return refusal }
         if let refusal = gateway.coordinator.refusal ?? refusal(ofTransactionalProducer: producer.id) { return refusal }
         if name.isEmpty { return .invalidRequest }
-        return gateway.transactions.isEnding(producer.id) ? .concurrentTransactions : nil
+        return gateway.hub.isEndingTransaction(of: producer.id) ? .concurrentTransactions : nil
     }
 }
 

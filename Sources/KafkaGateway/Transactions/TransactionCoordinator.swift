@@ -6,44 +6,40 @@ import HoldfastKafkaWire
 import HoldfastNode
 
 /// Begins and ends transactions for producers, on the leader. `TransactionTimeouts` aborts those that take too long.
+/// Each `grant` is one to write to the transactional id.
 final class TransactionCoordinator {
     private unowned let gateway: KafkaGateway
 
     init(gateway: KafkaGateway) { self.gateway = gateway }
 
-    /// Whether the end of this producer's transaction is proposed but not applied yet.
-    func isEnding(_ producer: Int64) -> Bool { gateway.replica.leader?.isEndingTransaction(of: producer) ?? false }
+    private var hub: GatewayHub { gateway.hub }
 
-    private func isOpen(_ transaction: Transaction) -> Bool {
-        gateway.replica.leader?.isOpen(transaction) ?? false
-    }
-
-    /// Serves InitProducerId: gives the producer its id and epoch for the transactional id `name`. If the previous
+    /// Serves InitProducerId: gives the producer its id and epoch for the transactional id. If the previous
     /// producer with this name left a transaction open, one log entry both aborts it and assigns the id and epoch.
     ///
     /// The transactional id passes to another user only while no transaction is open. That user tries again until the
     /// transaction has ended or timed out. An administrator need not wait.
     func initialize(
-        _ name: ByteString, for rights: Rights, timeoutMilliseconds: Int32, expected: ProducerIdentity?,
+        _ grant: Grant, timeoutMilliseconds: Int32, expected: ProducerIdentity?,
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
-        let open = gateway.broker.transaction(named: name)
+        let (name, rights, open) = (grant.name, grant.rights, grant.transaction)
         // The producer has already used its next epoch, so this request is an old one.
-        if let open, let expected, expected == open.previous, isOpen(open) || open.phase == .committed {
+        if let open, let expected, expected == open.previous, hub.isOpen(open) || open.phase == .committed {
             return completion(.applied(.refused(.producerFenced)))
         }
         let user = rights.client.principal
         let assign = { [unowned gateway] (expected: ProducerIdentity?) in
             let command = TransactionCommand.initialize(
                 name: name, timeoutMilliseconds: timeoutMilliseconds, expected: expected)
-            gateway.hub.propose([.transactions(command)], by: user) { completion($0[0]) }
+            gateway.hub.submit([.transactions(command)], for: rights) { completion($0[0]) }
         }
-        guard let open, isOpen(open), open.validateEpochBump(expected) == nil else { return assign(expected) }
+        guard let open, hub.isOpen(open), open.validateEpochBump(expected) == nil else { return assign(expected) }
         guard rights.allowActing(for: open.owner) else {
             return completion(.applied(.refused(.concurrentTransactions)))
         }
         let next = TransactionEnd.Next.initialize(timeoutMilliseconds: timeoutMilliseconds, expected: expected)
-        end(open, commits: false, next: next) { outcome in
+        end(open, for: rights, commits: false, next: next) { outcome in
             if open.owner != user, case .applied(.producer) = outcome { assign(nil) } else { completion(outcome) }
         }
     }
@@ -52,23 +48,24 @@ final class TransactionCoordinator {
     /// response. With `bumps`, the producer gets its next epoch, also if it aborts without having begun a transaction
     /// (KIP-890).
     func end(
-        _ name: ByteString, _ producer: ProducerIdentity, commits: Bool, bumps: Bool,
+        _ grant: Grant, _ producer: ProducerIdentity, commits: Bool, bumps: Bool,
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
-        let completion = commits ? awaitingCopies(of: name, completion) : completion
+        let completion = commits ? awaitingCopies(of: grant, completion) : completion
         let endIfOpen = { [unowned self] () -> Bool in
-            guard let found = gateway.broker.transaction(named: name), found.producer == producer,
-                isOpen(found) || bumps && !commits && gateway.replica.leader != nil
+            guard let found = grant.transaction, found.producer == producer,
+                hub.isOpen(found) || bumps && !commits && hub.isActiveLeader
             else { return false }
-            end(found, commits: commits, next: bumps ? .bump : .keep, completion: completion)
+            end(found, for: grant.rights, commits: commits, next: bumps ? .bump : .keep, completion: completion)
             return true
         }
         if endIfOpen() { return }
         // Confirm leadership first: a deposed leader may not know that the transaction has begun.
         gateway.replica.readBarrier { [unowned self] isCurrent in
-            guard isCurrent, gateway.replica.leader != nil else { return completion(.notLeading) }
+            guard isCurrent, hub.isActiveLeader else { return completion(.notLeading) }
+            guard grant.isValid else { return completion(.applied(.refused(.notAllowed(.transactionalID)))) }
             if endIfOpen() { return }
-            guard let found = gateway.broker.transaction(named: name) else {
+            guard let found = grant.transaction else {
                 return completion(.applied(.refused(.unknownTransaction)))
             }
             let hasEnded = found.phase == (commits ? .committed : .aborted)
@@ -82,11 +79,11 @@ final class TransactionCoordinator {
     /// Holds back the success of a commit until its topics have their `min.insync.replicas`. Without the copies, the
     /// outcome is `timedOut`: clients then repeat the request, and do not assume an abort.
     private func awaitingCopies(
-        of name: ByteString, _ completion: @escaping (CommandBatch.Outcome) -> Void
+        of grant: Grant, _ completion: @escaping (CommandBatch.Outcome) -> Void
     ) -> (CommandBatch.Outcome) -> Void {
         { [unowned gateway] outcome in
             guard case .applied(.producer) = outcome else { return completion(outcome) }
-            let topics = gateway.broker.transaction(named: name)?.committedTopics ?? []
+            let topics = grant.transaction?.committedTopics ?? []
             gateway.hub.acknowledgements.whenCommitIsCopied(topics: topics) { error in
                 guard let error else { return completion(outcome) }
                 completion(error == .notLeader ? .notLeading : .timedOut)
@@ -94,22 +91,25 @@ final class TransactionCoordinator {
         }
     }
 
-    /// Whether a refused request belongs to a transaction that was aborted, for example by its timeout. In transaction
-    /// version 2, the producer can then abort, too, and go on.
-    func isAbortable(_ name: ByteString, _ producer: ProducerIdentity, after code: KafkaErrorCode) -> Bool {
-        guard code == .producerFenced || code == .invalidProducerIdMapping else { return false }
-        return gateway.broker.transaction(named: name)?.hasAborted(producer) ?? false
-    }
-
     private func end(
-        _ open: Transaction, commits: Bool, next: TransactionEnd.Next,
+        _ open: Transaction, for rights: Rights, commits: Bool, next: TransactionEnd.Next,
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
-        if isEnding(open.producer.id) { return completion(.applied(.refused(.concurrentTransactions))) }
-        let end = TransactionEnd(name: open.name, producer: open.producer, commits: commits, next: next)
-        gateway.hub.propose(end) { [unowned gateway] outcome in
-            if case .applied(.producer) = outcome { gateway.metrics.count(end) }
-            completion(outcome)
+        if hub.isEndingTransaction(of: open.producer.id) {
+            return completion(.applied(.refused(.concurrentTransactions)))
         }
+        let end = TransactionEnd(name: open.name, producer: open.producer, commits: commits, next: next)
+        hub.submit([.transactions(.end(end))], for: rights) { [unowned gateway] outcomes in
+            if case .applied(.producer) = outcomes[0] { gateway.metrics.count(end) }
+            completion(outcomes[0])
+        }
+    }
+}
+
+extension Transaction {
+    /// Whether a refused request belongs to a transaction that was aborted, for example by its timeout. In transaction
+    /// version 2, the producer can then abort, too, and go on.
+    func isAbortable(by producer: ProducerIdentity, after code: KafkaErrorCode) -> Bool {
+        (code == .producerFenced || code == .invalidProducerIdMapping) && hasAborted(producer)
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -195,6 +196,59 @@ struct AccessTests {
         #expect(answer.partitions.map(\.errorCode) == [.topicAuthorizationFailed])
     }
 
+    @Test func aNewDenialReachesAProducerThatHasWrittenBefore() throws {
+        let cluster = try Self.cluster()
+        let (root, alice) = (try cluster.connect(user: "root"), try cluster.connect(user: "alice"))
+        try root.create("orders")
+        try add(Self.acl("alice", .write, .topic, "orders"), by: root)
+        #expect(try alice.produce(.batch(["a"]), to: "orders").errorCode == .none)
+        try add(Self.acl("alice", .write, .topic, "orders", permission: 2), by: root)
+        #expect(try alice.produce(.batch(["b"]), to: "orders").errorCode == .topicAuthorizationFailed)
+    }
+
+    /// A fetch may wait for the disk between the search for its batches and its response.
+    @Test func aGrantOpensOnlyItsOwnTopicAndEndsWithTheRight() throws {
+        let cluster = try Self.cluster()
+        let (root, hub) = (try cluster.connect(user: "root"), cluster.gateways[0].hub)
+        for name in ["orders", "secrets"] as [ByteString] { try root.create(name) }
+        #expect(try root.produce(.batch(["a"]), to: "orders").errorCode == .none)
+        try add(Self.acl("alice", .read, .topic, "orders"), by: root)
+        let alice = hub.users.rights(of: "alice", at: "127.0.0.1", listener: ClientListener(name: "test"))
+        let grant = try #require(alice.grant(.read, .topic, "orders"))
+        let own = PartitionKey(topic: try #require(grant.topic), partition: 0)
+        let other = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "secrets")), partition: 0)
+        var ranges: [StoredRange] = []
+        func locate(_ key: PartitionKey) throws {
+            _ = try hub.batches.locate(
+                key, with: grant, from: 0, before: .max, maximumBytes: 1000, held: nil, into: &ranges
+            ).get()
+        }
+        #expect(throws: BrokerError.notAllowed(.topic)) { try locate(other) }
+        var write = Write(.quorum, hub)
+        let written = write.append(.batch(["b"]), to: own, with: grant)
+        #expect(written == .failure(.refused(.notAllowed(.topic))))
+        try locate(own)
+        var opened: OpenedBatches?
+        hub.batches.open(ranges) { opened = $0 }
+        cluster.settle()
+        let batches = try #require(opened)
+        #expect(try !batches.pieces(of: ranges.indices, with: grant).get().isEmpty)
+        try add(Self.acl("alice", .read, .topic, "orders", permission: 2), by: root)
+        #expect(throws: OperationError.refused(.notAllowed(.topic))) {
+            try batches.pieces(of: ranges.indices, with: grant).get()
+        }
+    }
+
+    @Test func aRightOnTheClusterShowsAllTopicsInRequestsAboutTheCluster() throws {
+        let cluster = try Self.cluster()
+        let (root, alice) = (try cluster.connect(user: "root"), try cluster.connect(user: "alice"))
+        try root.create("orders")
+        try add(Self.acl("alice", .describe, .cluster, AclResource.clusterName), by: root)
+        let request = DescribeLogDirsRequest(topics: [.init(name: "orders", partitions: [0])])
+        let response: DescribeLogDirsResponse = try alice.call(request)
+        #expect(response.results.flatMap(\.topics).map(\.name) == ["orders"])
+    }
+
     @Test(arguments: [false, true]) func aNewSourceReachesAWaitingShareFetch(mayReadSource: Bool) throws {
         let cluster = try Self.cluster()
         let (root, eve) = (try cluster.connect(user: "root"), try cluster.connect(user: "eve"))
@@ -210,7 +264,7 @@ struct AccessTests {
         cluster.run(milliseconds: 500)
         let hub = cluster.gateways[0].hub
         let number = try #require(hub.broker.topicNumber(named: ".DLQ.payroll"))
-        hub.propose([.topics(.addSources(topic: number, names: ["salaries"]))]) { _ in }
+        hub.submit([.topics(.addSources(topic: number, names: ["salaries"]))], for: hub.authorizer.nodeRights) { _ in }
         cluster.run(milliseconds: 500)
         #expect(eve.connection.isSilent)
         #expect(try root.produce(.batch(["secret"]), to: ".DLQ.payroll").errorCode == .none)

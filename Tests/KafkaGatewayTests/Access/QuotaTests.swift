@@ -6,6 +6,7 @@ import HoldfastRaft
 import HoldfastTestSupport
 import Testing
 
+@testable import HoldfastAccess
 @testable import HoldfastGatewayCore
 @testable import HoldfastKafkaGateway
 

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastSimulator
 import HoldfastTestSupport
@@ -15,7 +16,7 @@ struct ClockCheckTests {
         let cluster = try TestCluster.ready(nodes: 3)
         let replica = cluster.gateways[try cluster.elect()].node.replica
         cluster.run(milliseconds: 1_500)
-        #expect(cluster.gateways.allSatisfy { $0.broker.unconfirmedSince == nil })
+        #expect(cluster.gateways.allSatisfy { $0.hub.broker.unconfirmedSince == nil })
         let before = replica.broker.clock
         for other in replica.consensus.otherMembers {
             replica.onFrame(.clock(milliseconds: cluster.cluster.clock.wallMilliseconds + 3_600_000), from: other)
@@ -23,7 +24,7 @@ struct ClockCheckTests {
         cluster.run(milliseconds: 100)
         #expect(replica.broker.unconfirmedSince.map { $0 >= before } == true)
         cluster.run(milliseconds: 1_500)
-        #expect(cluster.gateways.allSatisfy { $0.broker.unconfirmedSince == nil }, "the other clocks agree again")
+        #expect(cluster.gateways.allSatisfy { $0.hub.broker.unconfirmedSince == nil }, "the other clocks agree again")
     }
 
     /// A third voter would make a majority for the later time, and the leader's offsets would expire by it.
@@ -45,7 +46,7 @@ struct ClockCheckTests {
         let response: InitProducerIdResponse = try client.call(
             InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 0))
         let batch = ByteSlice.batch(["a"], producer: response.producerId, epoch: 0, sequence: 0)
-        let known = { cluster.gateways.map { $0.broker.topic(named: "t")?.partitions[0].producers.states.count } }
+        let known = { cluster.gateways.map { $0.hub.broker.topic(named: "t")?.partitions[0].producers.states.count } }
         _ = try client.produce(batch, to: "t")
         cluster.run(milliseconds: 5_000)
         #expect(known() == [1, 1, 1])

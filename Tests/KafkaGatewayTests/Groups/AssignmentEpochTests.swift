@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -19,7 +20,8 @@ struct LargeGroupTests {
         }
         let generation = GroupGeneration(
             group: name, number: 1, protocolType: "consumer", protocolName: "range", leader: "m0", members: members)
-        cluster.gateways[try cluster.elect()].hub.propose([.groups(.store(generation))]) { _ in }
+        let hub = cluster.gateways[try cluster.elect()].hub
+        hub.submit([.groups(.store(generation))], for: hub.authorizer.nodeRights) { _ in }
         cluster.settle()
     }
 
@@ -33,7 +35,8 @@ struct LargeGroupTests {
         (member.id, member.generation) = ("m7", 1)
         #expect(try member.heartbeat() == .none, "a request loads its group")
         cluster.run(milliseconds: 8_000)
-        #expect(gateway.broker.storedGroups.map(\.memberCount) == Array(repeating: 0, count: 10), "all sessions end")
+        #expect(
+            gateway.hub.broker.storedGroups.map(\.memberCount) == Array(repeating: 0, count: 10), "all sessions end")
     }
 
     @Test func manyMembersLeaveInSeveralTurns() throws {
@@ -78,8 +81,8 @@ struct LargeGroupTests {
         let hub = cluster.gateways[0].hub
         for name in ["a", "b", "c"] as [ByteString] { try cluster.connect().create(name, partitions: 10_000) }
         var (topicCounts, results) = ([Int](), [Bool]())
-        hub.proposeInParts(
-            hub.broker.topicNumbers.map { .topics(.delete($0)) }, deadline: nil,
+        hub.submitInParts(
+            hub.broker.topicNumbers.map { .topics(.delete($0)) }, for: hub.authorizer.nodeRights, deadline: nil,
             willPropose: { _ in topicCounts.append(hub.broker.topicCount) },
             completion: { results = $0.map { OperationError($0) == nil } })
         cluster.settle()

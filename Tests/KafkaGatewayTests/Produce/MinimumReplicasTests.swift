@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -239,7 +240,8 @@ struct MinimumReplicasTests {
         cluster.isolate((leader + 1) % 3)
         #expect(try producer.end(commits: true) == .coordinatorNotAvailable)
         let topic = try #require(hub.broker.topicNumber(named: "t"))
-        hub.propose([.topics(.configure(topic: topic, changes: [], replacesAll: true))]) { _ in }
+        let reset = Command.topics(.configure(topic: topic, changes: [], replacesAll: true))
+        hub.submit([reset], for: hub.authorizer.nodeRights) { _ in }
         cluster.settle()
         #expect(try producer.end(commits: true) == .none)
     }
