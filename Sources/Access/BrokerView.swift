@@ -66,7 +66,8 @@ package struct BrokerView {
 
     /// Committed offsets, sorted by partition. The names of their topics pass the filter of `name(ofTopic:)`.
     package func offsets(ofGroup name: ByteString) -> ChunkedArray<CommittedOffset> {
-        sees(.group, name) ? broker.offsets(ofGroup: name) : ChunkedArray()
+        let offsets = broker.offsets(ofGroup: name)
+        return offsets.isEmpty || sees(.group, name) ? offsets : ChunkedArray()
     }
 
     // MARK: Transactions
