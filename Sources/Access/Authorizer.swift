@@ -29,7 +29,8 @@ package final class Authorizer {
 
     /// Rights for work that no client has requested, such as the end of a timeout. No rule and no quota limits them.
     package private(set) lazy var nodeRights = Rights(
-        self, of: ClientIdentity(principal: .cluster, host: "", listener: ClientListener(name: "node")), connection: nil)
+        self, of: ClientIdentity(principal: .cluster, host: "", listener: ClientListener(name: "node")), connection: nil
+    )
 
     /// Whether the rules' verdict permits an operation, with this node's settings.
     package func allows(_ verdict: AclTable.Decision) -> Bool {

@@ -19,7 +19,8 @@ extension Rights {
         case .subscriptions(.start(let group, let topic, _, _, _)): try require(.read, group: group, [topic])
         case .subscriptions(.delete(let group, let topics)): try require(.delete, group: group, topics)
         case .access: try require(.alter, .cluster, AclResource.clusterName)
-        case .quotas, .configuration(.set(.brokers, _, _)): try require(.alterConfigs, .cluster, AclResource.clusterName)
+        case .quotas, .configuration(.set(.brokers, _, _)):
+            try require(.alterConfigs, .cluster, AclResource.clusterName)
         case .configuration(.set(.group(let group), _, _)): try require(.alterConfigs, .group, group)
         // Only nodes make these commands.
         case .records, .producers, .offsets, .groups, .accounts, .imports, .clock, .queues, .routing, .virtualHosts,

@@ -18,7 +18,16 @@ enum StructureRule {
         "leader.admit", "users.rights",
     ]
     /// Files of gateways that may use `nodeRights`, each with the work that no client has requested.
-    static let usersOfNodeRights: [String: String] = [:]
+    static let usersOfNodeRights: [String: String] = [
+        "Sources/KafkaGateway/Groups/GroupCoordinator.swift": "loads groups, and stores their members and assignments",
+        "Sources/KafkaGateway/Groups/OffsetsPublisher.swift": "copies all offsets into an internal topic",
+        "Sources/KafkaGateway/KafkaGateway+Reports.swift": "makes metrics and reports, which the admin port filters",
+        "Sources/RocketMQGateway/Consuming/LockKeeper.swift": "counts all locks, and frees those that expire",
+        "Sources/RocketMQGateway/Consuming/MemberDirectory.swift": "finds the protocol that a group belongs to",
+        "Sources/RocketMQGateway/Consuming/Redrives.swift": "moves dead letters into retry topics",
+        "Sources/RocketMQGateway/Monitoring/RocketMQGateway+Groups.swift": "makes reports for the admin port",
+        "Sources/RocketMQGateway/Topics/Topics.swift": "creates and writes the topics of groups",
+    ]
 
     /// Finds a ratio between units of time as a factor or divisor. Where it is no time, give the number a name.
     static func checkTimeUnits(_ file: SourceFile) -> [Violation] {

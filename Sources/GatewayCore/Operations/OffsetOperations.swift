@@ -77,9 +77,11 @@ package struct OffsetOperations {
 
     /// Deletes groups that the caller has found empty. `completion` gets one element for each: its error, or nil.
     package func deleteEmptyGroups(
-        _ groups: [ByteString], for rights: Rights, deadline: Instant? = nil, completion: @escaping ([OperationError?]) -> Void
+        _ groups: [ByteString], for rights: Rights, deadline: Instant? = nil,
+        completion: @escaping ([OperationError?]) -> Void
     ) {
-        hub.submitInParts(groups.map { .groups(.delete($0)) }, for: rights, deadline: deadline) { [unowned hub] outcomes in
+        hub.submitInParts(groups.map { .groups(.delete($0)) }, for: rights, deadline: deadline) {
+            [unowned hub] outcomes in
             let errors = outcomes.map { OperationError($0) }
             for (group, error) in zip(groups, errors) where error == nil {
                 for gateway in hub.gateways { gateway.onGroupDeleted(group) }

@@ -26,7 +26,8 @@ package struct TopicOperations {
 
     /// Creates a topic. In `configs`, a nil value stands for the default. `completion` gets nil on success.
     package func create(
-        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], for rights: Rights, by owner: Principal? = nil,
+        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], for rights: Rights,
+        by owner: Principal? = nil,
         completion: @escaping (OperationError?) -> Void
     ) {
         hub.execute(
@@ -34,19 +35,27 @@ package struct TopicOperations {
             for: rights, by: owner, completion: completion)
     }
 
-    package func addPartitions(to name: ByteString, total: Int, for rights: Rights, completion: @escaping (OperationError?) -> Void) {
-        hub.execute({ () throws(OperationError) in try planPartitions(of: name, total: total) }, for: rights, completion: completion)
+    package func addPartitions(
+        to name: ByteString, total: Int, for rights: Rights, completion: @escaping (OperationError?) -> Void
+    ) {
+        hub.execute(
+            { () throws(OperationError) in try planPartitions(of: name, total: total) }, for: rights,
+            completion: completion)
     }
 
     /// Changes a topic's settings. In `changes`, a nil value restores the default. `completion` gets nil on success.
     package func configure(
-        _ name: ByteString, _ changes: [ConfigChange], for rights: Rights, completion: @escaping (OperationError?) -> Void
+        _ name: ByteString, _ changes: [ConfigChange], for rights: Rights,
+        completion: @escaping (OperationError?) -> Void
     ) {
-        hub.execute({ () throws(OperationError) in try planConfigs(of: name, changes) }, for: rights, completion: completion)
+        hub.execute(
+            { () throws(OperationError) in try planConfigs(of: name, changes) }, for: rights, completion: completion)
     }
 
     package func delete(_ name: ByteString, for rights: Rights, completion: @escaping (OperationError?) -> Void) {
-        hub.execute({ () throws(OperationError) in .topics(.delete(try find(name).number)) }, for: rights, completion: completion)
+        hub.execute(
+            { () throws(OperationError) in .topics(.delete(try find(name).number)) }, for: rights,
+            completion: completion)
     }
 
     // MARK: Validation
