@@ -75,8 +75,6 @@ package struct BrokerView {
     package func transaction(named name: ByteString) -> Transaction? {
         sees(.transactionalID, name) ? broker.transaction(named: name) : nil
     }
-
-    // MARK: The cluster
 }
 
 extension Rights {

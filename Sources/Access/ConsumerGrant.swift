@@ -47,7 +47,7 @@ extension Grant {
 
     /// Settings of the group for its RocketMQ consumers. The resource must be a group.
     package func rocketMQSettings(topics: [UInt32]) -> SubscriptionSettings {
-        precondition(type == .group, "a grant for a \(type) has no settings of a group")
+        guard type == .group else { fatalError("a grant for a \(type) has no settings of a group") }
         return SubscriptionSettings(group: name, .rocketMQ, topics: topics, rights.broker)
     }
 }

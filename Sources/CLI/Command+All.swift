@@ -18,8 +18,8 @@ extension CommandLineTool {
         commands: Command.all,
         sections: [
             "Messages": "produce consume publish find trace outcome bench", "Topics": "topic group half",
-            "Queues": "queue exchange vhost policy definitions", "Clients": "connection channel quota limits",
-            "Access": "token user acl permission", "Cluster": "status health alarm cluster",
+            "Queues": "queue exchange vhost policy definitions", "Clients": "connection channel quota",
+            "Access": "token user acl permission", "Cluster": "status health limits alarm cluster",
             "Nodes": "dev format serve spool", "Backups": "backup verify restore restore-topic recover",
             "Setup": "completion version help context",
         ]

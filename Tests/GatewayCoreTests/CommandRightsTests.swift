@@ -29,7 +29,8 @@ struct CommandRightsTests {
 
     /// The commands that clients may cause, each with the rights that it needs.
     private var table: [Row] {
-        let producer = ProducerIdentity(id: 999, epoch: 0)
+        // This id has no owner.
+        let producer = ProducerIdentity(id: .max, epoch: 0)
         let offsets = [a, b].map { CommittedOffset(key: $0, offset: 1) }
         let (reading, writing) = (
             [Right(.read, .topic, "a"), Right(.read, .topic, "b")],

@@ -233,19 +233,21 @@ struct WaitingSendTests {
         let cluster = try Self.cluster()
         let client = try cluster.connect()
         let offset = try prepare("a", client)
-        try #require(try client.code(end("a", offset, .commit)) == .success)
         try requireAllNodes(cluster)
+        let cut = cluster.followers[1]
+        cluster.isolate(cut)
+        try #require(try client.code(end("a", offset, .commit)) == .serviceNotAvailable)
         let commit = ProtobufWriter.encode { request in
             request.message(1) { $0.text(2, "t") }
             request.text(2, "a")
             request.text(3, "\(offset):\(Int64.max)")
             request.integer(4, 1)
         }
-        #expect(try cluster.connectGRPC().code(.endTransaction, message: commit) == .ok)
-        cluster.isolate(cluster.followers[1])
-        cluster.run(milliseconds: 1000)
         let code = try #require(try cluster.connectGRPC().code(.endTransaction, message: commit))
         #expect(code != .ok && code != .invalidTransactionID)
+        cluster.isolate(cut, false)
+        cluster.run(milliseconds: 1000)
+        #expect(try cluster.connectGRPC().code(.endTransaction, message: commit) == .ok)
     }
 
     @Test(arguments: [true, false]) func aQueueReplacesNoTopicWithAnAcknowledgedWaitingMessage(isRace: Bool) throws {

@@ -57,7 +57,9 @@ final class Topics {
     /// Grant to write copies to the topic of a group, for a client that may read that topic. Only nodes may write such
     /// a topic, because consumers trust the headers of its records.
     func grantCopying(after read: Grant) -> Grant {
-        precondition(read.operation == .read && TopicName.isOfGroup(read.name), "no copy may go to \(read.name)")
+        guard read.operation == .read, TopicName.isOfGroup(read.name) else {
+            fatalError("no copy may go to \(read.name)")
+        }
         return nodeGrant(.write, like: read)
     }
 

@@ -142,7 +142,7 @@ struct QueueAmplificationTests {
         func initialize(_ name: ByteString) throws -> Bool {
             try Self.propose(.transactions(.initialize(name: name, timeoutMilliseconds: 1_000, expected: nil)), rig)
         }
-        let long = String(repeating: "t", count: 3_000)
+        let long = String(repeating: "t", count: 1_700)
         #expect(
             try initialize(ByteString(long)) && initialize(ByteString(long)) && !initialize(ByteString(long + "2"))
                 && initialize("short"))
