@@ -11,8 +11,10 @@ import HoldfastSimulatedIO
 /// begin with her own. The clients of the other workloads are anonymous super users.
 final class Tenants {
     static let intruder: ByteString = "eve"
-    /// Users by the beginning of a client's name. The first match counts.
-    private static let users: [(prefix: String, user: ByteString)] = [
+    /// Users by the beginning of a client's name. The first match counts. The reader stays anonymous, because only an
+    /// administrator may read parked half messages.
+    private static let users: [(prefix: String, user: ByteString?)] = [
+        ("mixed reader", nil),
         ("intruder", intruder), ("mixed-remoting", "bank"), ("mixed-grpc", "bank"), ("mixed-puller", "worker"),
         ("mixed", "shop"), ("consumer ", "worker"), ("stream consumer", "worker"), ("sharers", "worker"),
         ("poppers", "worker"),
