@@ -23,6 +23,8 @@ def test_sections_are_chosen_by_name():
     assert parse(["--sections", "long-log,latency"]).sections == ["latency", "long-log"]
     assert parse([]).sections == PLAIN
     assert parse(["--against", "nothing"]).sections == AGAINST
+    assert parse(["--logins"]).sections == parse(["--logins", "--beside", sys.executable]).sections == [
+        "latency", "throughput", "pipeline", "connections", "fan-out", "consumer", "rocketmq"]
 
 
 @pytest.mark.parametrize("arguments, problem", (
@@ -31,6 +33,8 @@ def test_sections_are_chosen_by_name():
     (["--sections", "latency", "--against", "nothing"], "latency cannot run with --against"),
     (["--sections", "backlog", "--against", "nats"], "the sections against these brokers are: loads, curve"),
     (["--sections", "memory", "--beside", sys.executable], "memory cannot run with --beside"),
+    (["--sections", "mixed", "--logins"], "mixed cannot run with --logins; the sections with --logins are: latency"),
+    (["--logins", "--against", "nothing"], "--logins cannot be used with --against"),
 ))
 def test_a_wrong_section_is_refused_with_the_possible_names(arguments, problem, capsys):
     with pytest.raises(SystemExit) as ended:

@@ -7,10 +7,12 @@ from xml.etree import ElementTree
 import pytest
 
 import wire
+from bench import logins
 from bench.main import Bench, compile_programs, parse
 from bench.peers.brokers import declare_queue, parse_brokers
 from bench.peers.loads import RATES, curve_points, new_topic
 from bench.peers.picture import Curve, draw
+from certificates import SASL
 from nodes import ClusterError
 
 
@@ -59,6 +61,28 @@ def check_running_broker(bench, leader, value):
         assert name not in link.metadata()["topics"]
 
 
+def check_logins(bench, cluster, capfd):
+    """Each client logs in, and is refused where the user has no right."""
+    logins.add_user(cluster)
+    node = cluster.node(1)
+    for topic in ("bench", "other"):
+        wire.create_topic([node.kafka_port], topic, 1)
+
+    def run(*words):
+        return bench.run(*words, variables=logins.VARIABLES)
+
+    for program, port, refusal in (("kafka-load", node.kafka_port + SASL, "error code 29"),
+                                   ("rocketmq-load", node.rocketmq_port, '"code":16')):
+        assert run(program, node.host, port, "bench", 100, "count=2")["records"] == 2
+        with pytest.raises(ClusterError):
+            run(program, node.host, port, "other", 100, "count=2")
+        assert refusal in capfd.readouterr().err
+    assert run("queues", "declare", node.amqp_port, "bench", 1, 30_000)["count"] == 1
+    with pytest.raises(ClusterError):
+        run("queues", "declare", node.amqp_port, "other", 1, 30_000)
+    assert "the broker says 403" in capfd.readouterr().err
+
+
 def load_with_answer(bench, answer, *options):
     """Runs the load generator against a server that gives `answer` to each publish of NATS."""
     with ThreadPoolExecutor() as pool, socket.create_server(("127.0.0.1", 0)) as server:
@@ -72,7 +96,7 @@ def load_with_answer(bench, answer, *options):
 
 
 @pytest.mark.slow(seconds=5)
-def test_the_load_generator_in_each_protocol(bench, new_cluster):
+def test_the_load_generator_in_each_protocol(bench, new_cluster, capfd):
     leader = new_cluster().wait_ready()
     check_running_broker(bench, leader, f"kafka={leader.bootstrap}")
     check_running_broker(bench, leader, f"rocketmq={leader.rocketmq}")
@@ -80,6 +104,7 @@ def test_the_load_generator_in_each_protocol(bench, new_cluster):
     host, port = declare_queue(bench, leader, "load-1")
     sent = bench.run("amqp-load", host, port, "load-1", 100, "count=100", "window=7")["sent"]
     assert bench.run("queues", "consume", port, "load-1", sent, 1)["count"] == 111
+    check_logins(bench, new_cluster(nodes=1, serve_options=logins.SERVE_OPTIONS), capfd)
 
     with pytest.raises(ClusterError):
         load_with_answer(bench, b'{"error":{}}', "count=1")

@@ -130,7 +130,7 @@ static inline void call(struct client *client, uint32_t method, int zeros) {
     await(client, method + 1);
 }
 
-/// Connects to a port on loopback as guest, without heartbeats, and opens channel 1.
+/// Connects to a port on loopback, without heartbeats, and opens channel 1. The default user is guest.
 static inline struct client *open_client(const char *port) {
     struct client *client = calloc(1, sizeof *client);
     if (!client) fail("no memory for a connection");
@@ -142,7 +142,8 @@ static inline struct client *open_client(const char *port) {
     begin_method(client, CONNECTION_START_OK);
     put_number(client, 0, 4);
     put_text(client, "PLAIN", 1);
-    put_bytes(client, "\0\0\0\x0c\0guest\0guest", 16);
+    struct login login = given_login().user ? given_login() : (struct login){"guest", "guest"};
+    client->written = (size_t)(put_plain(client->output + client->written, login) - client->output);
     put_text(client, "en_US", 1);
     end_frame(client);
     await(client, CONNECTION_TUNE);

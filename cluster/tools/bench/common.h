@@ -88,6 +88,24 @@ struct response {
     uint64_t number;
 };
 
+/// The user as whom a program logs in. The variables BENCH_USER and BENCH_PASSWORD set it; else `user` is NULL.
+struct login { const char *user, *password; };
+
+enum { PLAIN_BYTES = 256 };
+
+static inline struct login given_login(void) {
+    struct login login = {getenv("BENCH_USER"), getenv("BENCH_PASSWORD")};
+    if (login.user && !login.password) fail("BENCH_USER needs BENCH_PASSWORD");
+    return login;
+}
+
+/// Writes the message of SASL PLAIN behind its length of 4 bytes. Both take at most PLAIN_BYTES.
+static inline uint8_t *put_plain(uint8_t *at, struct login login) {
+    int count = snprintf((char *)at + 4, PLAIN_BYTES - 4, "%c%s%c%s", 0, login.user, 0, login.password);
+    if (count < 0 || count >= PLAIN_BYTES - 4) fail("the user or the password is too long");
+    return put_big_endian(at, (uint64_t)count, 4) + count;
+}
+
 enum { ID_BYTES = 32 };
 
 /// Whether each message gets an id of its own. The variable BENCH_IDS turns this on.

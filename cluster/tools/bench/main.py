@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from arguments import positive as at_least_one, whole
+from bench import logins
 from bench.against import Against
 from bench.comparison import compare
 from bench.costs import Costs, resident_megabytes
@@ -33,16 +34,18 @@ from bench.peers.swift_client import SwiftClient
 from bench.policies import Policies
 from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
-from bench.sections import AGAINST, ANY_BROKER, BESIDE, PLAIN, SECTIONS, method, needed_gigabytes
+from bench.sections import AGAINST, ANY_BROKER, BESIDE, LOGINS, PLAIN, SECTIONS, method, needed_gigabytes
 from bench.share_groups import ShareGroups
 from bench.tls import TLS
+from certificates import SASL
 from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as, wait_until
 from wire import WireError, create_topic, leader_port
 
 # Options of each program. PROTOCOL-load is compiled from load.c.
 PROGRAMS = {"floor.c": ["-pthread"], "transaction.c": [], "crowd.c": [], "share.c": [],
             "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
-            **{f"{name}-load.c": [f"-D{name.upper()}"] for name in ("kafka", "amqp", "rocketmq", "nats")}}
+            **{f"{name}-load.c": [f"-D{name.upper()}"] for name in ("kafka", "amqp", "nats")},
+            "rocketmq-load.c": ["-DROCKETMQ", "-lcrypto"]}
 TOPIC = "bench"
 
 
@@ -85,6 +88,10 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
         self.cluster = None
         self.binary = binary or require_binary()
         self.note = note
+        # The load clients use the Kafka port that is `kafka_offset` above a node's plain one.
+        self.kafka_offset = SASL if arguments.logins else 0
+        self.login_variables = logins.VARIABLES if arguments.logins else {}
+        self.login_settings = logins.LIBRDKAFKA_SETTINGS if arguments.logins else ()
 
     def row(self, *values):
         self.rows.append(Row(self.section, *values))
@@ -92,6 +99,11 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
     @property
     def ports(self):
         return [node.kafka_port for node in self.cluster.nodes]
+
+    @property
+    def bootstrap(self):
+        """Kafka addresses for the load clients."""
+        return ",".join(f"{node.host}:{node.kafka_port + self.kafka_offset}" for node in self.cluster.nodes)
 
     @property
     def quick(self):
@@ -103,7 +115,8 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
     def run(self, program, *arguments, variables=None):
         """Runs one of the C programs and returns the JSON that it prints."""
         command = [str(self.directory / program), *map(str, arguments)]
-        done = subprocess.run(command, stdout=subprocess.PIPE, text=True, env=os.environ | (variables or {}))
+        done = subprocess.run(command, stdout=subprocess.PIPE, text=True,
+                              env=os.environ | self.login_variables | (variables or {}))
         if done.returncode != 0:
             raise ClusterError(f"{' '.join(command)} failed (exit {done.returncode})")
         return json.loads(done.stdout)
@@ -142,16 +155,18 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
     @contextmanager
     def new_topic(self, partitions=1):
         """Sets `cluster` to a new cluster that has `TOPIC`. Yields the host and port of its leader, and `TOPIC`."""
-        self.cluster = self.own_cluster()
+        self.cluster = self.own_cluster(serve_options=logins.SERVE_OPTIONS if self.arguments.logins else ())
         try:
+            if self.arguments.logins:
+                logins.add_user(self.cluster)
             create_topic(self.ports, TOPIC, partitions)
-            yield "127.0.0.1", leader_port(self.ports, TOPIC), TOPIC
+            yield "127.0.0.1", leader_port(self.ports, TOPIC) + self.kafka_offset, TOPIC
         finally:
             self.discard(self.cluster)
 
     def fill_topic(self, count):
         note(f"  writing {count:,} records of 1 KB")
-        return self.run("producer", self.cluster.bootstrap, TOPIC, count, 1024)
+        return self.run("producer", self.bootstrap, TOPIC, count, 1024, *self.login_settings)
 
     def measure_floor(self):
         note("\nThe floor: three threads, each with pwrite + fdatasync on its own preallocated file")
@@ -179,8 +194,8 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
             # Each run has its own cluster, because a run with 1 KB takes 3 GB of disk.
             for _ in range(self.arguments.runs):
                 with self.new_topic():
-                    self.record(f"throughput-{size}", "producer", self.cluster.bootstrap, TOPIC,
-                                self.scaled(1_000_000, 100_000), size)
+                    self.record(f"throughput-{size}", "producer", self.bootstrap, TOPIC,
+                                self.scaled(1_000_000, 100_000), size, *self.login_settings)
 
     def row_throughput(self):
         floor, seen = self.floor("1 MB", "mb_per_s_per_thread"), self.median("throughput-1024", "records_per_s")
@@ -221,7 +236,7 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
         count = self.scaled(2_000_000, 200_000)
         with self.new_topic():
             self.fill_topic(count)
-            self.record_runs("consumer", "consumer", self.cluster.bootstrap, TOPIC, count)
+            self.record_runs("consumer", "consumer", self.bootstrap, TOPIC, count, *self.login_settings)
 
     def row_consumer(self):
         ours = self.median("consumer", "mb_per_s")["mb_per_s"]
@@ -308,7 +323,8 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
 
     def print_table(self):
         print(f"\n{os.cpu_count()} cores, {platform.system()} {platform.release()}, three nodes on this machine, "
-              f"quorum fsync; median of {self.arguments.runs} runs" + (", --quick: short runs" if self.quick else ""))
+              f"quorum fsync; median of {self.arguments.runs} runs" + (", --quick: short runs" if self.quick else "")
+              + (", with logins" if self.arguments.logins else ""))
         for label, results in self.floors.items():
             print(f"floor {label}: " + "; then ".join(
                 f"median {result['median_us']:.0f} µs, {result['mb_per_s_per_thread']:.0f} MB/s per thread"
@@ -364,6 +380,10 @@ def chosen_sections(parser, parsed):
                       (AGAINST, "with --against") if parsed.against else (PLAIN, "without --against"))
     if parsed.against and not any(broker.protocol == "amqp" for broker in parsed.against):
         possible, when = ANY_BROKER, "against these brokers"
+    if parsed.logins:
+        if parsed.against:
+            parser.error("--logins cannot be used with --against")
+        possible, when = [name for name in possible if name in LOGINS], "with --logins"
     names = possible if parsed.sections is None else parsed.sections.split(",")
     for name in names:
         if name not in possible:
@@ -387,6 +407,9 @@ def parse(arguments):
     other.add_argument("--against", type=parse_brokers, metavar="BROKER,…",
                        help=f"compare with other brokers: {CHOICES}; or 'nothing'. Those with an address must run "
                             "already; the others are installed into .build/ and started")
+    parser.add_argument("--logins", action="store_true",
+                        help="turn authorization on; the clients log in as a user with access rules. Also with "
+                             "--beside. Only in the sections " + ", ".join(LOGINS))
     parser.add_argument("--load-seconds", type=positive,
                         help="time for each load of the sections loads and curve (default 3, quick 0.3)")
     parser.add_argument("--producers", type=at_least_one, default=4,

@@ -120,7 +120,31 @@ static inline void check_response(const struct produce_request *request, const u
     if (error) fail("request %u was answered with Kafka error code %d", correlation, error);
 }
 
-static inline int open_producer(const char *host, const char *port) { return connect_to(host, port); }
+/// Sends a request of version 1 whose response begins with an error code. An error ends the program.
+static inline void call_sasl(int connection, uint16_t key, const uint8_t *body, const uint8_t *end) {
+    uint8_t bytes[2 * PLAIN_BYTES], *at = put_big_endian(put_big_endian(bytes + 4, key, 2), 1, 2);
+    at = put_string(put_big_endian(at, 0, 4), "bench");  // correlation id, client id
+    memcpy(at, body, (size_t)(end - body));
+    ssize_t count = at - bytes + (end - body);
+    put_big_endian(bytes, (uint64_t)count - 4, 4);
+    if (send(connection, bytes, (size_t)count, MSG_NOSIGNAL) != count) fail("send: %s", strerror(errno));
+    size_t size = recv(connection, bytes, 4, MSG_WAITALL) == 4 ? get_big_endian(bytes, 4) : 0;
+    if (size < 6 || size > sizeof bytes || recv(connection, bytes, size, MSG_WAITALL) != (ssize_t)size) {
+        fail("the login got no valid response");
+    }
+    int16_t error = (int16_t)get_big_endian(bytes + 4, 2);
+    if (error) fail("the login was answered with Kafka error code %d", error);
+}
+
+static inline int open_producer(const char *host, const char *port) {
+    int connection = connect_to(host, port);
+    if (given_login().user) {
+        uint8_t body[PLAIN_BYTES];
+        call_sasl(connection, 17, body, put_string(body, "PLAIN"));       // SaslHandshake
+        call_sasl(connection, 36, body, put_plain(body, given_login()));  // SaslAuthenticate
+    }
+    return connection;
+}
 
 static inline void set_number(uint8_t *request, int connection, uint64_t number) {
     (void)connection;

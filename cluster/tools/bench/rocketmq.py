@@ -74,7 +74,7 @@ class RocketMQ:
         with self.new_topic() as (host, _, topic):
             for (load, size, count, window), _ in itertools.product(loads, range(self.arguments.runs)):
                 follower, leader = self.followers()[0], self.cluster.leader()
-                for place, protocol, port in (("kafka", "kafka", leader.kafka_port),
+                for place, protocol, port in (("kafka", "kafka", leader.kafka_port + self.kafka_offset),
                                             ("leader", "rocketmq", leader.rocketmq_port),
                                             ("follower", "rocketmq", follower.rocketmq_port)):
                     self.record(f"rocketmq-{load}-{size}-{place}", f"{protocol}-load", host, port, topic, size,

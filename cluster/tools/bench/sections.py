@@ -34,6 +34,8 @@ class Section:
     beside: tuple = ()
     # Whether the section runs with --against, and only then.
     against: bool = False
+    # Whether the clients of the section can log in. --logins refuses other sections.
+    logins: bool = False
 
 
 def stored(gigabytes=0, nodes=3):
@@ -57,20 +59,21 @@ def percentile(label, series):
 
 SECTIONS = {
     "latency": Section(
-        "one record of 1 KB in flight", lambda arguments: stored(all_runs(arguments, 0.03)), floor=True,
+        "one record of 1 KB in flight", lambda arguments: stored(all_runs(arguments, 0.03)), floor=True, logins=True,
         beside=(Figure("1 KB, one in flight: median, µs", "latency", "median_us", more_is_better=False),)),
     "throughput": Section(
         "librdkafka producer with records of 1 KB and of 100 bytes", lambda arguments: stored(one_run(arguments, 1.03)),
         floor=True, beside=(Figure("librdkafka producer, 1 KB: MB/s", "throughput-1024", "mb_per_s"),
-                            Figure("librdkafka producer, 100 bytes: records/s", "throughput-100", "records_per_s"))),
+                            Figure("librdkafka producer, 100 bytes: records/s", "throughput-100", "records_per_s")),
+        logins=True),
     "pipeline": Section(
         "one record of 100 bytes or 1 KB per request, 1,000 requests in flight on one connection",
-        lambda arguments: stored(all_runs(arguments, 0.62)), floor=True,
+        lambda arguments: stored(all_runs(arguments, 0.62)), floor=True, logins=True,
         beside=(Figure("100 bytes, 1,000 in flight: acks/s", "pipeline-100", "records_per_s"),
                 Figure("1 KB, 1,000 in flight: acks/s", "pipeline-1024", "records_per_s"))),
     "connections": Section(
         "200 connections, each with one record of 1 KB in flight", lambda arguments: stored(all_runs(arguments, 0.25)),
-        beside=(Figure("1 KB, 200 connections: acks/s", "connections", "records_per_s"),)),
+        beside=(Figure("1 KB, 200 connections: acks/s", "connections", "records_per_s"),), logins=True),
     "mixed": Section(
         "small requests beside a bulk producer at full speed", lambda arguments: stored(one_run(arguments, 0.85)),
         beside=(percentile("1 KB record alone", "mixed-alone"),
@@ -105,14 +108,14 @@ SECTIONS = {
     "dev": Section("from the start of `holdfast dev` to a message of each protocol", lambda _: stored(nodes=1)),
     "fan-out": Section(
         "AMQP messages of 10 KB to 1, 10 and 100 queues: rate, and bytes written",
-        lambda arguments: stored(one_run(arguments, 2 if arguments.beside else 0.45)),
+        lambda arguments: stored(one_run(arguments, 2 if arguments.beside else 0.45)), logins=True,
         beside=tuple(Figure(f"10 KB, fan-out to {queues}: publishes/s", f"fan-out-{queues}", "per_s")
                      for queues in (1, 10, 100))),
     "policies": Section(
         "100,000 queues: the longest turn during a policy, a list and a deletion", lambda _: stored()),
     "consumer": Section(
         "librdkafka consumer: throughput from the start of a topic", lambda arguments: stored(one_run(arguments, 2.05)),
-        beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),)),
+        beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),), logins=True),
     "fetch-sessions": Section(
         "the leader's processor time for a consumer of 10,000 partitions, of which 10 get records", lambda _: stored(),
         beside=tuple(Figure(f"a fetch of {label}: µs", "fetch-sessions", key, more_is_better=False) for label, key in (
@@ -157,7 +160,12 @@ SECTIONS = {
         lambda _: stored(0.4, nodes=1)),
     "rocketmq": Section(
         "RocketMQ's protocol beside the Kafka port: one message per request, with 1 and 1,000 in flight",
-        lambda arguments: stored(all_runs(arguments, 0.75))),
+        lambda arguments: stored(all_runs(arguments, 0.75)), logins=True,
+        beside=tuple(Figure(f"at the {place}, {label}", f"rocketmq-{load}-{place}", key, key == "records_per_s")
+                     for place in ("leader", "follower") for label, load, key in (
+                         ("1 KB, one in flight: median, µs", "latency-1024", "median_us"),
+                         ("100 bytes, 1,000 in flight: acks/s", "pipeline-100", "records_per_s"),
+                         ("1 KB, 1,000 in flight: acks/s", "pipeline-1024", "records_per_s")))),
     "rocketmq-kill": Section(
         "RocketMQ clients at the followers after kill -9 of the leader: pause, errors, duplicates", lambda _: stored()),
     "rocketmq-waiting": Section(
@@ -190,6 +198,7 @@ AGAINST = [name for name, section in SECTIONS.items() if section.against]
 # Sections of --against that need no queues
 ANY_BROKER = ["loads", "curve"]
 BESIDE = [name for name, section in SECTIONS.items() if section.beside]
+LOGINS = [name for name, section in SECTIONS.items() if section.logins]
 
 
 def method(owner, prefix, name):
