@@ -32,6 +32,12 @@ package final class Authorizer {
         self, of: ClientIdentity(principal: .cluster, host: "", listener: ClientListener(name: "node")), connection: nil
     )
 
+    /// Group or cluster whose rules hold for a topic; nil if the topic has its own rules.
+    package func owner(ofTopic name: ByteString) -> AclResource? {
+        if let group = Subscription.group(ofDeadLetterTopic: name) { return AclResource(type: .group, name: group) }
+        return ownerOfTopic(name)
+    }
+
     /// Whether the rules' verdict permits an operation, with this node's settings.
     package func allows(_ verdict: AclTable.Decision) -> Bool {
         verdict == .allowed || verdict == .withoutACL && settings.allowsWithoutACL

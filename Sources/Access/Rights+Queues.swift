@@ -106,7 +106,7 @@ extension Rights {
     }
 
     private func isTopic(_ name: ByteString) -> Bool {
-        broker.topicNumber(named: name).flatMap(broker.isQueue) == false || owner(ofTopic: name) != nil
+        broker.topicNumber(named: name).flatMap(broker.isQueue) == false || authorizer.owner(ofTopic: name) != nil
     }
 }
 

@@ -45,7 +45,7 @@ package final class Rights {
             authorizer.allows($0.authorize($1, by: client.principal, at: client.host))
         }
         guard isAllowed, type == .topic, operation == .read || operation == .write, TopicName.isOfGroup(name),
-            owner(ofTopic: name) != nil
+            authorizer.owner(ofTopic: name) != nil
         else { return isAllowed }
         // Consumers trust the headers that name a copy's source. So only the nodes write copies, after a check.
         return (operation == .read || isAdministrator)
@@ -79,7 +79,7 @@ package final class Rights {
         }
         if let decision = cache[query] { return decision }
         let decision =
-            if query.type == .topic, let owner = owner(ofTopic: query.name) {
+            if query.type == .topic, let owner = authorizer.owner(ofTopic: query.name) {
                 evaluate(broker.rules(for: owner.type, owner.name), Self.operation(for: query.operation, on: owner))
             } else {
                 evaluate(broker.rules(for: query.type, query.name), query.operation)
@@ -100,11 +100,6 @@ package final class Rights {
         authorizer.quotas.charge(kind, bytes: bytes, to: client.user)
     }
 
-    func owner(ofTopic name: ByteString) -> AclResource? {
-        if let group = Subscription.group(ofDeadLetterTopic: name) { return AclResource(type: .group, name: group) }
-        return authorizer.ownerOfTopic(name)
-    }
-
     /// The right on `owner` that stands for `operation` on one of its topics. Such a topic has copies of other topics'
     /// records, so a rule for topic names must not open it. A client that may alter the cluster can grant itself any
     /// right, so those copies show it nothing new.
@@ -119,7 +114,7 @@ package final class Rights {
 
     /// Whether the client may create the topic. The right for the whole cluster does not cover a topic with an owner.
     package func allowCreating(topic: ByteString) -> Bool {
-        allow(.create, .cluster, AclResource.clusterName) && owner(ofTopic: topic) == nil
+        allow(.create, .cluster, AclResource.clusterName) && authorizer.owner(ofTopic: topic) == nil
             || allow(.create, .topic, topic)
     }
 

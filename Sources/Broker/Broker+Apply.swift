@@ -31,7 +31,9 @@ extension Broker {
     /// lists. A small command can make or remove many.
     package func reach(of command: Command) -> Int {
         switch command {
-        case .topics(.create(_, _, let count, _, _)), .topics(.addPartitions(_, let count)): return Int(count)
+        case .topics(.create(_, _, let count, _, _)): return Int(count)
+        case .topics(.addPartitions(let topic, let total)):
+            return max(Int(total) - (storedPartitionCount(ofTopic: topic) ?? .max), 0)
         case .topics(.delete(let topic)):
             let groups =
                 state.groupsByTopic.groupCount(ofTopic: topic) + state.locks.byTopic.groupCount(ofTopic: topic)

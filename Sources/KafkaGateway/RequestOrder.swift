@@ -14,6 +14,8 @@ struct StateParts: OptionSet {
     static let quotas = StateParts(rawValue: 16)
     static let acls = StateParts(rawValue: 32)
     static let users = StateParts(rawValue: 64)
+    /// Deletions of groups and offsets. They wait before they are proposed, so a later commit could pass them.
+    static let deletions = StateParts(rawValue: 128)
 }
 
 /// Rules for the order of requests. Kafka executes a connection's requests in order ("Network" in its protocol guide).
@@ -24,7 +26,8 @@ extension ApiKey {
         switch self {
         case .produce, .deleteRecords: .records
         case .createTopics, .deleteTopics, .createPartitions, .alterConfigs, .incrementalAlterConfigs: .topics
-        case .offsetCommit, .offsetDelete, .deleteGroups, .leaveGroup, .consumerGroupHeartbeat: .groups
+        case .offsetCommit, .leaveGroup, .consumerGroupHeartbeat: .groups
+        case .offsetDelete, .deleteGroups: [.groups, .deletions]
         case .initProducerId, .addPartitionsToTxn, .addOffsetsToTxn: .transactions
         case .shareGroupHeartbeat, .shareAcknowledge, .alterShareGroupOffsets, .deleteShareGroupOffsets: .groups
         case .txnOffsetCommit: [.groups, .transactions]
@@ -51,9 +54,10 @@ extension ApiKey {
         case .joinGroup, .consumerGroupHeartbeat, .listGroups, .describeGroups, .consumerGroupDescribe, .offsetDelete,
             .deleteGroups:
             .groups
-        case .initProducerId, .addPartitionsToTxn, .addOffsetsToTxn, .txnOffsetCommit, .endTxn, .describeTransactions,
-            .listTransactions:
+        case .initProducerId, .addPartitionsToTxn, .addOffsetsToTxn, .describeTransactions, .listTransactions:
             .transactions
+        case .offsetCommit: .deletions
+        case .txnOffsetCommit, .endTxn: [.transactions, .deletions]
         case .describeProducers: [.records, .transactions]
         case .describeClientQuotas: .quotas
         case .describeAcls, .createAcls, .deleteAcls: .acls

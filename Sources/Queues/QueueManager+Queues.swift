@@ -36,7 +36,7 @@ extension QueueManager {
             if isExclusive, context.broker.exclusiveQueues.numbers(of: client).count >= Self.maximumExclusiveQueues {
                 throw .tooManyExclusiveQueues(limit: Self.maximumExclusiveQueues)
             }
-            if let error = lifecycle.deletionRefusal(for: declaration) { throw .broker(error) }
+            if !isExclusive, let error = lifecycle.deletionRefusal(for: declaration) { throw .broker(error) }
             guard lifecycle.hasCapacity(for: declaration, isExclusive: isExclusive) else {
                 throw .outOfMemory(.queues, user: declaration.owner)
             }

@@ -8,6 +8,8 @@ extension Steps {
     static let queue = 24
     /// Cost of one request of a client, or of one check of its rights.
     static let request = 32
+    /// Cost of removing one offset or partition with its topic.
+    static let removal = 8
 
     /// Cost of copying bytes, with their checksum.
     static func copying(_ bytes: Int) -> Int { bytes >> 7 }
@@ -41,6 +43,9 @@ struct WorkBudget {
     var account = Account.requests
     /// Counter of the event loop's turns, from 0.
     private(set) var turn = 0
+    /// Cost of applying the deletions that are proposed. One turn applies all committed entries, so new work waits
+    /// while this exceeds the limit.
+    var debt = 0
     private var spent = SIMD4<Int>.zero
 
     init(limit: Int) { self.limit = limit }
@@ -48,7 +53,8 @@ struct WorkBudget {
     mutating func charge(_ steps: Int) { spent[account.rawValue] += steps }
 
     var isSpent: Bool { isSpent(account) }
-    func isSpent(_ account: Account) -> Bool { steps(of: account) >= limit }
+    func isSpent(_ account: Account) -> Bool { steps(of: account) >= limit || isInDebt && account != .replies }
+    var isInDebt: Bool { debt >= limit }
     func steps(of account: Account) -> Int { spent[account.rawValue] }
 
     /// Resets the budget for the next turn, and returns the work done in the last turn.

@@ -135,6 +135,18 @@ struct SharedGroupTests {
         #expect(try counts.moved == 1 && cluster.hub.broker.sources(ofTopic: ".RETRY.g") == ["t"])
     }
 
+    /// RocketMQ's group "%a%b" and Kafka's group "a.b" have the same topic for dead letters.
+    @Test func anotherSpellingOfAGroupLocksNobodyOut() throws {
+        try cluster.createTopic(".DLQ..a.b")
+        for user in ["ann", "eve"] as [ByteString] { try cluster.allow(user, .read, .group, "*") }
+        let (hub, offset) = (try cluster.hub, CommittedOffset(key: try cluster.key("t"), offset: 1))
+        _ = try result {
+            hub.offsets.commit([offset], group: "a.b", for: try cluster.rights(of: "ann"), completion: $0)
+        }
+        #expect(try eve.code(.send("m", to: "%DLQ%%a%b", ["RETRY_TOPIC": "own"])) == .noPermission)
+        #expect(hub.broker.sources(ofTopic: ".DLQ..a.b").isEmpty)
+    }
+
     @Test func aUserGetsAShareOfTheSourcesAndPaysForThem() throws {
         try cluster.createTopic(".DLQ.g")
         let (hub, topic) = (try cluster.hub, try cluster.key(".DLQ.g").topic)
@@ -142,7 +154,7 @@ struct SharedGroupTests {
             let names = numbers.map { ByteString("s\(1_000 + $0)") }
             return try result {
                 hub.proxy.addSources(
-                    names, to: topic, of: "g", for: hub.authorizer.nodeRights, by: .user(user),
+                    names, to: topic, for: hub.authorizer.nodeRights, by: .user(user),
                     deadline: .distantFuture, completion: $0)
             }
         }

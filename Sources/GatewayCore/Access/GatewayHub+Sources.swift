@@ -31,7 +31,7 @@ extension GatewayHub {
     }
 
     private func may(_ user: Principal, readTopic name: ByteString) -> Bool {
-        guard let owner = authorizer.ownerOfTopic(name) else {
+        guard let owner = authorizer.owner(ofTopic: name) else {
             return may(user, .read, .topic, name)
         }
         return may(user, owner.type == .cluster ? .alter : .read, owner.type, owner.name)

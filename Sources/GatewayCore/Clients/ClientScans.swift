@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBytes
 import HoldfastNode
 
@@ -9,7 +10,7 @@ extension Steps {
 /// Runs the long loops of clients' requests in steps, with one budget for each turn of the event loop.
 ///
 /// A loop runs at once while the budget lasts, so ordinary requests do not wait. The rest follows in later turns, where
-/// clients take turns. The loops of one connection run in order.
+/// hosts, users and their connections take turns. The loops of one connection run in order.
 package final class ClientScans {
     private struct Scan {
         let advance: () -> Bool
@@ -64,7 +65,7 @@ package final class ClientScans {
     }
 
     private func schedule(_ link: ClientLink) {
-        queue.add(link, outlivesLink: true) { [unowned self] done in
+        queue.add(link, user: link.client.user, outlivesLink: true) { [unowned self] done in
             let slice = { [unowned self] in
                 runSlice(of: link)
                 done()

@@ -28,6 +28,8 @@ package enum LeaderUnavailableReason {
 extension GatewayHub {
     /// Extra time after the request's deadline, so that the leader's own timeout error can still arrive.
     private static let forwardingMargin = Duration.milliseconds(500)
+    /// Bytes of a request whose validation costs about one step.
+    private static let bytesPerStep = 2
 
     /// Executes the request if this node leads; otherwise forwards it to the leader. If there is no leader, the
     /// request waits for one until `leaderDeadline`. A request is forwarded only once: otherwise, two nodes that take
@@ -57,9 +59,18 @@ extension GatewayHub {
         replica.readBarrier { [unowned self] isCurrent in
             guard let position = awaitingBarrier.firstIndex(where: { $0 === request }) else { return }
             awaitingBarrier.remove(at: position)
-            if isCurrent, replica.leader != nil { return request.run() }
-            if now < request.leaderDeadline { awaitingLeader.append(request) } else { request.refuse(.noLeader) }
+            guard isCurrent else { return retry(request) }
+            // One barrier can end for thousands of large requests, so they share the budgets of several turns.
+            scans.whenFree(request.link) { [unowned self, term = replica.term] in
+                guard replica.leader != nil, replica.term == term else { return retry(request) }
+                scans.charge(request.frame.count / Self.bytesPerStep)
+                request.run()
+            }
         }
+    }
+
+    private func retry(_ request: any LeaderRequest) {
+        if now < request.leaderDeadline { awaitingLeader.append(request) } else { request.refuse(.noLeader) }
     }
 
     func retryAwaitingLeader() {

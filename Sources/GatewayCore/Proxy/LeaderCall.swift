@@ -63,16 +63,15 @@ struct AddSourcesCall: ClientCall {
 
     let topic: UInt32
     let names: [ByteString]
-    let group: ByteString
     /// User for whom a node adds the sources with its own rights.
     let user: Principal?
 }
 
 extension AddSourcesCall {
-    func encode(into writer: inout ByteWriter) { writer.write(topic, names, group, user) }
+    func encode(into writer: inout ByteWriter) { writer.write(topic, names, user) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(topic: try reader.read(), names: try reader.read(), group: try reader.read(), user: try reader.read())
+        self.init(topic: try reader.read(), names: try reader.read(), user: try reader.read())
     }
 }
 

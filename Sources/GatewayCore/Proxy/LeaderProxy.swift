@@ -133,11 +133,11 @@ package final class LeaderProxy {
     /// read the group and the sources. The error is `reservedTopic` if they would lock out an earlier user of the
     /// group. For `rights` and `user`, see `GatewayHub.submit`.
     package func addSources(
-        _ names: [ByteString], to topic: UInt32, of group: ByteString, for rights: Rights, by user: Principal? = nil,
+        _ names: [ByteString], to topic: UInt32, for rights: Rights, by user: Principal? = nil,
         deadline: Instant, completion: @escaping (OperationError?) -> Void
     ) {
         if names.isEmpty { return completion(nil) }
-        let request = AddSourcesCall(topic: topic, names: names, group: group, user: user)
+        let request = AddSourcesCall(topic: topic, names: names, user: user)
         call(request, for: rights, deadline: deadline) { [unowned self] in
             whenApplied($0, deadline: deadline, completion)
         }
@@ -212,12 +212,15 @@ package final class LeaderProxy {
             }
         }
         serve(AddSourcesCall.self) { [unowned hub] call, rights, _, respond in
-            if rights.mustRefuse(.read, .group, call.group) { return respond(.failure(.refused(.notAllowed(.group)))) }
+            // The protocols spell some groups differently, so only the topic's name tells whose users count.
+            guard let name = hub.broker.name(ofTopic: call.topic), let group = hub.authorizer.owner(ofTopic: name)?.name
+            else { return respond(.failure(.refused(.unknownTopic))) }
+            if rights.mustRefuse(.read, .group, group) { return respond(.failure(.refused(.notAllowed(.group)))) }
             if call.names.contains(where: { rights.mustRefuse(.read, .topic, $0) }) {
                 return respond(.failure(.refused(.notAllowed(.topic))))
             }
             let user = rights.isNode ? call.user ?? .cluster : rights.client.principal
-            if let reason = hub.objection(toSources: call.names, of: call.topic, group: call.group, by: user) {
+            if let reason = hub.objection(toSources: call.names, of: call.topic, group: group, by: user) {
                 return respond(.failure(.reservedTopic(reason: reason)))
             }
             hub.propose([.topics(.addSources(topic: call.topic, names: call.names))], by: user) { outcomes in

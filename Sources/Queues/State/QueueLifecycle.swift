@@ -44,12 +44,13 @@ final class QueueLifecycle {
     func hasCapacity(for queue: QueueDeclaration, isExclusive: Bool = false) -> Bool {
         let owner = Principal(declaredBy: queue.owner)
         return context.ledger.refusal(queue.memoryBytes, of: .queues, for: owner) == nil
-            && (isExclusive || context.ledger.refusal(queue.metadataBytes, of: .metadata, for: owner) == nil)
-            && deletionRefusal(for: queue) == nil
+            && (isExclusive
+                || context.ledger.refusal(queue.metadataBytes, of: .metadata, for: owner) == nil
+                    && deletionRefusal(for: queue) == nil)
     }
 
     /// Error if the queue's owner has deleted too many topics. A deletion is never refused, so a declaration needs the
-    /// room for it.
+    /// room for it. An exclusive queue leaves no name behind, and needs none.
     func deletionRefusal(for queue: QueueDeclaration) -> BrokerError? {
         context.ledger.refusal(1, of: .deletedTopics, for: Principal(declaredBy: queue.owner))
     }
@@ -79,13 +80,16 @@ final class QueueLifecycle {
     /// Creates a queue, which is exclusive if it has an `owner`. The caller has just checked `isTakenByTopic`.
     func create(_ declaration: QueueDeclaration, for owner: QueueClient? = nil, _ reply: @escaping QueueReply<Void>) {
         // An empty, auto-created topic has the name. Propose its deletion at once, before it can get a record.
+        var debt = 0
         if let number = context.broker.topicNumber(named: declaration.name.topicName) {
             guard log.proposeAtOnce(.topics(.delete(number))) else { return reply(.failure(.notLeading)) }
+            debt = addDebt(forDeleting: number)
         }
         let entropy = context.environment.entropy
         let id = TopicID(high: entropy.next() | 1, low: entropy.next())
         let command: QueueCommand = owner.map { .declareExclusive(declaration, $0) } ?? .declare(declaration, id: id)
-        log.propose(.queues(command), changing: declaration.name) { [self] result in
+        log.propose(.queues(command), changing: declaration.name) { [self, debt] result in
+            context.budget.debt -= debt
             // Load the new queue, because only a loaded queue does background work.
             if case .success = result { _ = registry.queue(named: declaration.name) }
             reply(result)
@@ -94,12 +98,21 @@ final class QueueLifecycle {
 
     // MARK: Deleting queues
 
+    /// Adds the cost of a deletion to the budget's debt, and returns it. Many Kafka groups may have offsets in a queue.
+    private func addDebt(forDeleting topic: UInt32) -> Int {
+        let debt = Steps.removal * context.broker.reach(of: .topics(.delete(topic)))
+        context.budget.debt += debt
+        return debt
+    }
+
     func delete(_ queue: LeaderQueue, for cascades: [Cascade], _ reply: @escaping QueueReply<Void>) {
         cascades.begin()
         // Stop routing to the queue now. Otherwise a later publish would be confirmed, and then vanish with the queue.
         registry.router.deleting.insert(queue.id)
         let sources = context.broker.routing.bindings.autoDeleteSources(of: .queue(queue.id), near: queue.name)
+        let debt = addDebt(forDeleting: UInt32(queue.id))
         log.propose(.topics(.delete(UInt32(queue.id))), changing: queue.name) { [self] result in
+            context.budget.debt -= debt
             if context.isOpen { onUnbound(sources, for: cascades) }
             cascades.end()
             // Ignore a refusal: a Kafka client may have deleted the topic first.

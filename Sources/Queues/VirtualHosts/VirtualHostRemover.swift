@@ -46,7 +46,7 @@ final class VirtualHostRemover {
     /// Does about `steps` of work.
     func serve(steps: Int) {
         let limit = context.budget.steps(of: .queues) + steps
-        while hasWork, context.budget.steps(of: .queues) <= limit {
+        while hasWork, !context.budget.isInDebt, context.budget.steps(of: .queues) <= limit {
             context.charge(2)
             if let number = topics.popLast() {
                 guard let name = context.broker.queue(ofTopic: number)?.declaration.name, isDeleting(name.host),

@@ -151,7 +151,7 @@ final class Redrives {
             }
             let origin = RocketMQTopic(deadLettersOf: group).storedName
             let sources = nodeRights.view.missingSources(of: target.topic, forCopyFrom: origin) ?? []
-            hub.proxy.addSources(sources, to: target.topic, of: group, for: nodeRights, by: user, deadline: deadline) {
+            hub.proxy.addSources(sources, to: target.topic, for: nodeRights, by: user, deadline: deadline) {
                 [unowned self] error in
                 if let error { return onStored(error) }
                 append(retries, to: target, redrive, deadline: deadline, onStored)

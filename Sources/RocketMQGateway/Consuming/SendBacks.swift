@@ -215,8 +215,7 @@ final class SendBacks {
 
     /// Adds sources to the target. The send-back then begins again.
     private func add(_ sources: [ByteString], to topic: UInt32, _ sendBack: SendBack, isDead: Bool) {
-        let group = sendBack.header.group
-        hub.proxy.addSources(sources, to: topic, of: group, for: sendBack.rights, deadline: .distantFuture) {
+        hub.proxy.addSources(sources, to: topic, for: sendBack.rights, deadline: .distantFuture) {
             [unowned self] error in
             guard let error, error != .refused(.unknownTopic) else { return paused.append(sendBack) }
             // A lost right is no reason for a dead letter.

@@ -69,7 +69,7 @@ final class Sends {
         guard var send = try decode(request, header, topic, settings) else { return }
         if named.holdsRetries, topic.holdsDeadLetters { send.delay = nil }
         try gateway.spool?.check(send, to: topic)
-        if let group = topic.group, try holdForSources(of: send, in: key.topic, group: group, request) { return }
+        if topic.group != nil, try holdForSources(of: send, in: key.topic, request) { return }
         if send.isHalf || send.delay != nil, found.isQueue {
             throw .illegal("the topic is an AMQP queue, which takes no delayed or half messages")
         }
@@ -139,7 +139,7 @@ final class Sends {
     /// Checks that the client may read the topics from which its copies claim to be. Returns true if the send is held
     /// until the group's topic has them as its sources.
     private func holdForSources(
-        of send: DecodedSend, in target: UInt32, group: ByteString, _ request: Request
+        of send: DecodedSend, in target: UInt32, _ request: Request
     ) throws(RocketMQError) -> Bool {
         var (claimed, missing) = (Set<ByteString>(), Set<ByteString>())
         for header in send.records.lazy.flatMap(\.headers) where header.name == "RETRY_TOPIC" {
@@ -155,7 +155,7 @@ final class Sends {
         let (session, responder) = (request.session, try request.responder.holding(request.frame.count))
         session.link.hold(request.frame)
         let (rights, deadline) = (request.rights, hub.now + gateway.settings.sendTimeout)
-        hub.proxy.addSources(missing.sorted(), to: target, of: group, for: rights, deadline: deadline) { error in
+        hub.proxy.addSources(missing.sorted(), to: target, for: rights, deadline: deadline) { error in
             responder.finish()
             session.sending.sourceError = error
             session.link.release()

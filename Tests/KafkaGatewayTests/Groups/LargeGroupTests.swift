@@ -119,6 +119,38 @@ struct LargeGroupTests {
         #expect(results == [true, true, true])
     }
 
+    @Test func theCostlyCommandsOfOneUserDoNotHoldUpAnother() throws {
+        let cluster = try TestCluster.ready()
+        let hub = cluster.gateways[0].hub
+        for number in 0..<9 { try cluster.connect().create("t\(number)", partitions: 10_000) }
+        var order: [ByteString] = []
+        for (position, topic) in hub.broker.topicNumbers.enumerated() {
+            let user: ByteString = position < 8 ? "eve" : "ann"
+            hub.submitInParts(
+                [.topics(.delete(topic))], for: hub.authorizer.nodeRights, by: .user(user), deadline: nil,
+                willPropose: { _ in order.append(user) }, completion: { _ in })
+        }
+        cluster.run(milliseconds: 500)
+        #expect(try order.count == 9 && #require(order.firstIndex(of: "ann")) < 5)
+    }
+
+    @Test func aCommitDoesNotPassAnEarlierDeletionOfItsConnection() throws {
+        let cluster = try TestCluster.ready(nodes: 3)
+        let leader = try cluster.elect()
+        let client = try cluster.connect(to: leader)
+        try client.create("t")
+        func commit(_ offset: Int64) -> OffsetCommitRequest {
+            let partition = OffsetCommitRequest.Partition(partitionIndex: 0, committedOffset: offset)
+            return OffsetCommitRequest(groupId: "g", topics: [.init(name: "t", partitions: [partition])])
+        }
+        let _: OffsetCommitResponse = try client.call(commit(1))
+        try client.send(DeleteGroupsRequest(groupsNames: ["g"]))
+        try client.send(commit(2))
+        #expect(try client.receive(DeleteGroupsResponse.self).results[0].errorCode == .none)
+        #expect(try client.receive(OffsetCommitResponse.self).topics[0].partitions[0].errorCode == .none)
+        #expect(cluster.gateways[leader].hub.broker.offsets(ofGroup: "g").map(\.offset) == [2])
+    }
+
     @Test func allOffsetsOfALargeGroupAreFetchedInOrder() throws {
         let cluster = try TestCluster.ready(node: { $0.log.segmentBytes = 4 << 20 })
         try cluster.connect().create("t", partitions: 1_025)

@@ -143,6 +143,26 @@ struct BoundedWorkTests {
         #expect(total < KafkaSettings().maximumResponseBytes)
     }
 
+    @Test func largeRequestsThatWaitForTheLeaderRunInSeveralTurns() throws {
+        final class Request: LeaderRequest {
+            let link: ClientLink
+            let frame = ByteSlice([UInt8](repeating: 0, count: 200_000))
+            let (deadline, leaderDeadline) = (Instant.distantFuture, Instant.distantFuture)
+            /// Number of exhausted turns before this request has run.
+            var turn: UInt64?
+
+            init(_ link: ClientLink) { self.link = link }
+            func run() { turn = link.hub.scans.exhaustedTurns }
+            func refuse(_ reason: LeaderUnavailableReason) { Issue.record("refused: \(reason)") }
+            func respond(relayed reply: ByteSlice) { Issue.record("forwarded") }
+        }
+        let cluster = try TestCluster.ready()
+        let requests = try (0..<5).map { _ in Request(try cluster.connect().link) }
+        for request in requests { cluster.gateways[0].hub.dispatch(request) }
+        cluster.run(milliseconds: 500)
+        #expect(Set(requests.compactMap(\.turn)).count == 5)
+    }
+
     @Test func allTopicsAreDescribedInSeveralTurns() throws {
         let cluster = try Self.cluster(topics: 2_000)
         let before = cluster.gateways[0].hub.scans.exhaustedTurns

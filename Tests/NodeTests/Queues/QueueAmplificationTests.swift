@@ -118,6 +118,22 @@ struct QueueAmplificationTests {
         return true
     }
 
+    @Test func requestsWaitUntilACostlyDeletionIsApplied() throws {
+        let rig = try QueueRig { $0.stepsPerTurn = 2_000 }
+        try rig.declare("q")
+        let key = PartitionKey(queue: try #require(try rig.replica.broker.topicNumber(named: "q")))
+        for group in 0..<300 {
+            let commit = OffsetCommand.commit(group: "g\(group)", offsets: [CommittedOffset(key: key, offset: 0)])
+            try #require(try Self.propose(.offsets(commit), rig))
+        }
+        let manager = try rig.manager
+        manager.delete(queue: rig.name("q"), ifUnused: false, ifEmpty: false, by: 0) { _ in }
+        _ = manager.renewBudget()
+        #expect(manager.isBusy)
+        rig.cluster.settle()
+        #expect(try !manager.isBusy && !rig.exists("q"))
+    }
+
     @Test func aNewLeaderCountsTheMessagesOfADeletedTopic() throws {
         let rig = try QueueRig()
         try rig.declare("q")
