@@ -14,6 +14,13 @@ package struct ClientListener: Hashable, Sendable {
         self.needsLogin = needsLogin
     }
 
+    /// Decodes a name. A long one is refused, because `String` may take seconds to compare it.
+    package static func name(from reader: inout ByteReader) throws(DecodeError) -> String {
+        let name: ByteString = try reader.read()
+        guard name.count <= 1_024 else { throw .badValue("length of a listener's name", 0) }
+        return name.description
+    }
+
     /// Whether the listener uses neither TLS nor login. Such a listener should be firewalled and used only by
     /// administrators.
     package var isPlain: Bool { !usesTLS && !needsLogin }
@@ -50,6 +57,7 @@ extension ClientIdentity: BinaryCodable {
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         (principal, host) = (try reader.read(), try reader.read())
-        listener = ClientListener(name: try reader.read(), usesTLS: try reader.read(), needsLogin: try reader.read())
+        listener = ClientListener(
+            name: try ClientListener.name(from: &reader), usesTLS: try reader.read(), needsLogin: try reader.read())
     }
 }

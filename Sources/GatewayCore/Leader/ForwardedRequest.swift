@@ -18,7 +18,7 @@ struct ForwardedRequest {
     init(_ bytes: ByteSlice, listeners: [ClientListener]) throws(DecodeError) {
         var reader = ByteReader(bytes)
         let (principal, host, name): (Principal, ByteString, String) = (
-            try reader.read(), try reader.read(), try reader.read()
+            try reader.read(), try reader.read(), try ClientListener.name(from: &reader)
         )
         // A named listener is called "KIND:NAME". This node need not have it.
         let kindName = name.prefix { $0 != ":" }

@@ -177,7 +177,7 @@ extension LogExamination {
             directory: directory, header: header, count: scan.count, lastChainChecksum: chain)
         let records = try wrapDiskError { [disk] () throws(DiskError) in try segmentIndex.readAll(disk) }
         // Skip entries before the log's beginning. They may be damaged, and the log ignores them.
-        let skipped = Int(max(state.begin.index + 1, header.first) - header.first)
+        let skipped = Int(clamping: max(state.begin.index + 1, header.first) - header.first)
         segments[number].hasWrongIndex = records?.dropFirst(skipped) != scan.records.dropFirst(skipped)
     }
 

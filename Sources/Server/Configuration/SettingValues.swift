@@ -80,6 +80,10 @@ package struct SettingValues: Sendable {
     }
 
     private static func parse(file: String, text: String) throws(ConfigurationError) -> [String: String] {
+        // `String` would take seconds to compare a long run of accents.
+        guard text.utf8.split(whereSeparator: { $0 < 0x80 }).allSatisfy({ $0.count <= 1_024 }) else {
+            throw ConfigurationError("\(file): more than 1,024 bytes in a row are not ASCII")
+        }
         var result: [String: String] = [:]
         for (number, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
             let content = trimmed(line.prefix { $0 != "#" })

@@ -71,7 +71,8 @@ package enum BlockingHTTP {
     static func parse(_ bytes: [UInt8], _ target: String) throws(BlockingError) -> Response {
         if bytes.isEmpty { throw .closedByPeer(target: target) }
         guard let bodyStart = headLength(bytes) else { throw .badResponse("\(target) sent no whole HTTP response") }
-        let head = String(decoding: bytes[..<bodyStart], as: UTF8.self)
+        // Only ASCII counts here. `String` would take seconds to compare a long run of accents.
+        let head = String(decoding: bytes[..<bodyStart].map { $0 < 0x80 ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
         let lines = head.split(whereSeparator: \.isNewline)
         let words = lines.first?.split(separator: " ", maxSplits: 2) ?? []
         guard words.count >= 2, words[0].hasPrefix("HTTP/1."), let status = Int(words[1]) else {
