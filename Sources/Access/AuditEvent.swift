@@ -53,9 +53,10 @@ extension Rights {
                 resource: resource, details: details))
     }
 
-    /// Text of a refusal for the client.
+    /// Text of a refusal for the client. It spells the right as `holdfast acl add` does, such as "alter-configs".
     package func lack(of right: String, on resource: String) -> String {
-        "\(client.principal.text.clipped) lacks the right '\(right)' on \(resource)"
+        let spelled = right.map { $0.isUppercase ? "-" + $0.lowercased() : String($0) }.joined()
+        return "\(client.principal.text.clipped) lacks the right '\(spelled)' on \(resource)"
     }
 }
 

@@ -87,6 +87,11 @@ extension BrokerView {
         allows(onCluster: .describeConfigs) || allows(onCluster: .alterConfigs) ? broker.quotas : nil
     }
 
+    /// Whether there is such a user; false unless the client may change access rules or quotas.
+    package func has(user name: ByteString) -> Bool {
+        (allows(onCluster: .alter) || allows(onCluster: .alterConfigs)) && broker.users.contains(name)
+    }
+
     package var configuredGroups: [ConfigTable.Group]? {
         allows(onCluster: .describeConfigs) ? broker.configs.groups : nil
     }

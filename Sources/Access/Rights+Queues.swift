@@ -23,8 +23,12 @@ package enum QueueAction {
 extension Rights {
     /// Whether the client may open a virtual host. A user without an account may: access rules decide each request.
     package func allowOpening(_ host: ByteString) -> Bool {
-        areUnlimited || authorizer.settings.allowsWithoutACL || broker.accounts[client.user] == nil
-            || permission(in: host) != nil
+        broker.accounts[client.user] == nil || allowSomething(in: host)
+    }
+
+    /// Whether the client has a permission in the virtual host, or the access rules allow it something there.
+    package func allowSomething(in host: ByteString) -> Bool {
+        areUnlimited || authorizer.settings.allowsWithoutACL || permission(in: host) != nil
             || broker.acls.allowsAnything(in: host, by: client.principal, at: client.host)
     }
 

@@ -111,6 +111,13 @@ struct GrantTests {
         #expect(grant.refusal(.read, onTopic: number) == .notAllowed(.topic))
     }
 
+    @Test func aRuleShowsOnlyItsOwnVirtualHost() throws {
+        let rights = try access.allow("ann", [Right(.read, .topic, "red/jobs")])
+        #expect(rights.allowSomething(in: "red") && access.rights(of: "root").allowSomething(in: "blue"))
+        #expect(!rights.allowSomething(in: "blue") && !rights.allowSomething(in: "/"))
+        #expect(rights.allowOpening("blue"))
+    }
+
     // MARK: The view
 
     @Test func theViewHidesTopics() throws {

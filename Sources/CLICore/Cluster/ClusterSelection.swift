@@ -292,7 +292,10 @@ package struct ClusterSelection: Sendable {
             return try !wantsTLS
                 ? "Add --tls to connect with TLS."
                 : "Check the TLS flags: the port may have no TLS, or require --client-certificate."
-        case .timedOut: return "'holdfast status --admin HOST:PORT,...' shows which nodes run and which one leads."
+        case .timedOut:
+            let status = "'holdfast status --admin HOST:PORT,...' shows which nodes run and which one leads."
+            guard arguments.command == "produce" else { return status }
+            return status + "\nA quota may also be used up; 'holdfast quota list' prints the quotas."
         case .notAuthorized: return MissingRight.sentence(for: error, arguments, user: user)
         default: return nil
         }

@@ -53,6 +53,7 @@ extension Command {
         let admin = try KafkaCluster(arguments).admin()
         try await admin.addAccessRule(rule)
         try Output.printAll("added\n")
+        await warnIfUnknown(rule.user, admin)
         return 0
     }
 
@@ -63,9 +64,25 @@ extension Command {
         let rule = try rule(arguments)
         let admin = try KafkaCluster(arguments).admin()
         let existed = try await admin.removeAccessRule(rule)
-        if !existed { throw CommandError.failed("there is no such rule; 'holdfast acl list' prints all of them") }
+        guard existed else {
+            let advice =
+                rule.user.hasPrefix("User:")
+                ? "leave out the prefix 'User:'" : "a rule for the operation 'all' or for a prefix may grant the right"
+            throw CommandError.failed("there is no such rule; \(advice). 'holdfast acl list' prints all rules")
+        }
         try Output.printAll("removed\n")
         return 0
+    }
+
+    /// An unknown name is no error, because the user of a certificate has no entry.
+    private static func warnIfUnknown(_ user: String, _ admin: Admin) async {
+        if user == "*" || user == "ANONYMOUS" { return }
+        do {
+            if try await admin.listUsers().contains(user) { return }
+            Console.error("warning: there is no user '\(user)'; check the name, unless a certificate has it")
+        } catch {
+            Console.error("warning: could not check that there is a user '\(user)'; \(error)")
+        }
     }
 
     private static func rule(_ arguments: Arguments) throws(CommandError) -> AccessRule {

@@ -129,6 +129,7 @@ package final class UserOperations {
 
     package func deletePermission(of user: ByteString, in host: ByteString, _ reply: @escaping Reply) {
         change(reply) { [self] () throws(UserError) in
+            if user.hasPrefix("User:"), !hub.broker.users.contains(user) { throw .unknownUser(user) }
             guard hub.broker.accounts.permission(of: user, in: host) != nil else { throw .noPermission }
             return (.deletePermission(user: user, host: host), false)
         }

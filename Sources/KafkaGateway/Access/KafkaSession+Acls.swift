@@ -14,6 +14,12 @@ extension KafkaSession {
         return try rights.require(operation, for: view.aclTable)
     }
 
+    /// Refuses "User:NAME" in place of a user's name. A rule or a quota for it would silently apply to nobody.
+    func refusePrefix(inUser name: ByteString) throws(ApiError) {
+        guard Principal(parsing: name) != nil, !view.has(user: name) else { return }
+        throw ApiError(.invalidRequest, "there is no user '\(name.prefix(255).escaped)'; leave out the prefix 'User:'")
+    }
+
     func describeAcls(_ request: DescribeAclsRequest) -> DescribeAclsResponse {
         let (table, filter): (AclTable, AclFilter)
         do throws(ApiError) {
@@ -48,7 +54,11 @@ extension KafkaSession {
                 var bindings: [AclBinding] = []
                 let refusals = request.creations.map { acl -> ApiError? in
                     if remaining <= 0 { return ApiError(.policyViolation, "the maximum number of ACLs is reached") }
-                    do throws(ApiError) { bindings.append(try AclBinding(acl)) } catch { return error }
+                    do throws(ApiError) {
+                        let binding = try AclBinding(acl)
+                        try refusePrefix(inUser: binding.rule.principal.name)
+                        bindings.append(binding)
+                    } catch { return error }
                     remaining -= 1
                     return nil
                 }

@@ -38,7 +38,11 @@ extension KafkaSession {
                 return .failure(ApiError(.invalidRequest, "the request names this entity twice"))
             }
             return Result { () throws(ApiError) in
-                try QuotaAlteration(entry: entry).plan(try rights.require(.alterConfigs, for: view.quotaTable))
+                let table = try rights.require(.alterConfigs, for: view.quotaTable)
+                for part in entry.entity where part.entityType == "user" {
+                    if let name = part.entityName { try refusePrefix(inUser: name) }
+                }
+                return try QuotaAlteration(entry: entry).plan(table)
             }
         }
         submitOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in

@@ -128,7 +128,9 @@ extension AdminError {
     init(_ error: UserError) {
         switch error {
         case .invalid(let reason): self = .badRequest(reason)
-        case .unknownUser(let name): self.init(404, "not-found", "there is no user '\(name.prefix(255))'")
+        case .unknownUser(let name):
+            let advice = name.hasPrefix("User:") ? "; leave out the prefix 'User:'" : ""
+            self.init(404, "not-found", "there is no user '\(name.prefix(255))'\(advice)")
         case .unknownVirtualHost(let name): self.init(404, "not-found", "no vhost '\(name.escaped)'")
         case .noPermission: self.init(404, "not-found", "the user has no permission in this virtual host")
         case .failed(let error): self.init(error)

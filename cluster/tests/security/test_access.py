@@ -224,6 +224,16 @@ def test_acls_decide_what_users_may_do(secure, certificates):
     assert read(bob, "orders", 2, group="readers-2") == [b"1", b"2"]
 
 
+def test_a_name_with_the_prefix_of_principals_is_refused(secure):
+    rule = ("--operation", "read", "--topic", "orders", "--deny")
+    for words in (("acl", "add", *rule), ("acl", "remove", *rule), ("quota", "set", "producer_byte_rate=1000")):
+        code, _, error = run(*words, "--user", "User:bob", "--bootstrap", secure.bootstrap)
+        assert code == 1 and "leave out the prefix 'User:'" in error, error
+    assert "bob" not in tool(secure, "acl", "list")
+    assert "warning" not in tool(secure, "acl", "add", "--user", "bob", *rule)
+    assert "there is no user 'bbo'" in tool(secure, "acl", "add", "--user", "bbo", *rule)
+
+
 @pytest.mark.slow
 def test_clients_are_known_by_their_certificates(secure, certificates):
     settings = {"bootstrap.servers": addresses(secure, SSL), "security.protocol": "SSL", "log_level": 0}

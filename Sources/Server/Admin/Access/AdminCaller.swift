@@ -78,7 +78,7 @@ struct AdminCaller {
     }
 
     func sees(_ name: QueueName) -> Bool { may { $0.allow(.inspect, on: name) } }
-    func sees(virtualHost: ByteString) -> Bool { may { $0.allowOpening(virtualHost) } }
+    func sees(virtualHost: ByteString) -> Bool { may { $0.allowSomething(in: virtualHost) } }
 
     func event(_ kind: AuditEvent.Kind, _ action: String, _ resource: String, _ details: String) -> AuditEvent {
         // A user must not pass for a token.
