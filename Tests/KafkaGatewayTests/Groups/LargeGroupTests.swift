@@ -146,6 +146,7 @@ struct LargeGroupTests {
         let _: OffsetCommitResponse = try client.call(commit(1))
         try client.send(DeleteGroupsRequest(groupsNames: ["g"]))
         try client.send(commit(2))
+        cluster.settle()
         #expect(try client.receive(DeleteGroupsResponse.self).results[0].errorCode == .none)
         #expect(try client.receive(OffsetCommitResponse.self).topics[0].partitions[0].errorCode == .none)
         #expect(cluster.gateways[leader].hub.broker.offsets(ofGroup: "g").map(\.offset) == [2])

@@ -128,10 +128,10 @@ struct QueueAmplificationTests {
         }
         let manager = try rig.manager
         manager.delete(queue: rig.name("q"), ifUnused: false, ifEmpty: false, by: 0) { _ in }
-        _ = manager.renewBudget()
-        #expect(manager.isBusy)
-        rig.cluster.settle()
-        #expect(try !manager.isBusy && !rig.exists("q"))
+        var busyTurns = 0
+        while rig.cluster.step() { if manager.isBusy { busyTurns += 1 } }
+        let isBusy = manager.isBusy
+        #expect(try busyTurns > 2 && !isBusy && !rig.exists("q"))
     }
 
     @Test func aNewLeaderCountsTheMessagesOfADeletedTopic() throws {
