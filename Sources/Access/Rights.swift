@@ -19,6 +19,8 @@ package final class Rights {
     package var connection: (any Throttled)?
     package let client: ClientIdentity
     package let areUnlimited: Bool
+    /// Whether these are `Authorizer.nodeRights`, on this node or on the one that has sent a call.
+    package let isNode: Bool
     /// Account for the memory of the client's requests; nil for the node itself.
     package private(set) lazy var account = isNode ? nil : authorizer.node.replica.ledger.account(of: client.principal)
     private var cache: [Query: Bool] = [:]
@@ -30,14 +32,13 @@ package final class Rights {
     init(_ authorizer: Authorizer, of client: ClientIdentity, connection: (any Throttled)?) {
         (self.authorizer, self.client, self.connection) = (authorizer, client, connection)
         let settings = authorizer.settings
+        isNode = client.principal == .cluster
         areUnlimited =
             !settings.isEnforced || client.principal == .cluster
             || settings.superUsers.contains(client.principal) && !client.isAnonymousOnSecuredPort
     }
 
     var broker: Broker { authorizer.broker }
-    /// Whether these are `Authorizer.nodeRights`, on this node or on the one that has sent a call.
-    package var isNode: Bool { client.principal == .cluster }
 
     package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
         if areUnlimited { return true }
@@ -94,10 +95,10 @@ package final class Rights {
     }
 
     /// Charges the `bytes` of messages to the client's quota. The connection may have ended since the request.
-    package func charge(_ kind: QuotaKind, bytes: Int) {
+    package func charge(_ kind: QuotaKind, bytes: @autoclosure () -> Int) {
         guard broker.quotas.changedAt > 0, !isNode else { return }
-        if let connection { return connection.charge(kind, bytes: bytes, to: client.user) }
-        authorizer.quotas.charge(kind, bytes: bytes, to: client.user)
+        if let connection { return connection.charge(kind, bytes: bytes(), to: client.user) }
+        authorizer.quotas.charge(kind, bytes: bytes(), to: client.user)
     }
 
     /// The right on `owner` that stands for `operation` on one of its topics. Such a topic has copies of other topics'

@@ -2,7 +2,7 @@
 
 extension ByteString {
     package func hasPrefix(_ prefix: ByteString) -> Bool {
-        withUnsafeBytes { own in prefix.withUnsafeBytes { own.starts(with: $0) } }
+        prefix.count <= count && withUnsafeBytes { own in prefix.withUnsafeBytes { own.starts(with: $0) } }
     }
 
     package func hasSuffix(_ suffix: ByteString) -> Bool {

@@ -75,12 +75,25 @@ extension ByteString: Hashable, Comparable {
         withUnsafeBytes { hasher.combine(bytes: $0) }
     }
 
+    /// Two numbers that sort like the bytes, if a `String` of up to 15 bytes has them in its own two words. Such a
+    /// string has zeros after its bytes, and then one byte with a mark (0x20) and the count. This saves the copy that
+    /// `withUTF8` makes.
+    @inline(__always) private var inlineKey: (UInt64, UInt64)? {
+        #if _pointerBitWidth(_64) && _endian(little) && !os(Android)
+            guard case .text(let text) = storage else { return nil }
+            let (first, second) = unsafeBitCast(text, to: (UInt64, UInt64).self)
+            return second & (0x20 << 56) == 0 ? nil : (first.byteSwapped, second.byteSwapped & ~0xf0)
+        #else
+            return nil
+        #endif
+    }
+
     /// Negative if this text sorts before `other`, 0 if both are equal, and otherwise positive.
     package func compare(_ other: ByteString) -> Int {
         withUnsafeBytes { own in other.withUnsafeBytes { Self.compare(own, $0) } }
     }
 
-    private static func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
+    package static func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
         let common = Swift.min(left.count, right.count)
         var position = 0
         while position + 8 <= common,
@@ -92,10 +105,14 @@ extension ByteString: Hashable, Comparable {
     }
 
     package static func == (left: ByteString, right: ByteString) -> Bool {
-        left.count == right.count && left.compare(right) == 0
+        if let left = left.inlineKey, let right = right.inlineKey { return left == right }
+        return left.count == right.count && left.compare(right) == 0
     }
 
-    package static func < (left: ByteString, right: ByteString) -> Bool { left.compare(right) < 0 }
+    package static func < (left: ByteString, right: ByteString) -> Bool {
+        if let left = left.inlineKey, let right = right.inlineKey { return left < right }
+        return left.compare(right) < 0
+    }
 }
 
 extension ByteString: CustomStringConvertible, CustomDebugStringConvertible {

@@ -76,11 +76,26 @@ package struct RemotingCommand: Equatable, Sendable {
     /// field `Signature` and the fields in `omitted` are left out.
     package func signedContent(omitting omitted: [ByteString] = []) -> ByteSlice {
         var writer = ByteWriter(capacity: fields.bytes.count + body.count)
-        var previous: ByteString?
-        // The sort is stable, so a repeated name is signed with its first value. Lookups use that value, too.
-        for (name, value) in fields.all.sorted(by: { $0.name < $1.name }) where name != previous {
-            previous = name
-            if name != "Signature", !omitted.contains(name) { writer.bytes(value) }
+        fields.bytes.withUnsafeBytes { bytes in
+            func part(_ range: Range<Int>) -> UnsafeRawBufferPointer { .init(rebasing: bytes[range]) }
+            var sorted: [(name: Range<Int>, value: Range<Int>)] = []
+            sorted.reserveCapacity(24)
+            var position = 0
+            while position < bytes.count {
+                let field = HeaderFields.field(at: position, in: bytes)
+                position = field.value.upperBound
+                let name = part(field.name)
+                if name.equals("Signature") || omitted.contains(where: { $0.elementsEqual(name) }) { continue }
+                // A repeated name is signed with its first value. Lookups use that value, too.
+                var (low, high, order) = (0, sorted.count, 1)
+                while low < high, order != 0 {
+                    let middle = (low + high) / 2
+                    order = ByteString.compare(name, part(sorted[middle].name))
+                    if order < 0 { high = middle } else { low = middle + 1 }
+                }
+                if order != 0 { sorted.insert(field, at: low) }
+            }
+            for field in sorted { writer.bytes(part(field.value)) }
         }
         writer.bytes(body)
         return writer.finish()

@@ -18,6 +18,23 @@ import Testing
         for form in forms { #expect(Array(form) == Array(text.utf8) && form.compare(forms[0]) == 0) }
     }
 
+    /// Short texts are compared by the words of their `String`, so this also checks that layout.
+    @Test func shortTextsCompareLikeTheirBytes() {
+        var texts = ["", "\0", "\0\0", "a", "a\0", "b", "\u{e9}", "e\u{301}", "\u{7f}", "ab", "ba"]
+        for count in 6...16 {
+            let stem = String(repeating: "m", count: count - 1)
+            texts += [stem + "\0", stem + "a", stem + "z", "a" + stem, "z" + stem, stem + "\u{e9}"]
+        }
+        let names = texts.flatMap { [ByteString($0), ByteString(Array($0.utf8)), ByteString(ByteSlice(utf8: $0))] }
+        let isRight = names.allSatisfy { left in
+            names.allSatisfy {
+                (left == $0) == (left.bytes == $0.bytes)
+                    && (left < $0) == left.bytes.lexicographicallyPrecedes($0.bytes)
+            }
+        }
+        #expect(isRight)
+    }
+
     @Test func invalidBytesSurvive() {
         let (first, second) = (ByteString([0xfe]), ByteString([0xff]))
         let joined: ByteString = "a\(first)\(1)\(second)"

@@ -255,7 +255,9 @@ package final class ClientLink {
     package var responseBudget: Int { account.room(for: .unreadResponses) }
 
     /// Whether the unread responses of the client's user take more than half of its share.
-    package var isOutputMemoryLow: Bool { account[.unreadResponses] > responseBudget }
+    package var isOutputMemoryLow: Bool {
+        !account.isAmple(.unreadResponses) && account[.unreadResponses] > responseBudget
+    }
 
     /// Whether the user's share has room for a large frame of `bytes`. Each user may have one frame of any size. The
     /// server enforces the limit for all users together.
@@ -272,7 +274,9 @@ package final class ClientLink {
         guard let backlog = session?.backlog, let queued = connection?.queuedBytes else { return false }
         count(unread: backlog.bytes + queued)
         var limit = login == nil ? hub.settings.maximumQueuedBytes : hub.settings.maximumBytesBeforeLogin
-        if responseBudget < 0 { limit = min(limit, ClientLimits.guaranteedBytes) }
+        if unreadBytes > ClientLimits.guaranteedBytes, !account.isAmple(.unreadResponses), responseBudget < 0 {
+            limit = min(limit, ClientLimits.guaranteedBytes)
+        }
         return backlog.isFull || max(backlog.bytes, queued) > limit
     }
 

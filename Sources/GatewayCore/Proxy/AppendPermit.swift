@@ -21,9 +21,9 @@ struct AppendPermit {
     var refusal: OperationError? { grant.refusal(.write, onTopic: topic).map(OperationError.refused) }
 
     /// Returns `refusal`. If there is none, this charges `bytes` to the payer's quota.
-    func charge(bytes: Int) -> OperationError? {
+    func charge(bytes: @autoclosure () -> Int) -> OperationError? {
         if let refusal { return refusal }
-        payer.charge(.producerByteRate, bytes: bytes)
+        payer.charge(.producerByteRate, bytes: bytes())
         return nil
     }
 }

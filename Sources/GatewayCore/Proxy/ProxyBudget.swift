@@ -17,6 +17,8 @@ final class ProxyBudget {
 
     var bytes: Int { ledger.localTotal(of: .proxyMemory) }
 
+    private var freeBytes: Int { ledger.limits[.proxyMemory] - bytes }
+
     func isFull(for account: LedgerAccount) -> Bool { full.contains { $0 === account } }
 
     /// Counts a request of `size` bytes that needs `extra` more in memory, or returns why it is refused. A lack of
@@ -24,10 +26,13 @@ final class ProxyBudget {
     func take(_ size: Int, extra: Int = 0, for account: LedgerAccount?, mayRefuse: Bool) -> OperationError? {
         let maximum = ProxyMessage.maximumPayloadBytes
         if size > maximum { return .refused(.messageTooLarge(size: size, limit: maximum)) }
-        let room = account?.room(for: .proxyMemory) ?? ledger.limits[.proxyMemory] - bytes
-        if mayRefuse, room <= 0 { return .refused(.entryFull) }
+        if mayRefuse, !node.isAmple(.proxyMemory), account?.room(for: .proxyMemory) ?? freeBytes <= 0 {
+            return .refused(.entryFull)
+        }
         (account ?? node).add(size + extra + Self.overheadBytes, of: .proxyMemory)
-        if let account, account[.proxyMemory] > account.share(of: .proxyMemory) / 2, !isFull(for: account) {
+        if let account, !account.isAmple(.proxyMemory), account[.proxyMemory] > account.share(of: .proxyMemory) / 2,
+            !isFull(for: account)
+        {
             full.append(account)
         }
         return nil

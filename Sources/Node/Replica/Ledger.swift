@@ -6,16 +6,17 @@ import HoldfastBroker
 /// of the commands that it has proposed and not applied yet.
 package final class Ledger {
     struct Entry {
-        weak var account: LedgerAccount?
+        /// A weak reference would make each use of the account slower.
+        unowned let account: LedgerAccount
     }
 
-    package var limits: ResourceLimits
+    @exclusivity(unchecked) package var limits: ResourceLimits
     private let machine: StateMachine
-    private var local = Resource.allCases.map { _ in Tally<Principal>() }
+    @exclusivity(unchecked) private var local = Resource.allCases.map { _ in Tally<Principal>() }
     /// Accounts that somebody holds. An account removes itself.
     var accounts: [Principal: Entry] = [:]
     /// Sum of all accounts, for each resource.
-    var accountTotals = Resource.allCases.map { _ in 0 }
+    @exclusivity(unchecked) var accountTotals = Resource.allCases.map { _ in 0 }
 
     init(_ limits: ResourceLimits, _ machine: StateMachine) { (self.limits, self.machine) = (limits, machine) }
 
@@ -23,7 +24,7 @@ package final class Ledger {
         var sum = machine.broker.usage(of: resource)
         sum.add(local[Int(resource.rawValue)])
         guard accountTotals[Int(resource.rawValue)] != 0 else { return sum }
-        for (owner, entry) in accounts { sum.add(entry.account?[resource] ?? 0, to: owner) }
+        for (owner, entry) in accounts { sum.add(entry.account[resource], to: owner) }
         return sum
     }
 
@@ -31,7 +32,7 @@ package final class Ledger {
         var use = machine.broker.use(of: resource, by: owner)
         use.add(local[Int(resource.rawValue)], for: owner)
         if case let total = accountTotals[Int(resource.rawValue)], total != 0 {
-            (use.total, use.own) = (use.total + total, use.own + (accounts[owner]?.account?[resource] ?? 0))
+            (use.total, use.own) = (use.total + total, use.own + (accounts[owner]?.account[resource] ?? 0))
         }
         return use
     }
@@ -69,7 +70,7 @@ package final class Ledger {
     /// Frees all of a resource whose table was emptied. The resource must have no `Reservation`.
     package func clear(_ resource: Resource) {
         (local[Int(resource.rawValue)], accountTotals[Int(resource.rawValue)]) = (Tally(), 0)
-        for entry in accounts.values { entry.account?.amounts[Int(resource.rawValue)] = 0 }
+        for entry in accounts.values { entry.account.amounts[Int(resource.rawValue)] = 0 }
     }
 
     // MARK: Accounts

@@ -4,7 +4,7 @@ import HoldfastBroker
 /// a change needs no lookup. Accounts do not see the replicated tables. A holder frees all that it adds.
 package final class LedgerAccount {
     package let owner: Principal
-    var amounts = Resource.allCases.map { _ in 0 }
+    @exclusivity(unchecked) var amounts = Resource.allCases.map { _ in 0 }
     private let ledger: Ledger
 
     init(_ owner: Principal, in ledger: Ledger) { (self.owner, self.ledger) = (owner, ledger) }
@@ -21,6 +21,10 @@ package final class LedgerAccount {
         amounts[Int(resource.rawValue)] += amount
         ledger.accountTotals[Int(resource.rawValue)] += amount
     }
+
+    /// Whether all owners together have less than an eighth of the limit. Each then has less than a third of its share.
+    /// This is much cheaper than `share`.
+    package func isAmple(_ resource: Resource) -> Bool { ledger.localTotal(of: resource) < ledger.limits[resource] / 8 }
 
     /// Largest amount that the owner may have now.
     package func share(of resource: Resource) -> Int {
