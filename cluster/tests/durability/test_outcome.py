@@ -90,9 +90,9 @@ def test_each_outcome_is_reported(cluster, topic):
             assert outcome(cluster, name, producer_id, epoch, sequence)["offset"] == sequence
         # After a newer epoch has begun, missing records of the old one can never be committed.
         assert connection.produce(name, 0, batch([b"r"], producer_id, epoch + 1, 0))[0] == 0
-        assert outcome(cluster, name, producer_id, epoch, 8) == {
-            "outcome": "never", "commit": outcome(cluster, name, producer_id, epoch, 8)["commit"],
-            "leader": cluster.leader().number}
+        answer = outcome(cluster, name, producer_id, epoch, 8)
+        assert answer.pop("commit") >= outcome(cluster, name, producer_id, epoch + 1, 0)["index"]
+        assert answer == {"outcome": "never", "leader": cluster.leader().number}
         assert connection.produce(name, 0, batch([b"r"], producer_id, epoch, 8))[0] != 0
         assert outcome(cluster, name, producer_id, epoch, 2)["offset"] == 2
         answer = outcome(cluster, name, producer_id, epoch, 2, "--search-bytes", 6000)
