@@ -2,7 +2,7 @@ import HoldfastAccess
 import HoldfastBroker
 import HoldfastNode
 
-/// What the leader knows beyond the applied state.
+/// Queries about the leader's state that is not applied yet.
 extension GatewayHub {
     /// Whether this node leads and accepts commands. This begins later than `Replica.isLeader`.
     package var isActiveLeader: Bool { replica.leader != nil }

@@ -214,7 +214,7 @@ def use_topic(cluster, node, root):
 
 
 def state(scene):
-    """What the victim has. Its connection must still work, and must have got no reply."""
+    """Returns the victim's state. Its connection must still work, and must have got no reply."""
     root, shop = scene.root, scene.shop
     wait_applied(scene.cluster)
     definitions = scene.manager("GET definitions")

@@ -4,7 +4,7 @@ import HoldfastGatewayCore
 
 extension AdminCaller {
     /// Rights with which the hub's operations act for this caller. They are the node's own if no access rule applies.
-    /// What such a caller makes belongs to the author that the operation gets, usually `principal`.
+    /// The operation's author, usually `principal`, owns the things that such a caller makes.
     func rights(in hub: GatewayHub) throws(AdminError) -> Rights {
         switch authority {
         case .nothing: throw .wrongLogin
