@@ -15,13 +15,18 @@ import Testing
 struct KeptRecordTests {
     /// A spool beside three nodes without faults. It has the topics "spooled" and "narrow".
     private final class Rig: BlockingClient {
-        let run = SpoolRun(plan: SimulationPlan(seed: 1, fixing: SimulationPlan.quiet))
+        let run: SpoolRun
         private let body: (Rig) throws -> Void
 
-        private init(_ body: @escaping (Rig) throws -> Void) { self.body = body }
+        private init(checksRights: Bool, _ body: @escaping (Rig) throws -> Void) {
+            var plan = SimulationPlan(seed: 1, fixing: SimulationPlan.quiet)
+            if checksRights { (plan.gateways.access.isEnforced, plan.gateways.access.allowsWithoutACL) = (true, true) }
+            (run, self.body) = (SpoolRun(plan: plan), body)
+        }
 
-        static func run(_ body: @escaping (Rig) throws -> Void) {
-            let rig = Rig(body)
+        /// With `checksRights`, the spool may use every resource that no access rule names.
+        static func run(checksRights: Bool = false, _ body: @escaping (Rig) throws -> Void) {
+            let rig = Rig(checksRights: checksRights, body)
             rig.run.simulation.blockingClient = rig
             withExtendedLifetime(rig) { _ = rig.run.simulation.run() }
             rig.run.crash()
@@ -65,11 +70,19 @@ struct KeptRecordTests {
         }
 
         func setMinimum(_ minimum: Int) {
-            guard let cluster, let topic = cluster.broker.topicNumber(named: "spooled") else { return }
+            guard let topic = cluster?.broker.topicNumber(named: "spooled") else { return }
             let change = ConfigChange(name: "min.insync.replicas", value: "\(minimum)")
-            let command = Command.topics(.configure(topic: topic, changes: [change], replacesAll: false))
+            submit(.topics(.configure(topic: topic, changes: [change], replacesAll: false)))
+        }
+
+        func submit(_ command: Command) {
+            guard let cluster else { return }
             cluster.submit([command], for: cluster.authorizer.nodeRights) { _ in }
         }
+
+        /// Number of operations that the cluster's access rules have refused.
+        var refusalCount: UInt64 { cluster?.authorizer.refusalCount ?? 0 }
+        var problems: String { run.process?.backlog?.document["problems"]?.encoded ?? "" }
 
         /// Breaks each connection of the spool once, at its first use for which `isDue` returns true.
         func breakConnections(when isDue: @escaping () -> Bool) {
@@ -111,6 +124,30 @@ struct KeptRecordTests {
             rig.setMinimum(3)
             rig.work()
             #expect(rig.count("spooled") == 0)
+            #expect(try rig.delivered("spooled") == 2, "the kept record is not delivered again")
+        }
+    }
+
+    /// Without any right on the topic, Metadata refuses it, too.
+    @Test(arguments: [true, false]) func recordsOfAForbiddenTopicStayUntilTheirCopiesAreChecked(mayDescribe: Bool) {
+        Rig.run(checksRights: true) { rig in
+            try rig.commitWithoutCopies()
+            let user = mayDescribe ? Principal.anonymous : .user("other")
+            let rule = AclRule(principal: user, host: "*", operation: .describe, isDenial: false)
+            let binding = AclBinding(resource: AclResource(type: .topic, name: "spooled"), rule: rule)
+            rig.submit(.access(.add([binding])))
+            rig.work()
+            #expect(rig.count("spooled") == 1 && rig.count("narrow") == 0)
+            let before = rig.refusalCount
+            rig.work()
+            #expect(rig.refusalCount - before < 20, "the spool checks once a second")
+            rig.run.crash()
+            rig.setMinimum(3)
+            rig.work()
+            #expect(rig.count("spooled") == 1 && rig.problems.contains("records of topic 'spooled'"))
+            rig.submit(.access(.remove([binding])))
+            rig.work()
+            #expect(rig.count("spooled") == 0 && !rig.problems.contains("spooled"))
             #expect(try rig.delivered("spooled") == 2, "the kept record is not delivered again")
         }
     }

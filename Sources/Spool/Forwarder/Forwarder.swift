@@ -143,9 +143,15 @@ package final class Forwarder {
     private func reportDelay(now: Instant) {
         // Forget partitions that were not retried for a long time: they have been deleted or emptied in the spool.
         postponed = postponed.filter { $0.value.due + Self.postponeTime * 10 > now }
-        let reason = kept.isEmpty ? postponed.values.map(\.reason).min() : Self.tooFewCopies
+        let reason = kept.isEmpty ? postponed.values.map(\.reason).min() : keepingReason
         if reason != delayReason { store.report(delayReason: reason) }
         delayReason = reason
+    }
+
+    private var keepingReason: String {
+        guard let topic = sender?.uncheckableTopic else { return Self.tooFewCopies }
+        return "records of topic '\(topic)' are delivered, but the spool keeps them until it can check their copies; "
+            + "give its user the right to write to that topic"
     }
 
     private func makeSender() throws -> any Sender {

@@ -44,6 +44,9 @@ final class OutboxSender: Sender {
 
     func lacksCopies(of key: PartitionKey) -> Bool { neededCopies > 0 }
 
+    /// Always nil: the progress message names the needed copies, so a check needs no right on the other queues.
+    var uncheckableTopic: ByteString? { nil }
+
     func resume(keeping undeleted: [KeptCheckpoint]) { if undeleted.isEmpty { neededCopies = 0 } }
 
     /// Opens a session, and returns the stored progress. An exclusive queue serves as a lock: the cluster grants it

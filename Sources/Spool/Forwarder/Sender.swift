@@ -92,6 +92,8 @@ protocol Sender: AnyObject {
     /// Whether the last commit for a partition may be on fewer nodes than `min.insync.replicas` requires. The spool
     /// keeps the delivered records meanwhile.
     func lacksCopies(of key: PartitionKey) -> Bool
+    /// Name of a topic with kept records whose copies the spool has no right to check; nil if there is none.
+    var uncheckableTopic: ByteString? { get }
     /// Connects, and fences all earlier sessions with this name, so that their transactions can no longer commit.
     /// Returns the progress record of the last committed transaction.
     func open(as name: String) throws -> Progress

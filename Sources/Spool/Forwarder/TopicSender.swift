@@ -34,6 +34,8 @@ final class TopicSender: Sender {
     /// Checkpoints whose commit may lack copies. Each progress record repeats them, because their records stay.
     private var unconfirmed: [KeptCheckpoint] = []
     private var nextCopyCheck = Instant.zero
+    /// Topics of `unconfirmed` that the last check has left out, because the spool may not write to them.
+    private var forbiddenTopics: Set<ByteString> = []
     private let file: SpoolFile
     private(set) var name: ByteString = ""
     private var producer: (id: Int64, epoch: Int16) = (-1, -1)
@@ -136,21 +138,31 @@ final class TopicSender: Sender {
 
     func lacksCopies(of key: PartitionKey) -> Bool { unconfirmed.contains { $0.source.key == key } }
 
+    var uncheckableTopic: ByteString? {
+        forbiddenTopics.isEmpty ? nil : unconfirmed.map(\.source.topic).filter(forbiddenTopics.contains).min()
+    }
+
     func resume(keeping undeleted: [KeptCheckpoint]) { (unconfirmed, nextCopyCheck) = (undeleted, .zero) }
 
     /// Commits a transaction without records for the topics of `unconfirmed`. The cluster acknowledges it when they
-    /// have their copies, and a node that has this commit has all earlier ones, too. A topic that is deleted or
-    /// forbidden by now cannot be checked, and is left out.
+    /// have their copies, and a node that has this commit has all earlier ones, too. A deleted topic needs no copies.
+    /// A forbidden topic cannot be checked, so its checkpoints stay until the spool has the right again.
     func checkCopiesIfDue() throws {
         guard !unconfirmed.isEmpty, host.now >= nextCopyCheck else { return }
+        defer { nextCopyCheck = host.now + Self.copyCheckInterval }
         var destinations = try describe(Set(unconfirmed.map(\.source.topic)).sorted())
             .filter { $0.errorCode != .unknownTopicOrPartition }.map { Destination(topic: $0.name ?? "", partition: 0) }
-        while let forbidden = try begin(destinations) { destinations.removeAll { forbidden.contains($0.topic) } }
-        let code = try commit()
-        nextCopyCheck = host.now + Self.copyCheckInterval
-        if code == .coordinatorNotAvailable { return }
-        try code.require("checking the copies of delivered records")
-        unconfirmed = []
+        forbiddenTopics = []
+        while !destinations.isEmpty, let forbidden = try begin(destinations) {
+            forbiddenTopics.formUnion(forbidden)
+            destinations.removeAll { forbidden.contains($0.topic) }
+        }
+        if !destinations.isEmpty {
+            let code = try commit()
+            if code == .coordinatorNotAvailable { return }
+            try code.require("checking the copies of delivered records")
+        }
+        unconfirmed = unconfirmed.filter { forbiddenTopics.contains($0.source.topic) }
     }
 
     // MARK: One transaction
