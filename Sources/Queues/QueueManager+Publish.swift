@@ -32,9 +32,10 @@ extension QueueManager {
     package var mayAwaitTransactions: Bool { context.broker.hasDedupWindows && context.leader.hasOpenTransactions }
 
     /// Whether an open transaction has the message's id in one of its queues. The message must wait for the end of that
-    /// transaction, which decides whether it is a repeat.
-    package func awaitsTransaction(_ publication: Publication) -> Bool {
+    /// transaction, which decides whether it is a repeat. With a `user`, only that user's transactions count.
+    package func awaitsTransaction(_ publication: Publication, of user: Principal? = nil) -> Bool {
         var filter = RepeatFilter()
+        filter.awaitedUser = user
         return publication.queues.contains {
             if case .undecided = filter.check(publication.message.properties, in: $0, context) { true } else { false }
         }
@@ -158,8 +159,11 @@ extension QueueManager {
 
     /// Carries out a transaction in one log entry, or throws and changes nothing. Rejected messages become dead letters
     /// in a later entry, because they must be read first. `payer` is charged for them.
+    ///
+    /// With a `user` to await, a message is stored although another user's open transaction has its id.
     package func commit(
-        _ publications: [Publication], _ dispositions: [(Receipt, Disposition)], payer: ByteString? = nil
+        _ publications: [Publication], _ dispositions: [(Receipt, Disposition)], payer: ByteString? = nil,
+        awaiting user: Principal? = nil
     ) throws(QueueError) {
         guard isOpen else { throw .notLeading }
         var publications = publications
@@ -168,7 +172,7 @@ extension QueueManager {
             (context.settings.maximumQueueEntryBytes, context.settings.maximumQueuesPerMessage / 2)
         if bytes > maximumBytes { throw .transactionTooLarge(bytes: bytes, limit: maximumBytes) }
         try requireFitting(copies: publications.reduce(0) { $0 + $1.copyCount })
-        let (repeats, ids) = try RepeatFilter.apply(to: &publications, context)
+        let (repeats, ids) = try RepeatFilter.apply(to: &publications, awaiting: user, context)
         var added: [QueueID: MessageCount] = [:]
         for publication in publications {
             let size = publication.message.body.count

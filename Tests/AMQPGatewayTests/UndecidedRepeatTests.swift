@@ -1,5 +1,6 @@
 import HoldfastAMQPGateway
 import HoldfastAMQPWire
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -17,21 +18,75 @@ struct UndecidedRepeatTests {
 
     init() throws {
         let cluster = try AMQPCluster()
-        let client = try cluster.connect(declaring: "other")
+        (self.cluster, client) = (cluster, try cluster.connect(declaring: "other"))
         try client.declare("q", [], ["x-dedup-window-ms": .int32(600_000)])
-        cluster.apply(.transactions(.initialize(name: "t", timeoutMilliseconds: 600_000, expected: nil)))
+        try beginTransaction("a", by: .anonymous)
+    }
+
+    private func apply(_ command: TransactionCommand, by user: Principal) {
         let hub = cluster.gateway.hub
-        let producer = try #require(hub.broker.transaction(named: "t")).producer
+        hub.submit([.transactions(command)], for: hub.authorizer.nodeRights, by: user) { _ in }
+        cluster.settle()
+    }
+
+    /// Writes a message to "q". `id` is its id, and also the transactional id.
+    private func beginTransaction(_ id: ByteString, by user: Principal) throws {
+        apply(.initialize(name: id, timeoutMilliseconds: 600_000, expected: nil), by: user)
+        let hub = cluster.gateway.hub
+        let producer = try #require(hub.broker.transaction(named: id)).producer
         let topic = try #require(hub.broker.topicNumber(named: "q"))
         let leader = try #require(hub.replica.leader)
         let batch = ByteSlice.batch(
-            keyed: [(nil, "original")], headers: [.init(name: "message-id", value: ByteSlice(utf8: "a"))],
+            keyed: [(nil, "original")], headers: [.init(name: "message-id", value: ByteSlice(id))],
             producer: producer.id, epoch: producer.epoch, sequence: 0, attributes: RecordBatch.transactionalBit)
         var ids = ProducedIDs(try #require(leader.idHasher(ofTopic: topic)))
         try ids.add(batch, try RecordBatchHeader(batch), body: batch.dropFirst(RecordBatchHeader.size))
         _ = leader.admit(batch, to: PartitionKey(topic: topic, partition: 0), mayJoin: true, ids: ids)
         cluster.settle()
-        (self.cluster, self.client) = (cluster, client)
+    }
+
+    private func abortTransaction(_ id: ByteString, by user: Principal) throws {
+        let producer = try #require(cluster.gateway.hub.broker.transaction(named: id)).producer
+        apply(.end(TransactionEnd(name: id, producer: producer, commits: false, next: .keep)), by: user)
+    }
+
+    /// Commits like a spool: a message with the id for "q", one for "other", and a progress message.
+    private func commitAsSpool(_ id: ByteString) throws {
+        try client.declare("holdfast.spool.test", [], [:])
+        try client.call(.methods(.txSelect))
+        let spooled = ByteSlice.publish("spooled") { $0.messageID = id }
+        let progress = ByteSlice.publish("", to: "holdfast.spool.test") { $0.headers = [Outbox.outcomeHeader: .void] }
+        #expect(try client.call(spooled, .publish("later", to: "other"), progress, .methods(.txCommit)).isEmpty)
+        cluster.nodes.run(milliseconds: 6000)
+    }
+
+    @Test func anotherUsersTransactionDoesNotStopASpool() throws {
+        try abortTransaction("a", by: .anonymous)
+        try beginTransaction("b", by: .user("eve"))
+        try commitAsSpool("b")
+        try #require(try client.replies().map(\.method) == [.txCommitOk])
+        #expect(try client.drain("other") == ["later"])
+        try abortTransaction("b", by: .user("eve"))
+        cluster.nodes.run(milliseconds: 500)
+        #expect(try client.drain() == ["spooled"])
+    }
+
+    @Test func aSpoolOutwaitsATransactionOfItsOwnUser() throws {
+        try commitAsSpool("a")
+        #expect(try client.replies().isEmpty)
+        try abortTransaction("a", by: .anonymous)
+        cluster.nodes.run(milliseconds: 500)
+        #expect(try client.replies().map(\.method) == [.txCommitOk])
+    }
+
+    @Test func waitsForSeveralTransactionsAddUp() throws {
+        try beginTransaction("b", by: .user("eve"))
+        try client.call(.methods(.confirmSelect(noWait: false)))
+        #expect(try client.call(repeated, .publish("second") { $0.messageID = "b" }).isEmpty)
+        cluster.nodes.run(milliseconds: 4000)
+        try abortTransaction("a", by: .anonymous)
+        cluster.nodes.run(milliseconds: 2000)
+        #expect(try client.replies().contains { if case .nack(2, _, _) = $0.method { true } else { false } })
     }
 
     @Test func confirmedRepeatsGetTheirNacksAfterOneWait() throws {

@@ -16,6 +16,8 @@ struct RepeatFilter {
 
     /// Ids of the transaction's earlier messages; nil for a single publish.
     private var earlier: Set<IDDigest>?
+    /// If this is set, only this user's open transactions count. An id in another user's is treated as no id.
+    var awaitedUser: Principal?
     /// Decoded properties of the current message, in an array so that an unused filter is small.
     private var decoded: [MessageProperties] = []
 
@@ -25,7 +27,9 @@ struct RepeatFilter {
             let digest = digest(of: properties, hasher, context)
         else { return .new(nil) }
         switch context.leader.original(of: digest, in: topic) {
-        case .open: return .undecided
+        case .open(let producer):
+            let isAwaited = awaitedUser == nil || awaitedUser == context.broker.owner(ofProducer: producer)
+            return isAwaited ? .undecided : .new(nil)
         case .committed, .accepted: return .repeated
         case nil: return earlier?.insert(digest).inserted == false ? .repeated : .new(NewID(digest))
         }
@@ -49,12 +53,12 @@ struct RepeatFilter {
     /// Removes the copies that are repeats from a transaction. Returns their queues, and for each publication the ids
     /// in its remaining queues.
     static func apply(
-        to publications: inout [Publication], _ context: QueueContext
+        to publications: inout [Publication], awaiting user: Principal?, _ context: QueueContext
     ) throws(QueueError) -> (repeats: [QueueID], ids: [[NewID?]]) {
         var (repeats, ids) = ([QueueID](), [[NewID?]](repeating: [], count: publications.count))
         guard context.broker.hasDedupWindows else { return (repeats, ids) }
         var filter = RepeatFilter()
-        filter.earlier = []
+        (filter.earlier, filter.awaitedUser) = ([], user)
         for (number, publication) in publications.enumerated() {
             (filter.decoded, publications[number].queues) = ([], [])
             for queue in publication.queues {

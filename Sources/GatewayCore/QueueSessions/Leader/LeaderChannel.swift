@@ -33,10 +33,12 @@ final class LeaderChannel {
 
     var hasStagedMessages: Bool { !staged.isEmpty }
 
-    /// A staged message that must wait for the end of a Kafka transaction; nil if none must.
-    var undecidedMessage: Publication? {
-        manager.mayAwaitTransactions ? staged.first { manager.awaitsTransaction($0.publication) }?.publication : nil
+    /// Returns a staged message whose id is in an open Kafka transaction, of `user` or else of any user.
+    func undecidedMessage(awaiting user: Principal? = nil) -> Publication? {
+        guard manager.mayAwaitTransactions else { return nil }
+        return staged.first { manager.awaitsTransaction($0.publication, of: user) }?.publication
     }
+
     private var sortedConsumers: [LeaderConsumer] { consumers.sorted { $0.key < $1.key }.map(\.value) }
 
     /// Takes over the deliveries and consumers that the client's node reports.
@@ -166,7 +168,7 @@ final class LeaderChannel {
         do {
             try manager.commit(
                 publications.compactMap { $0 }, settled.map { ($0.receipt, $1) },
-                payer: session.publisher.currentPayer())
+                payer: session.publisher.currentPayer(), awaiting: isFromSpool ? session.user : nil)
         } catch {
             unacked.restore(settled.map(\.delivery))
             throw error

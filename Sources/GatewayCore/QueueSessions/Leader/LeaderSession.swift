@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -49,6 +50,8 @@ final class LeaderSession {
     private var undecided: (message: Publication, deadline: Instant)?
     /// Time until which no such message waits, because one has waited in vain. Otherwise their waits would add up.
     private var refusesUndecidedUntil = Instant.zero
+    /// Time until which earlier waits shorten the next one. So many short waits take at most half of the time, too.
+    private var waitsCountUntil = Instant.zero
     /// Time at which the connection's end has arrived; nil while the connection is open.
     private(set) var closingSince: Instant?
     /// Last operation that is carried out, if no report covers it yet.
@@ -75,6 +78,7 @@ final class LeaderSession {
     }
 
     var server: SessionServer { link.server }
+    var user: Principal { identity.client.principal }
     var sortedChannels: [LeaderChannel] { channels.values.sorted { $0.id < $1.id } }
 
     private func channel(_ id: UInt64) -> LeaderChannel {
@@ -172,9 +176,10 @@ final class LeaderSession {
             do {
                 if !channel.hasFailed {
                     if channel.hasStagedMessages, try mustWait(toStore: channel.stagedBytes) { return .stalled }
-                    // A spool has confirmed its messages already, so it waits as long as necessary.
-                    if let message = channel.undecidedMessage, beginWait(for: message) || isFromSpool {
-                        return .stalled
+                    if let message = channel.undecidedMessage() {
+                        if beginWait(for: message) { return .stalled }
+                        // A spool has confirmed its messages, so it is not refused. It outwaits only its own user.
+                        if isFromSpool, channel.undecidedMessage(awaiting: user) != nil { return .stalled }
                     }
                     record(entry.number, try channel.commit(settlements, isFromSpool: isFromSpool))
                 }
@@ -281,17 +286,19 @@ final class LeaderSession {
 
     /// Lets a message wait for the Kafka transaction that has its id. Returns false if it must be refused instead.
     private func beginWait(for message: Publication) -> Bool {
-        guard server.hub.now >= refusesUndecidedUntil else { return false }
-        undecided = (message, server.hub.now + server.hub.settings.sessionTimeouts.undecided)
+        let (now, limit) = (server.hub.now, server.hub.settings.sessionTimeouts.undecided)
+        guard now >= refusesUndecidedUntil else { return false }
+        undecided = (message, now + (limit - max(waitsCountUntil - now, .zero)))
         return true
     }
 
     private func endWaitIfDue(for message: Publication, deadline: Instant) {
+        let (now, limit) = (server.hub.now, server.hub.settings.sessionTimeouts.undecided)
         if manager.awaitsTransaction(message) {
-            guard server.hub.now >= deadline else { return }
-            refusesUndecidedUntil = server.hub.now + server.hub.settings.sessionTimeouts.undecided
+            guard now >= deadline else { return }
+            refusesUndecidedUntil = now + limit
         }
-        undecided = nil
+        (undecided, waitsCountUntil) = (nil, now + (limit - max(deadline - now, .zero)))
     }
 
     private func record(_ number: UInt64, _ outcome: OperationOutcome.Kind?) {
