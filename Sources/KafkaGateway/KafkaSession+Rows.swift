@@ -22,6 +22,8 @@ extension KafkaSession {
         failure: @escaping (ApiError) -> Body?
     ) {
         let isFlexible = SupportedApis[header.apiKey].isFlexible(header.apiVersion)
+        let isWholeList = header.apiKey == .listGroups || header.apiKey == .listConfigResources
+        let limit = isWholeList ? gateway.settings.maximumListBytes : gateway.settings.maximumResponseBytes
         var (rest, rows, bytes, refusal) = (Items.Iterator?.none, [Row](), 0, ApiError?.none)
         scans.run(for: link) { [self] in
             if rest == nil { rest = items().makeIterator() }
@@ -30,7 +32,7 @@ extension KafkaSession {
                 guard let next = try row(item) else { return true }
                 let size = next.encodedSize(version: header.apiVersion, isFlexible: isFlexible)
                 bytes += size
-                try reserve(size, of: bytes, for: ticket)
+                try reserve(size, of: bytes, limit: limit, for: ticket)
                 rows.append(next)
             } catch {
                 refusal = error as? ApiError ?? ApiError(.unknownServerError, "\(error)")
@@ -45,9 +47,8 @@ extension KafkaSession {
     }
 
     /// Counts a row of `size` bytes, with which the response has `total` bytes.
-    private func reserve(_ size: Int, of total: Int, for ticket: ResponseQueue.Ticket) throws(ApiError) {
+    private func reserve(_ size: Int, of total: Int, limit: Int, for ticket: ResponseQueue.Ticket) throws(ApiError) {
         scans.charge(size / Self.bytesPerStep)
-        let limit = gateway.settings.maximumResponseBytes
         guard total <= limit else {
             gateway.metrics.oversizedResponses += 1
             throw ApiError(.policyViolation, "the response would have more than \(limit) bytes; ask for less")

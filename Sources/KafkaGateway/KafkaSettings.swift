@@ -18,6 +18,9 @@ package struct KafkaSettings: Sendable {
     package var maximumFetchBytes = 56 << 20
     /// Maximum size of a response that lists or describes, in bytes.
     package var maximumResponseBytes = 64 << 20
+    /// Maximum size of a response to ListGroups or ListConfigResources, in bytes. Their clients cannot ask for less, so
+    /// it has room for all that the ledger allows.
+    package var maximumListBytes = 128 << 20
     /// Maximum number of partitions in all fetch sessions of the node. Each takes about 300 bytes.
     package var maximumSessionPartitions = 200_000
     /// Maximum number of topics or other items in one administrative request. Items beyond it are refused.

@@ -110,16 +110,16 @@ struct BoundedWorkTests {
         #expect(ResourceLimits()[.metadata] < KafkaSettings().maximumResponseBytes)
     }
 
-    /// Each way to make a group is tried once. Its charge tells how many such groups fit into half of the limit.
+    /// Each way to make a group is tried once. Its charge tells how many such groups fit into the limit.
     @Test(arguments: [(2, 8), (56, 8), (127, 8), (2, 1_024), (4_096, 8)])
-    func theGroupsOfOneUserFitIntoOneList(length: Int, typeLength: Int) throws {
+    func theGroupsOfAllUsersFitIntoOneList(length: Int, typeLength: Int) throws {
         let cluster = try TestCluster.ready(node: { $0.log.segmentBytes = 4 << 20 })
         try cluster.connect().create("t")
         let (hub, type) = (cluster.gateways[0].hub, ByteString(String(repeating: "p", count: typeLength)))
         let (ledger, topic) = (hub.replica.ledger, try #require(hub.broker.topicNumber(named: "t")))
         func name(_ letter: String) -> ByteString { ByteString(String(repeating: letter, count: length)) }
         func listed(_ charge: Int, of resource: Resource, row: Int) -> Int {
-            ledger.limits[resource] / 2 / charge * (length + row + 32)
+            ledger.limits[resource] / charge * (length + row + 32)
         }
         func listed(_ command: Command, _ resource: Resource, row: Int = 0) -> Int {
             let claim = hub.broker.claims(of: command, by: .anonymous).first { $0.resource == resource }
@@ -140,7 +140,26 @@ struct BoundedWorkTests {
             listed(ledger.localTotal(of: .groupMembers), of: .groupMembers, row: typeLength),
             listed(shared.size, of: .groupMembers, row: 0))
         let total = stored + members + listed(.subscriptions(start), .subscriptions)
-        #expect(total < KafkaSettings().maximumResponseBytes)
+        #expect(total < KafkaSettings().maximumListBytes)
+    }
+
+    /// A row has the name and at most 8 more bytes. A topic counts more than that for `metadata`.
+    @Test func allResourcesWithSettingsFitIntoOneList() {
+        let limits = ResourceLimits()
+        let total = limits[.metadata] + limits[.groupSettings] * (NameKind.group.maximumBytes + 8)
+        #expect(total < KafkaSettings().maximumListBytes)
+    }
+
+    @Test func wholeListsMayBeLargerThanOtherResponses() throws {
+        let cluster = try TestCluster.ready(kafka: { $0.maximumResponseBytes = 200 })
+        let (client, name) = (try cluster.connect(), ByteString(String(repeating: "n", count: 240)))
+        try client.create(name)
+        let partition = OffsetCommitRequest.Partition(partitionIndex: 0, committedOffset: 0)
+        let commit = OffsetCommitRequest(groupId: name, topics: [.init(name: name, partitions: [partition])])
+        _ = try client.call(commit, as: OffsetCommitResponse.self)
+        #expect(try client.call(ListGroupsRequest(), as: ListGroupsResponse.self).groups.map(\.groupId) == [name])
+        let listed: ListConfigResourcesResponse = try client.call(ListConfigResourcesRequest(resourceTypes: [2]))
+        #expect(listed.configResources.map(\.resourceName) == [name])
     }
 
     @Test func largeRequestsThatWaitForTheLeaderRunInSeveralTurns() throws {
