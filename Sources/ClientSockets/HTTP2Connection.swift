@@ -67,7 +67,7 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection, HTTP2H
     }
 
     private func deliver() {
-        while isReading, !isDeliveryQueued, let frame = session?.takeInput() {
+        while isReading, !isDeliveryQueued, let frame = session?.takeInput() ?? takeLogin() {
             link?.receive(frame)
             if shared.loop.isTurnOverBudget { deliverSoon() }
         }
@@ -82,6 +82,12 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection, HTTP2H
             if !connection.isReadingPaused { session.refuseStalledCalls() }
             deliver()
         }
+    }
+
+    /// Lets a client log in before its requests count as a stranger's. Other clients of its host could evict those.
+    private func takeLogin() -> ByteSlice? {
+        guard let session, session.heldBytes > HTTP2Memory.guaranteedBytes, link?.mustLogIn == true else { return nil }
+        return session.takeLogin()
     }
 
     private func deliverSoon() {

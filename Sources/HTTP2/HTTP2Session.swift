@@ -37,6 +37,7 @@ package final class HTTP2Session {
     private var cancelled = Deque<Int32>()
     /// Streams whose next message is large and incomplete, oldest first.
     private var large: [CallStream] = []
+    private var hasOfferedLogin = false
 
     package init() { openLibrary() }
 
@@ -70,6 +71,16 @@ package final class HTTP2Session {
             return event.frame
         }
         return nil
+    }
+
+    /// Returns the headers of the oldest call whose first message is arriving, as a frame of `CallInput`. It does so
+    /// only once, because a refused login ends the connection.
+    package func takeLogin() -> ByteSlice? {
+        guard failure == nil, !hasOfferedLogin,
+            let stream = streams.values.filter({ !$0.hasBegun && $0.input.count > 0 }).min(by: { $0.id < $1.id })
+        else { return nil }
+        hasOfferedLogin = true
+        return CallInput(.login, stream: stream.id, headers: stream.headers).frame
     }
 
     /// Decides what the stream's input needs next: an error, the owner, or more data.

@@ -1,6 +1,8 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastDigests
+import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastRocketMQWire
 import Testing
 
@@ -32,6 +34,23 @@ import Testing
         let signature = Digest.sha1.authenticate(ByteSlice(utf8: date), key: secret).upperHex.text
         headers[.authorization] = "MQv2-HMAC-SHA1 Credential=ann, Signature=\(signature)"
         return headers
+    }
+
+    @Test func theHeadersOfAnIncompleteCallLogItsClientIn() throws {
+        let cluster = try RocketMQCluster(count: 1)
+        var headers = try signedHeaders(cluster)
+        headers[.path] = GRPCMethod.sendMessage.path
+        let client = try cluster.connectGRPC(needsLogin: true)
+        client.deliver(CallInput(.login, stream: 1, headers: headers).frame)
+        cluster.settle()
+        #expect(try client.link?.account.owner == .user("ann") && client.takeMessages().isEmpty)
+        #expect(try client.code(.sendMessage, headers: headers) == .ok)
+
+        headers[.date] = "20231114T221321Z"
+        let forger = try cluster.connectGRPC(needsLogin: true)
+        forger.deliver(CallInput(.login, stream: 1, headers: headers).frame)
+        cluster.run(milliseconds: 500)
+        #expect(try GRPCCode(rawValue: forger.takeMessages().first?.message(1).integer(1) ?? 0) == .unauthorized)
     }
 
     @Test func aClientOfAnotherHostLogsInOnlyWithTLS() throws {

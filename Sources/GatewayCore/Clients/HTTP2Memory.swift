@@ -14,7 +14,8 @@ package protocol HTTP2Holder: AnyObject {
 /// Above a user's share, that user's connection with the oldest request loses its incomplete calls. Waiting could
 /// deadlock: a connection interleaves its requests, so it would wait while it holds memory.
 ///
-/// Clients that have not logged in have a budget of their own. There the host with the most bytes loses its calls.
+/// Clients that have not logged in have a budget of their own. There the host with the most bytes loses its calls. A
+/// client with a valid signature never needs that budget: it logs in by the headers of its first large request.
 package final class HTTP2Memory {
     private struct Claim {
         let holder: any HTTP2Holder
@@ -29,7 +30,7 @@ package final class HTTP2Memory {
     package static let minimumBytes = 64 << 20
     private static let bytesBeforeLogin = 32 << 20
     /// Size up to which a connection's requests are not counted, like those in the buffer of any other connection.
-    private static let guaranteedBytes = 128 << 10
+    package static let guaranteedBytes = 128 << 10
 
     /// Claims by the number of their link.
     private var claims: [UInt64: Claim] = [:]

@@ -46,7 +46,20 @@ final class GRPCSession: ClientSession {
         case .cancel:
             if telemetry?.stream == stream { telemetry = nil }
             calls.removeValue(forKey: stream)?.onCancel.take()?()
+        case .login: logIn(input, frame)
         }
+    }
+
+    /// Checks the signature of a call before its message has arrived. A valid one gets no response.
+    private func logIn(_ input: CallInput, _ frame: ByteSlice) {
+        guard link.mustLogIn, let method = GRPCMethod.byPath[input.headers[.path]] else { return }
+        let command = RemotingCommand(.heartbeat, opaque: input.stream, format: .binary, body: .empty)
+        let request = Request(command: command, frame: frame, responder: Responder(base, command))
+        let call = GRPCCall(self, method, request.responder, timeout: nil)
+        calls.updateValue(call, forKey: input.stream)?.onCancel.take()?()
+        guard gateway.authenticator.admit(request, headers: input.headers) else { return }
+        calls[input.stream] = nil
+        request.responder.finish()
     }
 
     private func begin(_ input: CallInput, _ headers: CallHeaders, _ frame: ByteSlice) {

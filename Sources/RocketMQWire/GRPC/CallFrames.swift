@@ -12,6 +12,8 @@ package struct CallInput {
         case end
         /// The client has given up the call.
         case cancel
+        /// The `headers` of a call whose message is incomplete, so that its signature is checked early.
+        case login
     }
 
     /// Maximum size of a message, in bytes.
