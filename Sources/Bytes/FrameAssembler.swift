@@ -105,7 +105,8 @@ package struct FrameAssembler {
         tail = kept
     }
 
-    private mutating func dropStorage() {
+    /// Frees the memory, and with it the buffered bytes.
+    package mutating func dropStorage() {
         storage = ByteSlice.empty.storage
         head = 0
         tail = 0

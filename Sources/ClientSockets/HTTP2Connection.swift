@@ -168,7 +168,7 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection, HTTP2H
         connection.closeAfterFlush()
         releaseSession()
         // The calls can no longer be answered, so they must not take messages while the socket lingers.
-        if session.failure != nil { shared.loop.soon { self.link.take()?.connectionEnded() } }
+        if session.failure != nil { shared.loop.soon { self.link?.endBeforeConnection() } }
     }
 
     private func releaseSession() {

@@ -97,6 +97,19 @@ struct ShareOfLimitsTests {
         #expect(!reader.isClosed && reader.responseBudget > 0 && links.count(where: \.isClosed) == 8)
     }
 
+    @Test func theOutputOfClosingConnectionsStaysWithinTheShare() throws {
+        let cluster = try RocketMQCluster(count: 1, node: { $0.limits[.unreadResponses] = 1_000_000 })
+        let eve = Tenant("eve", in: cluster)
+        let links = try (0..<5).map { _ in
+            let link = try eve.leaveUnread((64 << 10) + 200_000, milliseconds: 50)
+            link.endBeforeConnection()
+            return link
+        }
+        #expect(try eve.use(of: .unreadResponses).own == 400_000 && links.allSatisfy(\.isClosed))
+        for link in links { link.connectionEnded() }
+        #expect(try eve.use(of: .unreadResponses).own == 0)
+    }
+
     /// Ann has the oldest and the largest request, but Eve has the most.
     @Test func aUserLosesOnlyHerOwnIncompleteCalls() throws {
         let (cluster, memory) = (try RocketMQCluster(count: 1), HTTP2Memory())

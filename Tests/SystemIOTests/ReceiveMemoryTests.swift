@@ -69,6 +69,14 @@ import Testing
         #expect(memory.usedBytes == 60_000)
     }
 
+    @Test func aClosingConnectionKeepsNoFrame() throws {
+        defer { server.close() }
+        let connection = try #require(try begin(server, loop).recorder.connection)
+        #expect(turn(loop) { connection.assembler.bufferedBytes == large.count - 1 })
+        connection.closeAfterFlush()
+        #expect(memory.usedBytes == 0 && connection.assembler.bufferedBytes == 0)
+    }
+
     @Test func aFrameAboveTheLimitArrivesAlone() throws {
         let (loop, memory, server) = try Self.serve(limit: 1000, frameTimeout: .seconds(60))
         defer { server.close() }

@@ -123,6 +123,17 @@ package final class ClientLink {
     /// Called once, when the connection is gone, even if this node has closed it.
     package func connectionEnded() { hub.close(self) }
 
+    /// Ends the link while its connection still sends. The queued bytes count for the user until `connectionEnded`.
+    /// `ClientLimits` no longer sees them, so the connection is aborted if they exceed the user's share.
+    package func endBeforeConnection() {
+        guard let connection else { return }
+        hub.close(self)
+        count(unread: connection.queuedBytes)
+        guard chargedUnreadBytes > 0, responseBudget < 0 else { return }
+        connection.abort(reason: "the user exceeds the share of unread-answer-bytes")
+        count(unread: 0)
+    }
+
     /// Sends the responses that are ready, then closes the connection. `reason` is for the log.
     package func close(reason: String) {
         guard isOpen else { return }

@@ -168,6 +168,8 @@ extension Connection {
     package func closeAfterFlush(within timeout: Duration = .seconds(5)) {
         guard state == .open else { return }
         state = .flushing
+        // A large frame no longer counts for its user, so its memory must not stay until the socket closes.
+        assembler.dropStorage()
         endLargeFrame()
         closeLater(timeout)
         updateInterest()
