@@ -40,6 +40,9 @@ package final class KafkaSession: ClientSession {
 
     /// Size above which a worker thread decodes a frame, in bytes.
     private static let largeFrameBytes = 256 << 10
+    /// The same while the turn's budget is spent. Sockets take turns by connection, not by user, so one user's many
+    /// connections must not make the others wait for their decoding.
+    private static let largeFrameBytesWhenBusy = 8 << 10
     /// Number of items above which a request waits for a turn with budget, and its memory is counted.
     static let manyItems = 256
     private static let bytesPerItem = 64
@@ -85,7 +88,9 @@ package final class KafkaSession: ClientSession {
     /// Decodes a frame. Returns nil if a worker thread does so; the session then receives the frame again.
     private func decode(_ frame: ByteSlice) throws(KafkaRequestError) -> KafkaRequest? {
         if let result = decoded.take() { return try result.get() }
-        guard frame.count > Self.largeFrameBytes else { return try KafkaRequest.decode(frame: frame) }
+        guard frame.count > Self.largeFrameBytesWhenBusy, frame.count > Self.largeFrameBytes || scans.isSpent else {
+            return try KafkaRequest.decode(frame: frame)
+        }
         link.hold(frame) {
             Result { () throws(KafkaRequestError) in try KafkaRequest.decode(frame: frame) }
         } _: { [weak self] in

@@ -210,7 +210,7 @@ package final class ClientLink {
     ) {
         hold(frame)
         offloadedBytes = frame.count
-        hub.frameJobs.add(self) { [self] done in
+        hub.frameJobs.add(self, user: client.user) { [self] done in
             replica.compute(work) { [weak self] result in
                 done()
                 self?.offloadedBytes = 0

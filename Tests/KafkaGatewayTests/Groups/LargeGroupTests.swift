@@ -134,6 +134,26 @@ struct LargeGroupTests {
         #expect(try order.count == 9 && #require(order.firstIndex(of: "ann")) < 5)
     }
 
+    @Test func aSmallRequestPassesOnlyTheRequestsOfOtherUsers() throws {
+        let cluster = try TestCluster.ready()
+        let hub = cluster.gateways[0].hub
+        for name in ["a", "b", "c"] as [ByteString] { try cluster.connect().create(name, partitions: 10_000) }
+        var (proposed, completed) = ([ByteString](), 0)
+        func submit(_ commands: [Command], by user: ByteString) {
+            hub.submitInParts(
+                commands, for: hub.authorizer.nodeRights, by: .user(user), deadline: nil,
+                willPropose: { _ in proposed.append(user) }, completion: { _ in completed += 1 })
+        }
+        submit(hub.broker.topicNumbers.map { .topics(.delete($0)) }, by: "eve")
+        for (number, user) in [(1, "eve"), (2, "ann")] as [(UInt64, ByteString)] {
+            let id = TopicID(high: 9, low: number)
+            submit([.topics(.create(name: user, id: id, partitionCount: 3, configs: []))], by: user)
+        }
+        #expect(proposed == ["eve", "eve", "ann"])
+        cluster.run(milliseconds: 500)
+        #expect(completed == 3 && hub.broker.topicCount == 2)
+    }
+
     @Test func aCommitDoesNotPassAnEarlierDeletionOfItsConnection() throws {
         let cluster = try TestCluster.ready(nodes: 3)
         let leader = try cluster.elect()

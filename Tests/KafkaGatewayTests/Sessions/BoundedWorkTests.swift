@@ -72,6 +72,16 @@ struct BoundedWorkTests {
         #expect(try client.receive(ApiVersionsResponse.self).errorCode == .none)
     }
 
+    @Test func aBusyNodeDecodesABurstOnAnotherThread() throws {
+        let cluster = try TestCluster.ready()
+        let (hub, burst) = (cluster.gateways[0].hub, try (0..<6).map { _ in try cluster.connect() })
+        hub.scans.charge(ClientScans.stepsPerTurn)
+        for client in burst { try client.send(DescribeGroupsRequest(groups: Self.names(1_000))) }
+        #expect(hub.offloadedBytes > 6 * 20_000)
+        cluster.run(milliseconds: 2_000)
+        for client in burst { #expect(try client.receive(DescribeGroupsResponse.self).groups.count == 1_000) }
+    }
+
     @Test func aResponseThatWouldBeTooLargeBecomesAnError() throws {
         let cluster = try TestCluster.ready(kafka: { $0.maximumResponseBytes = 100_000 })
         let client = try cluster.connect()
