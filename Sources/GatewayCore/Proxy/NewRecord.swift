@@ -3,6 +3,14 @@ import HoldfastRecords
 
 /// Record that is about to be appended, and has no offset yet.
 package struct NewRecord: Equatable, Sendable {
+    /// Maximum size of a record in a batch, without key, value and headers, in bytes.
+    private static let recordFramingBytes = 36
+    /// Maximum size of the two lengths of a header, in bytes.
+    private static let headerFramingBytes = 10
+    private static let gatewayHeaderPrefix: ByteString = "hf."
+    /// Maximum size of a gateway's header that a quota does not count, in bytes.
+    private static let maximumFreeHeaderBytes = 64
+
     package var key: ByteSlice?
     package var value: ByteSlice?
     package var headers: [RecordHeader]
@@ -18,18 +26,18 @@ package struct NewRecord: Equatable, Sendable {
 
     /// Upper bound of the record's size in a batch, in bytes.
     var maximumSize: Int {
-        headers.reduce(36 + (key?.count ?? 0) + (value?.count ?? 0)) {
-            $0 + 10 + $1.name.count + ($1.value?.count ?? 0)
+        headers.reduce(Self.recordFramingBytes + (key?.count ?? 0) + (value?.count ?? 0)) {
+            $0 + Self.headerFramingBytes + $1.name.count + ($1.value?.count ?? 0)
         }
     }
 
     /// Size that a quota counts, in bytes: key, value and headers. The client has not sent the short header that a
     /// gateway adds at the end, so that one is free.
     var chargedSize: Int {
-        let size = maximumSize - 36 - 10 * headers.count
-        guard let last = headers.last, last.name.hasPrefix("hf."),
+        let size = maximumSize - Self.recordFramingBytes - Self.headerFramingBytes * headers.count
+        guard let last = headers.last, last.name.hasPrefix(Self.gatewayHeaderPrefix),
             case let own = last.name.count + (last.value?.count ?? 0),
-            own <= 64
+            own <= Self.maximumFreeHeaderBytes
         else { return size }
         return size - own
     }
