@@ -1,4 +1,4 @@
-"""Types of whole-number arguments, for the parsers of all commands."""
+"""Types of numeric arguments, for the parsers of all commands."""
 
 import argparse
 
@@ -13,3 +13,13 @@ def positive(text):
     if whole(text) == 0:
         raise argparse.ArgumentTypeError("must be at least 1")
     return int(text)
+
+
+def positive_number(text):
+    try:
+        value = float(text)
+    except ValueError:
+        value = 0
+    if not 0 < value < 1e6:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive number")
+    return value

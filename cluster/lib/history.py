@@ -265,6 +265,7 @@ class RoundVerdict:
     unseen: stored, but not read by a consumer
     anomalies, refused: errors that a consumer or a producer reported
     ended, leaks: nodes that ended without a cause, and those that hold too much memory or too many descriptors
+    elections: elections without a fault; mistimed: records whose append time is not the time of the majority
     confirmed, redelivered: totals of the queue clients; `QueueChecker` also counts lost and phantom messages
     returned: delivered after its ack; forgotten: gone without an ack; unflagged: delivered again without the flag
     torn: missing from an AMQP transaction of which a part was delivered
@@ -287,6 +288,8 @@ class RoundVerdict:
     refused: int = 0
     ended: int = 0
     leaks: int = 0
+    elections: int = 0
+    mistimed: int = 0
     confirmed: int = 0
     redelivered: int = 0
     returned: int = 0
@@ -307,7 +310,7 @@ class RoundVerdict:
 
     KINDS = ("lost", "phantom", "duplicates", "reordered", "inconsistent", "unseen", "anomalies", "refused",
              "ended", "leaks", "returned", "forgotten", "unflagged", "torn", "disconnected", "early", "aborted",
-             "moved", "skipped", "rewound")
+             "moved", "skipped", "rewound", "elections", "mistimed")
 
     @property
     def good(self):

@@ -159,6 +159,14 @@ def test_the_command_that_repeats_a_run_has_every_option():
         == "cluster/faults --brief --lying-disks --proxy"
 
 
+@pytest.mark.parametrize("words, problem", [
+    ("--seconds 5", "need --measure"), ("--measure full-links --brief", "--measure takes only")])
+def test_options_of_rounds_and_of_measurements_do_not_mix(words, problem, capsys):
+    with pytest.raises(SystemExit):
+        parse(words.split())
+    assert problem in capsys.readouterr().err
+
+
 def test_the_families_divide_all_classes():
     families = [classes_of([family]) for family in FAMILIES]
     assert sorted(name for names in families for name in names) == sorted(FAULTS) and all(families)

@@ -133,6 +133,18 @@ def test_classes_pass_over_the_proxy(known):
 
 
 @pytest.mark.long
+@pytest.mark.slow(seconds=20)
+@pytest.mark.parametrize("words", ["full-links --seconds 10", "replace-by-snapshot --gigabytes 0.05"])
+def test_a_short_measurement_ends_with_its_table(known, words):
+    """Its times are no test. So the measurement may miss its target for a pause, and nothing else."""
+    if known["thin-links"]:
+        pytest.skip(known["thin-links"])
+    done = subprocess.run(command("--measure", *words.split()), capture_output=True, text=True, timeout=400)
+    assert "elections" in done.stdout, done.stdout + done.stderr
+    assert done.returncode == 0 or re.search(r"FAILED\. The producer paused for \S+ s\.$", done.stderr), done.stderr
+
+
+@pytest.mark.long
 @pytest.mark.slow(seconds=35)
 def test_a_lying_disk_is_noticed(known):
     """If syncs do nothing, a power cut loses acknowledged records, and the suite must fail."""

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from arguments import positive as at_least_one, whole
+from arguments import positive as at_least_one, positive_number as positive, whole
 from bench import logins
 from bench.against import Against
 from bench.comparison import compare
@@ -352,16 +352,6 @@ def measure_once(arguments, binary):
     bench = Bench(argparse.Namespace(**{**vars(arguments), "runs": 1}), binary)
     bench.measure()
     return bench.raw
-
-
-def positive(text):
-    try:
-        value = float(text)
-    except ValueError:
-        value = 0
-    if not 0 < value < 1e6:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a positive number")
-    return value
 
 
 def program(text):

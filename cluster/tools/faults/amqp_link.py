@@ -19,6 +19,9 @@ METHOD, HEADER, BODY, HEARTBEAT = 1, 2, 3, 8
 # Reply code with which a node closes its connections when it stops, or has had no leader for too long
 CONNECTION_FORCED = 320
 HEARTBEAT_SECONDS = 1
+# Largest frame, and the part of a body that fits into it
+FRAME_BYTES = 131072
+PART_BYTES = FRAME_BYTES - 8
 
 
 class Refusal(Exception):
@@ -41,6 +44,8 @@ class Link:
         self.socket = socket.create_connection((host, int(port)), patience)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.patience, self.input, self.delivering = patience, bytearray(), None
+        # Size of the body that is being delivered, and its parts so far
+        self.body_size, self.body = 0, bytearray()
         self.heard = self.spoke = time.monotonic()
         # Called with the arguments of basic.deliver and the body
         self.on_delivery = None
@@ -57,7 +62,7 @@ class Link:
         self.expect(CONNECTION_START)
         self.send(CONNECTION_START_OK, bytes(4) + short("PLAIN") + b"\0\0\0\x0c\0guest\0guest" + short("en_US"))
         self.expect(CONNECTION_TUNE)
-        self.send(CONNECTION_TUNE_OK, struct.pack(">HIH", 1, 131072, heartbeat_seconds))
+        self.send(CONNECTION_TUNE_OK, struct.pack(">HIH", 1, FRAME_BYTES, heartbeat_seconds))
         self.call(CONNECTION_OPEN, short("/") + bytes(2))
         self.call(CHANNEL_OPEN, bytes(1))
 
@@ -84,7 +89,8 @@ class Link:
     def publish(self, queue, body):
         """Publishes a persistent, mandatory message through the default exchange."""
         header = struct.pack(">HHQHB", PUBLISH[0], 0, len(body), 0x1000, 2)
-        self.send(PUBLISH, bytes(3) + short(queue) + b"\1", frame(HEADER, 1, header) + frame(BODY, 1, body))
+        parts = b"".join(frame(BODY, 1, body[at:at + PART_BYTES]) for at in range(0, len(body), PART_BYTES))
+        self.send(PUBLISH, bytes(3) + short(queue) + b"\1", frame(HEADER, 1, header) + parts)
 
     def declare(self, queue, is_passive):
         """Returns the numbers of ready messages and of consumers. The queue never gives up on a message."""
@@ -97,8 +103,12 @@ class Link:
         """Returns the next method as (numbers, arguments), or None at `deadline`. Deliveries go to `on_delivery`."""
         while found := self._frame(deadline):
             kind, payload = found
+            if kind == HEADER:
+                self.body_size, self.body = struct.unpack_from(">Q", payload, 4)[0], bytearray()
             if kind == BODY:
-                self.on_delivery(self.delivering, payload)
+                self.body += payload
+                if len(self.body) >= self.body_size:
+                    self.on_delivery(self.delivering, bytes(self.body))
             if kind != METHOD:
                 continue
             method, arguments = struct.unpack_from(">HH", payload), payload[4:]

@@ -4,17 +4,21 @@ import os
 import random
 import time
 
-from faults import links, report, storage
+from faults import links, measurements, report, storage
 from faults.catalogue import FAULTS, classes_of
 from faults.checkers import Checkers
+from faults.machines import ClockNode, MovingNode, why_no_compiler
 from faults.outcomes import READ_AGAIN, RunFolder
+from faults.placed import PlacedNode
 from faults.proxied import ProxyNetwork
 from faults.rounds import Round, read_again
 from faults.stage import Stage
 from nodes import ClusterError, default_root, require_binary
 
 SITES = 3
-NODES = 3
+# Stages that have not three nodes, and those whose nodes are no plain `PlacedNode`
+NODE_COUNTS = {"five": 5}
+NODE_TYPES = {"clocks": ClockNode, "moving": MovingNode}
 # Further rounds that the control gets to lose a record. A stalled disk can keep a cut-off leader from acknowledging.
 CONTROL_ATTEMPTS = 3
 
@@ -70,12 +74,18 @@ class Campaign:
         self.pace = 1 / 3 if arguments.brief else 1.0
         root_problem = "--proxy" if arguments.proxy else "not root" if os.geteuid() != 0 else None
         self.kernel_problem = root_problem or links.why_not()
+        self.no_namespaces = f"it needs network namespaces and nftables ({self.kernel_problem})"
         self.machine = {"strace": storage.why_no_strace(), "loop": root_problem or storage.why_no_loop_devices(),
-                        "fuse": root_problem or storage.why_no_fuse()}
+                        "fuse": root_problem or storage.why_no_fuse(), "gcc": why_no_compiler(),
+                        "bandwidth": self.no_namespaces if self.kernel_problem else links.why_no_limits()}
 
     def run(self):
         if self.arguments.list:
             return self.print_list()
+        if self.arguments.measure:
+            if reason := self.machine["bandwidth"]:
+                raise ClusterError(f"the measurement '{self.arguments.measure}' cannot run here: {reason}")
+            return measurements.run(self.arguments)
         plan, skipped = {}, {}
         for name in classes_of(self.arguments.only):
             if reason := self.why_not(FAULTS[name]):
@@ -123,7 +133,7 @@ class Campaign:
         network = ProxyNetwork if self.uses_proxy(fault.stage) else links.KernelNetwork
         for need in sorted(fault.needs - network.can):
             if need not in self.machine:
-                return f"it needs network namespaces and nftables ({self.kernel_problem})"
+                return self.no_namespaces
             if self.machine[need] is not None:
                 return self.machine[need]
         return None
@@ -135,7 +145,7 @@ class Campaign:
     def network(self, stage):
         kind = ProxyNetwork if self.uses_proxy(stage) else links.KernelNetwork
         if kind not in self.networks:
-            self.networks[kind] = kind(NODES, SITES)
+            self.networks[kind] = kind(max(NODE_COUNTS.values()), SITES)
         return self.networks[kind]
 
     @staticmethod
@@ -151,7 +161,7 @@ class Campaign:
 
     def open_stage(self, name):
         stage = Stage(name, self.network(name), self.storage(name), require_binary(), self.arguments.port_offset,
-                      self.arguments.rate)
+                      self.arguments.rate, NODE_COUNTS.get(name, 3), NODE_TYPES.get(name, PlacedNode))
         try:
             stage.open()
             if self.arguments.lying_disks and name == "forgetful":

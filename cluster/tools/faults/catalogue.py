@@ -8,8 +8,8 @@ from typing import Callable
 class Fault:
     """A fault class. `inject` breaks something for a while and may heal it.
 
-    words: description for --list; stage: kind of network and disks, see `Campaign`; needs: abilities that the network
-    or the machine must have; second: whether a second fault may follow while the cluster recovers;
+    words: description for --list; stage: kind of network, disks and nodes, see `Campaign`; needs: abilities that the
+    network or the machine must have; second: whether a second fault may follow while the cluster recovers;
     control_loses: whether a leader goes on without a majority for a moment, so that leader-only acks must lose records.
     """
     name: str
@@ -28,7 +28,8 @@ class Fault:
 
 FAULTS = {}
 # Each family, with the modules that define its classes
-FAMILIES = {"partition": ("cuts",), "crash": ("crashes", "storms"), "disk": ("disks",), "members": ("members",)}
+FAMILIES = {"partition": ("cuts",), "crash": ("crashes", "storms"), "disk": ("disks",), "members": ("members",),
+            "network": ("networks",), "clock": ("clocks",), "five": ("five_nodes",)}
 
 
 def fault(name, words, stage="links", needs=(), second=True, control_loses=False):

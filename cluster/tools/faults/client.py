@@ -19,6 +19,8 @@ from history import NO_PLACE, NOT_YET, record
 # after 30 s that its leader neither answers nor resets the connection.
 RECONNECT = {"reconnect.backoff.ms": 50, "reconnect.backoff.max.ms": 500, "socket.timeout.ms": 2000,
              "socket.connection.setup.timeout.ms": 1000}
+# Timeouts of a producer: those of the suite, and the only one that the handbook advises its readers to set
+TIMEOUTS = {"quick": {"request.timeout.ms": 1500, **RECONNECT}, "advised": {"socket.timeout.ms": 5000}}
 
 
 class Writing(threading.Thread):
@@ -30,8 +32,8 @@ class Writing(threading.Thread):
         self.rate, self.size = settings["rate"], settings["size"]
         self.producer = Producer({
             "bootstrap.servers": settings["bootstrap"], "client.id": settings["site"], "acks": settings["acks"],
-            "linger.ms": 5, "enable.idempotence": settings["idempotent"], "request.timeout.ms": 1500,
-            "error_cb": self._on_error, **RECONNECT,
+            "linger.ms": 5, "enable.idempotence": settings["idempotent"], "error_cb": self._on_error,
+            **TIMEOUTS[settings.get("timeouts", "quick")],
             # Only this log shows why a record that is stored twice was sent again.
             "debug": "eos", "log_level": 7})
         self.sent, self.acknowledged, self.places = array("d"), array("d"), array("q")

@@ -27,10 +27,11 @@ code, pre { background: #f3f4f6; padding: .15em .4em; overflow-wrap: anywhere } 
 def write_report(folder, outcomes):
     run = folder.description()
     failures = [failure(number, outcome, run) for number, outcome in enumerate(outcomes, 1) if not outcome.good]
+    sizes = " or ".join(map(str, sorted({outcome.nodes for outcome in report.played(outcomes)}))) or "No"
     sections = [
         f"<p class='verdict{' bad' * bool(report.objections(outcomes, run))}'>"
         f"{escape(report.verdict(outcomes, run))}</p>",
-        f"<p>Three nodes, {escape(run['network'])}; started {escape(run['started'])}.<br>"
+        f"<p>{sizes} nodes, {escape(run['network'])}; started {escape(run['started'])}.<br>"
         f"Repeat the run: <code>{escape(run['command'])}</code><br>"
         f"Check this history again: <code>cluster/faults --check {escape(report.shown(folder.path))}</code></p>",
         *(["<h2>Failed rounds</h2>", *failures] if failures else []),

@@ -5,10 +5,15 @@ import os
 import sys
 from pathlib import Path
 
-from arguments import positive, whole
-from faults import crashes, cuts, disks, members, spaces, storms  # noqa: F401 (the classes register themselves)
+from arguments import positive, positive_number, whole
+from faults import clocks, crashes, cuts, disks, five_nodes, members, networks, storms  # noqa: F401 (they register)
+from faults import spaces
 from faults.catalogue import FAMILIES, FAULTS
 from nodes import ClusterError, default_root, lock, running_as
+
+MEASUREMENTS = ("full-links", "replace-by-log", "replace-by-snapshot")
+# The options that only --measure takes, and those that it takes, too
+MEASURE_OPTIONS, SHARED_OPTIONS = {"megabits", "seconds", "gigabytes"}, {"measure", "port_offset"}
 
 
 def fault_name(text):
@@ -21,7 +26,7 @@ def fault_name(text):
 def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/faults", allow_abbrev=False,
-        description="Breaks a three-node cluster of its own while Kafka, AMQP and RocketMQ clients write and read. "
+        description="Breaks a cluster of its own while Kafka, AMQP and RocketMQ clients write and read. "
                     "Each round injects a fault, heals it, and compares what the clients were told with what is "
                     "stored. The history and an HTML report are saved in .cluster/fault-runs. Exit code 1 if a "
                     "property is broken, such as by a lost message, or if a healed cluster does not serve.",
@@ -42,7 +47,22 @@ def parse(arguments):
     parser.add_argument("--proxy", action="store_true",
                         help="connect everything through a proxy in user space, as for users other than root")
     parser.add_argument("--port-offset", type=whole, default=4000, help="first port offset to try (default 4000)")
+    group = parser.add_argument_group(
+        "measurements on thin links", "They run instead of the rounds, and need root and 10 GB of disk space.")
+    group.add_argument("--measure", choices=MEASUREMENTS, metavar="NAME",
+                       help="full-links: Kafka and AMQP clients fill the links; exit code 1 after an election. "
+                            "replace-by-log, replace-by-snapshot: a new node replaces a dead one; exit code 1 if a "
+                            "producer pauses for 1 s")
+    group.add_argument("--megabits", type=positive, default=100, help="speed of each link in Mbit/s (default 100)")
+    group.add_argument("--seconds", type=positive, default=600, help="duration of full-links (default 600)")
+    group.add_argument("--gigabytes", type=positive_number, default=1,
+                       help="GB of records that the new node copies (default 1)")
     parsed = parser.parse_args(arguments)
+    given = {name for name, value in vars(parsed).items() if value != parser.get_default(name)}
+    if parsed.measure and given - MEASURE_OPTIONS - SHARED_OPTIONS:
+        parser.error("--measure takes only --megabits, --seconds, --gigabytes and --port-offset")
+    if not parsed.measure and given & MEASURE_OPTIONS:
+        parser.error("--megabits, --seconds and --gigabytes need --measure")
     if parsed.check and parsed != parser.parse_args(["--check", str(parsed.check)]):
         parser.error("--check takes no other option")
     return parsed

@@ -23,12 +23,13 @@ READ_AGAIN = "read-again"
 class Outcome:
     """A round. Points in time are monotonic seconds. Durations are None if the class does not measure them.
 
-    stage: serial number of the cluster; its rounds share their checkers
+    stage: serial number of the cluster; its rounds share their checkers; nodes: its size
     told: what was done; problem: error that stopped the round; fired: how often the fault took effect
     faults: [start, end] of each fault; roles: [time, node, role, term] of each change that a node has logged
     failover, recovery: from the fault, and from healing, until clients were served again
     queue_failover, queue_recovery: the same for the AMQP clients
     rocketmq_failover, rocketmq_recovery: the same for the RocketMQ clients
+    advised_failover: the same for a Kafka producer that has only the timeout that the handbook advises
     unavailable: longest time without an acknowledgement
     histories: what each workload's clients did and saw; complete: the workloads that were read back
     findings: [workload, kind, words] of errors that the suite saw itself, such as a node that ended
@@ -50,7 +51,9 @@ class Outcome:
     queue_recovery: float | None = None
     rocketmq_failover: float | None = None
     rocketmq_recovery: float | None = None
+    advised_failover: float | None = None
     unavailable: float = 0.0
+    nodes: int = 3
     histories: dict = field(default_factory=dict, repr=False)
     complete: list = field(default_factory=list)
     findings: list = field(default_factory=list)

@@ -16,6 +16,11 @@ def end_in_words(code):
     return f"signal {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
 
 
+def highest_term(cluster):
+    """The highest term of the running nodes. Each election raises it."""
+    return max(wait_until(node.status, 30, f"the status of {node}")["term"] for node in cluster.running())
+
+
 class PlacedNode(Node):
     """A node in the network of a stage instead of on loopback.
 
@@ -40,18 +45,30 @@ class PlacedNode(Node):
     def bootstrap(self):
         return self.network.kafka_address(self.number, self.kafka_port)
 
+    @property
+    def listen_host(self):
+        """Address on which the Kafka port and the peer port listen."""
+        return self.host
+
+    @property
+    def advertised(self):
+        """Address that Kafka clients are told."""
+        return self.bootstrap
+
+    def address_of_peer(self, number):
+        return self.network.peer_address(self.number, number, self.cluster.shape.ports.of("peer", number))
+
     def check_ports(self):
         """Does nothing. In its own namespace a node can use any port; on loopback it reports a port in use itself."""
 
     def serve_command(self):
-        shape, network, ports = self.cluster.shape, self.network, self.cluster.shape.ports
-        numbers = range(1, shape.nodes + 1)
-        peers = ",".join(f"{n}={network.peer_address(self.number, n, ports.of('peer', n))}" for n in numbers)
+        peers = ",".join(f"{n}={self.address_of_peer(n)}" for n in self.cluster.shape.ever())
         return [
-            *network.prefix(f"n{self.number}"), *self.wrapper, str(self.cluster.binary), "serve",
-            "--data", str(self.data), "--node-id", str(self.number), "--kafka-listen", f"{self.host}:{self.kafka_port}",
-            "--peer-listen", f"{self.host}:{self.peer_port}", "--admin-listen", self.admin, "--peers", peers,
-            "--kafka-advertise", self.bootstrap, *self.amqp_options(), *self.rocketmq_options(),
+            *self.network.prefix(f"n{self.number}"), *self.wrapper, str(self.cluster.binary), "serve",
+            "--data", str(self.data), "--node-id", str(self.number),
+            "--kafka-listen", f"{self.listen_host}:{self.kafka_port}", "--kafka-advertise", self.advertised,
+            "--peer-listen", f"{self.listen_host}:{self.peer_port}", "--peers", peers,
+            "--admin-listen", self.admin, *self.amqp_options(), *self.rocketmq_options(),
             *self.management_options(), *self.cluster.serve_options,
         ]
 

@@ -87,6 +87,8 @@ WORKLOADS = {
     "nodes": Workload("Nodes", "", lambda _: 0, {
         "ended": "No process ends without a cause.",
         "leaks": "No node keeps too many open files, or too much memory.",
+        "elections": "No load on a thin link causes an election.",
+        "mistimed": "After one clock has jumped, a new record gets the right append time.",
     }),
 }
 

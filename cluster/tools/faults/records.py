@@ -14,10 +14,10 @@ SIZE = 100
 
 class RecordTraffic:
     """writers: for each site from the first on, the producer's `acks`, whether it is idempotent, and its share of the
-    stage's rate."""
+    stage's rate. timeouts: a key of `client.TIMEOUTS`."""
 
-    def __init__(self, stage, topic, writers):
-        self.stage, self.topic, self.writers, self.sites = stage, topic, writers, []
+    def __init__(self, stage, topic, writers, timeouts="quick"):
+        self.stage, self.topic, self.writers, self.timeouts, self.sites = stage, topic, writers, timeouts, []
         # For each partition: the offset at which the round began, and the records of all judged rounds
         self.began_at = [0] * PARTITIONS
         self.archive = [array("q") for _ in range(PARTITIONS)]
@@ -31,7 +31,7 @@ class RecordTraffic:
             self.sites.append(ClientSite(name, stage.network.prefix(name), log))
             self.sites[-1].ask("begin", site=name, writer=number, acks=acks, idempotent=idempotent, size=SIZE,
                                rate=stage.rate * share, bootstrap=stage.cluster.bootstrap, topic=self.topic,
-                               partitions=PARTITIONS, bases=[0] * PARTITIONS)
+                               partitions=PARTITIONS, bases=[0] * PARTITIONS, timeouts=self.timeouts)
 
     def resume(self):
         ask_all(self.sites, "resume")

@@ -124,7 +124,9 @@ def goal_rows(outcomes):
              for clients, prefix in (("Kafka", ""), ("AMQP", "queue_"), ("RocketMQ", "rocketmq_"))
              for words, name, fault, aim in (("after kill -9 of the leader", "failover", "kill-leader", 2),
                                              ("after the leader is cut off", "failover", "isolate-leader", 5),
+                                             ("after the leader falls silent", "failover", "silent-leader", 5),
                                              ("after the end of a fault", "recovery", None, 3))]
+    lines.append(("Kafka producer with only socket.timeout.ms=5000, silent leader", p99("advised_failover"), 15))
     lines.append(("Kafka clients around a planned change of leader", max(handed, default=None), 0.2))
     return [("served again, in 99 % of the rounds", "within", "target", ""),
             *((words, seconds(value), f"{aim:g} s", "" if value <= aim else "missed")

@@ -52,7 +52,7 @@ class Round:
         self.network, self.cluster = stage.network, stage.cluster
         self.own_seed = f"{fault.name} {seed}"
         self.random = random.Random(self.own_seed)
-        self.outcome = Outcome(fault.name, seed, stage.number)
+        self.outcome = Outcome(fault.name, seed, stage.number, nodes=len(stage.cluster.nodes))
         self.injected_at = self.healed_at = None
         # Names of the sites whose queue clients must be served before the fault is healed
         self.awaited = []
@@ -85,6 +85,10 @@ class Round:
             if self.is_brief:
                 # The messages that wait now become due during the fault. Later ones would prolong the round.
                 self.stage.rocketmq.send_only_plain()
+
+    def found(self, kind, words):
+        """Notes that the nodes have broken the property `kind`. The round goes on, and fails."""
+        self.outcome.findings.append(["nodes", kind, words])
 
     def hits_only(self, *nodes):
         """Notes that all other nodes stay up and connected, so they must keep their AMQP connections."""

@@ -1,4 +1,4 @@
-"""A stage: three nodes with some kind of network and storage, and the client sites. Rounds are played on it."""
+"""A stage: nodes with some kind of network and storage, and the client sites. Rounds are played on it."""
 
 import itertools
 import os
@@ -9,6 +9,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from faults import rocketmq_traffic
+from faults.extra_clients import ExtraClients
 from faults.kafka_workloads import kafka_traffic
 from faults.outcomes import CONTROL
 from faults.placed import PlacedNode
@@ -20,7 +21,6 @@ from history import QUIET
 from nodes import Cluster, ClusterError, default_root, free_ports, wait_until
 
 TOPIC = "faults"
-NODES = 3
 # Small files, so that nodes begin new segments and take snapshots during the faults.
 LOG_SETTINGS = ("--segment-bytes", str(4 << 20))
 SERVE_SETTINGS = (*LOG_SETTINGS, "--snapshot-bytes", str(8 << 20), "--max-request-bytes", str(4 << 20),
@@ -36,7 +36,7 @@ _serial_numbers = itertools.count(1)
 
 
 class Stage:
-    def __init__(self, name, network, storage, binary, offset, rate):
+    def __init__(self, name, network, storage, binary, offset, rate, nodes=3, node_type=PlacedNode):
         self.name, self.network, self.storage, self.rate = name, network, storage, rate
         self.directory = default_root() / "faults" / name
         # A killed run may have left files. Its processes have ended with it.
@@ -48,18 +48,19 @@ class Stage:
         self.queues = QueueTraffic(self)
         self.rocketmq = rocketmq_traffic.RocketMQTraffic(self, PARTITIONS)
         self.shares = ShareTraffic(self, PARTITIONS)
+        self.extras = ExtraClients(self)
         # All workloads, by their names in a round's histories
         self.workloads = {"records": self.records, CONTROL: self.control, "kafka": self.kafka, "queues": self.queues,
                           "rocketmq": self.rocketmq, "shares": self.shares}
         self.round = 0
-        # The empty topic that only the present round has; none before the first round
+        # The topic that only the present round has; none before the first round
         self.round_topics = set()
         ports = free_ports(offset)
         network.bind(ports)
         self.cluster = Cluster.create(
-            self.directory, NODES, ports, binary, ephemeral=True,
+            self.directory, nodes, ports, binary, ephemeral=True,
             serve_options=(*SERVE_SETTINGS, *storage.serve_settings), format_options=LOG_SETTINGS,
-            node_type=lambda cluster, n: PlacedNode(cluster, n, network))
+            node_type=lambda cluster, n: node_type(cluster, n, network))
 
     def open(self):
         self.storage.prepare(self.cluster)
@@ -70,9 +71,9 @@ class Stage:
             workload.open()
         self.resources = Resources(self.cluster)
 
-    def _change_topics(self, create, delete=()):
+    def _change_topics(self, create, delete=(), settings=None):
         admin = AdminClient({"bootstrap.servers": self.cluster.bootstrap, **QUIET})
-        usual, own = self.storage.topic_settings, {CONTROL: {"holdfast.acks.leader": "allow"}}
+        usual, own = self.storage.topic_settings | (settings or {}), {CONTROL: {"holdfast.acks.leader": "allow"}}
         futures = admin.create_topics([NewTopic(name, PARTITIONS, config=usual | own.get(name, {})) for name in create])
         if delete:
             futures |= admin.delete_topics(list(delete))
@@ -102,12 +103,13 @@ class Stage:
             os.truncate(site.log, 0)
         self.network.seed(seed)
 
-    def replace_topic(self):
-        """Creates an empty topic for this round and deletes the one of the round before."""
+    def replace_topic(self, settings=None):
+        """Creates an empty topic for this round and deletes the one before. Returns its name."""
         self.round += 1
         topic = f"round-{self.round}"
-        self._change_topics(create=[topic], delete=self.round_topics)
+        self._change_topics(create=[topic], delete=self.round_topics, settings=settings)
         self.round_topics = {topic}
+        return topic
 
     def compare_topics(self, seconds):
         """Raises ClusterError unless the topics are those that were created and not deleted."""

@@ -205,16 +205,20 @@ class RebootingStorage(ForgetfulStorage):
 
 def build_forgetful(directory):
     """Compiles the forgetful file system into `directory` and returns the path of the program."""
-    directory.mkdir(parents=True, exist_ok=True)
-    program = directory / "forgetful"
-    if program.exists() and program.stat().st_mtime > FORGETFUL.stat().st_mtime:
-        return program
-    done = subprocess.run(
-        ["gcc", "-O2", "-Wall", "-Wextra", "-Wno-format-truncation", "-D_FILE_OFFSET_BITS=64", "-I/usr/include/fuse3",
-         str(FORGETFUL), "-o", str(program), "-lfuse3", "-lpthread"], capture_output=True, text=True)
+    return compile_c(FORGETFUL, directory / "forgetful", "-Wno-format-truncation", "-D_FILE_OFFSET_BITS=64",
+                     "-I/usr/include/fuse3", "-lfuse3", "-lpthread")
+
+
+def compile_c(source, product, *options):
+    """Compiles `source` unless `product` is newer. Returns `product`."""
+    product.parent.mkdir(parents=True, exist_ok=True)
+    if product.exists() and product.stat().st_mtime > source.stat().st_mtime:
+        return product
+    done = subprocess.run(["gcc", "-O2", "-Wall", "-Wextra", str(source), "-o", str(product), *options],
+                          capture_output=True, text=True)
     if done.returncode != 0:
-        raise ClusterError(f"{FORGETFUL.name} does not compile: {done.stderr.strip()}")
-    return program
+        raise ClusterError(f"{source.name} does not compile: {done.stderr.strip()}")
+    return product
 
 
 def why_no_loop_devices():

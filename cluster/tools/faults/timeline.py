@@ -38,13 +38,13 @@ def leaderships(outcomes):
 def draw(rounds, leaders, origin):
     """Returns a PNG of consecutive rounds. `leaders` is from `leaderships`; `origin` is the time of second 0."""
     figure = Figure(figsize=(12, 4.6), dpi=110)
-    latency, roles = figure.subplots(2, sharex=True, height_ratios=(4, 1))
+    latency, roles = figure.subplots(2, sharex=True, height_ratios=(12, rounds[0].nodes))
     figure.subplots_adjust(left=0.075, right=0.99, top=0.93, bottom=0.21, hspace=0.06)
     limits = rounds[0].began - origin, rounds[-1].ended - origin
     roles.set_xlim(*limits)
     draw_faults(latency, roles, rounds, origin)
     draw_writes(latency, [one for outcome in rounds for one in outcome.operations], origin)
-    draw_leaders(roles, leaders, origin, limits)
+    draw_leaders(roles, leaders, origin, limits, range(1, rounds[0].nodes + 1))
     for axes in (latency, roles):
         axes.spines[["top", "right"]].set_visible(False)
         axes.tick_params(labelsize=9)
@@ -84,7 +84,7 @@ def draw_writes(axes, operations, origin):
     axes.set_ylabel("latency", labelpad=2)
 
 
-def draw_leaders(axes, leaders, origin, limits):
+def draw_leaders(axes, leaders, origin, limits, nodes):
     for node, term, start, end in leaders:
         start, end = max(start - origin, limits[0]), min(end - origin, limits[1])
         if start < end:
@@ -92,7 +92,7 @@ def draw_leaders(axes, leaders, origin, limits):
         if (share := (end - start) / (limits[1] - limits[0])) > 0.015:
             axes.text((start + end) / 2, node, f"term {term}" if share > 0.05 else term, color="white", fontsize=8,
                       ha="center", va="center_baseline")
-    axes.set(ylim=(3.6, 0.4), yticks=[1, 2, 3], yticklabels=["node 1", "node 2", "node 3"], ylabel="leader")
+    axes.set(ylim=(nodes[-1] + 0.6, 0.4), yticks=nodes, yticklabels=[f"node {n}" for n in nodes], ylabel="leader")
     axes.set_xlabel("seconds since the start of the run", fontsize=9, labelpad=1)
 
 
