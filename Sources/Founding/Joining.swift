@@ -36,7 +36,7 @@ package final class Joining {
     package func onInquiry(_ frame: ByteSlice, from peer: NodeID) -> ByteSlice? {
         // A leader that has just lost its majority admits nobody: `holdfast recover` will change the cluster id.
         let voters = node.replica.raft.membership.voters
-        let hasMajority = voters.count { node.connectedPeers.contains(NodeID($0)) } >= voters.count / 2
+        let hasMajority = node.replica.membership.activeVoterCount > voters.count / 2
         let leads = node.replica.leader != nil && hasMajority
         let admission: Answer.Admission = !leads ? .notLeader : node.connectedPeers.contains(peer) ? .idInUse : .open
         return Answer.round(of: frame).map(Answer.formatted(plan, admission).encoded)

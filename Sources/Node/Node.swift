@@ -44,6 +44,7 @@ package final class Node {
 
     package func tick() {
         replica.tick()
+        if replica.isStopping { beginLeadershipTransfer() }
         for respond in forwards.takeExpired(now: clock.now) { respond(nil) }
     }
 
@@ -147,19 +148,19 @@ package final class Node {
         return true
     }
 
-    /// Begins to transfer leadership to another voter. When that has succeeded, `replica.isLeader` is false.
-    package func beginLeadershipTransfer() {
-        guard replica.isLeader else { return }
-        let others = replica.raft.membership.voters.filter { $0 != identity.node.rawValue }
-        let connected = others.filter { connectedPeers.contains(NodeID($0)) }
-        let withCapacity = connected.filter { !replica.diskSpace.isLow(NodeID($0)) }
-        guard let target = (withCapacity.isEmpty ? connected : withCapacity).max(by: { matched($0) < matched($1) })
-        else { return }
-        replica.transferLeadership(to: NodeID(target))
+    /// Prepares this node for its end. It no longer campaigns. If it leads, it tries one successor after another.
+    package func beginStop() {
+        replica.isStopping = true
+        replica.consensus.raft.mustNotCampaign = true
+        beginLeadershipTransfer()
     }
 
-    private func matched(_ peer: MemberID) -> UInt64 {
-        replica.raft.progress(of: peer)?.matched ?? 0
+    /// Begins to transfer leadership to the best successor, if there is one. When that has succeeded,
+    /// `replica.isLeader` is false.
+    package func beginLeadershipTransfer() {
+        guard replica.isLeader, !replica.hasTransferTarget else { return }
+        let withCapacity = replica.raft.successor { !replica.diskSpace.isLow(NodeID($0)) }
+        if let target = withCapacity ?? replica.raft.successor() { replica.transferLeadership(to: NodeID(target)) }
     }
 }
 

@@ -2,12 +2,30 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
+/// Progress of a member that copies the leader's data. A copy by snapshot goes on by log.
+package struct CopyProgress: Equatable, Sendable {
+    package enum Source: String, Sendable {
+        case log, snapshot
+    }
+
+    package let source: Source
+    /// Log entries, or bytes of the snapshot.
+    package let done: UInt64
+    package let total: UInt64
+}
+
 /// State of a node, for the admin port, the status command and metrics.
 package struct NodeStatus: Sendable {
     package struct Follower: Sendable {
         package let node: NodeID
         package let matchedIndex: UInt64
         package let isConnected: Bool
+        package let answers: Bool
+        package let isInSync: Bool
+        /// Time since the first entry that its disk lacks was committed; 0 if it has all committed entries.
+        package let lagMilliseconds: Int64
+        /// Nil unless the member answers, is not in sync, and lacks committed entries.
+        package let copy: CopyProgress?
     }
 
     package let node: NodeID
@@ -27,7 +45,7 @@ package struct NodeStatus: Sendable {
     package let isMember: Bool
     /// The other members as the leader sees them; empty on other nodes.
     package let followers: [Follower]
-    /// Whether clients can use this node: it knows a leader, is caught up, and the other nodes know its address.
+    /// Whether clients can use this node: it leads or is in sync, and the other nodes know its address.
     package let isReady: Bool
     /// Whether the node still lacks entries that it had acknowledged and then lost. Until it has them again, its vote
     /// counts only if all voters vote for the same candidate.
@@ -42,15 +60,9 @@ extension Node {
     package var status: NodeStatus {
         let membership = replica.raft.membership
         let others = (membership.voters + membership.learners).filter { $0 != identity.node.rawValue }
-        let followers =
-            replica.raft.role != .leader
-            ? []
-            : others.map {
-                NodeStatus.Follower(
-                    node: NodeID($0), matchedIndex: replica.raft.progress(of: $0)?.matched ?? 0,
-                    isConnected: connectedPeers.contains(NodeID($0)))
-            }
-        let isCaughtUp = !replica.lacksState && replica.appliedIndex >= replica.raft.commitIndex
+        let followers = others.compactMap(follower)
+        let isCaughtUp =
+            replica.raft.isInSync(identity.node.rawValue) && replica.appliedIndex >= replica.raft.commitIndex
         return NodeStatus(
             node: identity.node, role: replica.raft.role, term: replica.raft.term, leader: replica.leaderID,
             firstIndex: replica.log.firstIndex, lastIndex: replica.raft.lastPosition.index,
@@ -60,8 +72,26 @@ extension Node {
             configurationIndex: replica.raft.membershipIndex, isMember: membership.contains(identity.node.rawValue),
             followers: followers,
             isReady: replica.membership.isAdvertised
-                && (replica.isLeader ? replica.leader != nil : replica.leaderID != nil && isCaughtUp),
+                && (replica.isLeader ? replica.leader != nil : isCaughtUp),
             isRejoining: replica.raft.isRejoining, diskSpace: replica.diskSpace.lastReading,
             areWritesBlocked: replica.diskSpace.areWritesBlocked)
+    }
+
+    private func follower(_ member: MemberID) -> NodeStatus.Follower? {
+        guard let progress = replica.raft.progress(of: member) else { return nil }
+        let (answers, isInSync) = (replica.raft.answers(member), replica.raft.isInSync(member))
+        let lag = replica.raft.lagTicks(of: member) ?? 0
+        let isCopying = answers && !isInSync && progress.matched < replica.raft.commitIndex
+        return NodeStatus.Follower(
+            node: NodeID(member), matchedIndex: progress.matched, isConnected: connectedPeers.contains(NodeID(member)),
+            answers: answers, isInSync: isInSync, lagMilliseconds: Int64(lag * settings.tickMilliseconds),
+            copy: isCopying ? copy(to: NodeID(member), progress) : nil)
+    }
+
+    private func copy(to member: NodeID, _ progress: Progress) -> CopyProgress? {
+        if progress.state == .snapshot { return replica.snapshotTransfers.uploads[member] }
+        let base = min(replica.log.base.index, replica.raft.commitIndex)
+        return CopyProgress(
+            source: .log, done: max(progress.matched, base) - base, total: replica.raft.commitIndex - base)
     }
 }

@@ -27,8 +27,7 @@ extension PeerFrame {
         case .append: try append(&reader)
         case .appendReply: .raft(.appendReply(try appendReply(&reader)), entries: [])
         case .heartbeat: .raft(.heartbeat(try heartbeat(&reader)), entries: [])
-        case .heartbeatReply:
-            .raft(.heartbeatReply(HeartbeatReply(term: try reader.uint64(), round: try reader.uint64())), entries: [])
+        case .heartbeatReply: .raft(.heartbeatReply(try heartbeatReply(&reader)), entries: [])
         case .snapshot:
             .snapshotOffer(
                 SnapshotOffer(
@@ -117,7 +116,14 @@ extension PeerFrame {
         let beat = Heartbeat(term: try reader.uint64(), commit: try reader.uint64(), round: try reader.uint64())
         let goal = RejoinGoal(lossCount: try reader.uint64(), commit: try reader.uint64())
         return Heartbeat(
-            term: beat.term, commit: beat.commit, round: beat.round, rejoin: goal.lossCount > 0 ? goal : nil)
+            term: beat.term, commit: beat.commit, round: beat.round, rejoin: goal.lossCount > 0 ? goal : nil,
+            inSyncAfter: try reader.uint64())
+    }
+
+    private static func heartbeatReply(_ reader: inout ByteReader) throws(DecodeError) -> HeartbeatReply {
+        HeartbeatReply(
+            term: try reader.uint64(), round: try reader.uint64(), roleChanges: try reader.uint64(),
+            isImpaired: try flag(&reader))
     }
 
     private static func appendReply(_ reader: inout ByteReader) throws(DecodeError) -> AppendReply {

@@ -118,9 +118,12 @@ extension PeerFrame {
             writer.bytes.uint64(heartbeat.round)
             writer.bytes.uint64(heartbeat.rejoin?.lossCount ?? 0)
             writer.bytes.uint64(heartbeat.rejoin?.commit ?? 0)
+            writer.bytes.uint64(heartbeat.inSyncAfter)
         case .heartbeatReply(let reply):
             writer.bytes.uint64(reply.term)
             writer.bytes.uint64(reply.round)
+            writer.bytes.uint64(reply.roleChanges)
+            writer.bytes.uint8(reply.isImpaired ? 1 : 0)
         case .snapshot: fatalError("a snapshot offer travels as PeerFrame.snapshotOffer, with its chain")
         case .snapshotReply(let reply):
             writer.bytes.uint64(reply.term)

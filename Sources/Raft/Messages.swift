@@ -116,12 +116,15 @@ package struct Heartbeat: Hashable, Sendable {
     package var commit: LogIndex
     package var round: UInt64
     package var rejoin: RejoinGoal?
+    /// The receiver's last `HeartbeatReply.roleChanges` if the receiver is in sync; otherwise 0.
+    package var inSyncAfter: UInt64
 
-    package init(term: Term, commit: LogIndex, round: UInt64, rejoin: RejoinGoal? = nil) {
+    package init(term: Term, commit: LogIndex, round: UInt64, rejoin: RejoinGoal? = nil, inSyncAfter: UInt64 = 0) {
         self.term = term
         self.commit = commit
         self.round = round
         self.rejoin = rejoin
+        self.inSyncAfter = inSyncAfter
     }
 }
 
@@ -140,10 +143,18 @@ package struct RejoinGoal: Hashable, Sendable {
 package struct HeartbeatReply: Hashable, Sendable {
     package var term: Term
     package var round: UInt64
+    /// Number of changes of the sender's role, term or leader. Heartbeats that have waited in a cut link name an
+    /// earlier number, so they cannot tell the sender that it is in sync. With 0, `isImpaired` has no meaning.
+    package var roleChanges: UInt64
+    /// True if the sender may lack entries that it has acknowledged, or could not lead: it rejoins, has damage, waits
+    /// for a snapshot, or stops.
+    package var isImpaired: Bool
 
-    package init(term: Term, round: UInt64) {
+    package init(term: Term, round: UInt64, roleChanges: UInt64 = 0, isImpaired: Bool = false) {
         self.term = term
         self.round = round
+        self.roleChanges = roleChanges
+        self.isImpaired = isImpaired
     }
 }
 

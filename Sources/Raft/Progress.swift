@@ -25,10 +25,6 @@ package struct Progress: Hashable, Sendable {
     package private(set) var isGuess = false
     /// Commit index that the follower will know when it has received all messages sent so far.
     package private(set) var commitSent: LogIndex = 0
-    /// True if the follower has replied since the last `Raft.checkQuorum`.
-    package var isActive = false
-    /// Value of `isActive` that the last `Raft.checkQuorum` found, before it cleared the flag.
-    package var wasActive = false
     /// Highest heartbeat round (`Heartbeat.round`) that the follower has acknowledged.
     package var confirmedRound: UInt64 = 0
     /// In state `snapshot`: position of the snapshot that was offered last.

@@ -18,16 +18,6 @@ extension Raft {
         role == .leader ? Quorum.reached(by: copies, of: membership.voters) { flushed(by: $0) } : 0
     }
 
-    package func isConnected(_ member: MemberID) -> Bool { !disconnected.contains(member) }
-
-    /// True for this leader, and for connected voters that have replied within the last one or two election timeouts.
-    package func isRecentlyActive(_ voter: MemberID) -> Bool {
-        guard role == .leader else { return false }
-        if voter == id { return true }
-        guard !disconnected.contains(voter), let progress = progress(of: voter) else { return false }
-        return progress.isActive || progress.wasActive
-    }
-
     private var localWrittenIndex: LogIndex {
         return readable(log.written)
     }

@@ -133,6 +133,7 @@ extension Raft {
         electionElapsed = 0
         heartbeatElapsed = 0
         noop = log.last + 1
+        commitTimes = CommitTimes()
         peers = membership.others(than: id).map { Peer(id: $0, progress: Progress(next: noop)) }
         reads = ReadQueue()
         endRejoining()

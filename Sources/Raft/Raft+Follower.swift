@@ -96,7 +96,9 @@ extension Raft {
         let isLeadersEntry = beat.commit <= verified || log.term(at: beat.commit) == term && !isGuess(beat.commit)
         if beat.commit <= log.written, isLeadersEntry { commit(through: beat.commit) }
         if let goal = beat.rejoin { setRejoinGoal(at: goal) }
-        send(.heartbeatReply(HeartbeatReply(term: term, round: beat.round)), to: sender)
+        isConfirmedInSync = beat.inSyncAfter == roleChanges
+        let reply = HeartbeatReply(term: term, round: beat.round, roleChanges: roleChanges, isImpaired: isImpaired)
+        send(.heartbeatReply(reply), to: sender)
     }
 
     /// Reports that all entries through `position` are on disk. This variant does not detect outdated reports: do not

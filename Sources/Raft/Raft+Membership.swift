@@ -38,35 +38,24 @@ extension Raft {
             return membership.contains(member) ? .alreadyMember : nil
         case .promote(let member):
             if membership.voters.contains(member) { return .alreadyMember }
-            guard let progress = progress(of: member) else { return .unknownMember }
-            let lag = log.last - min(progress.matched, log.last)
-            let isCaughtUp = progress.state == .replicate && lag <= settings.promotionLag
-            return isCaughtUp ? nil : .notCaughtUp(matched: progress.matched, last: log.last)
+            return progress(of: member) != nil ? validateCaughtUp(member) : .unknownMember
         case .remove(let member):
             guard membership.contains(member) else { return .unknownMember }
             return membership.voters == [member] ? .lastVoter : nil
         }
     }
 
-    /// Refuses a change if too few of the new voters are reachable: the group could neither commit nor undo the change.
+    /// Refuses a change if the new voters have no working majority: the group could neither commit nor undo the change.
     private func validateQuorum(of change: MembershipChange) -> ChangeRefusalReason? {
         let voters = membership.applying(change).voters
-        guard voters != membership.voters else { return nil }
-        let reachable = voters.count { voter in
-            voter == id || (progress(of: voter)?.state == .replicate && !disconnected.contains(voter))
-        }
-        let needed = Quorum.size(voters: voters.count)
-        return reachable >= needed ? nil : .noQuorum(reachable: reachable, needed: needed)
+        return voters == membership.voters ? nil : validateMajority(of: voters)
     }
 
-    /// Ends the leadership once this leader's own removal is committed (thesis §4.2.2). The connected voter with the
-    /// longest log is told to campaign at once.
+    /// Ends the leadership once this leader's own removal is committed (thesis §4.2.2). Its successor is told to
+    /// campaign at once.
     mutating func leaveIfRemoved() {
         guard !membership.voters.contains(id), machine.committed >= memberships.currentIndex else { return }
-        let candidates = peers.filter { membership.voters.contains($0.id) && !disconnected.contains($0.id) }
-        if let successor = candidates.max(by: { $0.progress.matched < $1.progress.matched }) {
-            send(.timeoutNow(TimeoutNow(term: term)), to: successor.id)
-        }
+        if let successor = successor() { send(.timeoutNow(TimeoutNow(term: term)), to: successor) }
         becomeFollower(term: term, leader: nil)
     }
 }

@@ -12,7 +12,9 @@ extension Raft {
     }
 
     mutating func tickLeader() {
+        tickStandings()
         tickTransfer()
+        guard role == .leader else { return }
         electionElapsed += 1
         if electionElapsed >= settings.electionTicks { checkQuorum() }
         guard role == .leader else { return }
@@ -28,11 +30,7 @@ extension Raft {
     private mutating func checkQuorum() {
         electionElapsed = 0
         let active = membership.voters.count { voter in
-            voter == id || peers.contains { $0.id == voter && $0.progress.isActive }
-        }
-        for number in peers.indices {
-            peers[number].progress.wasActive = peers[number].progress.isActive
-            peers[number].progress.isActive = false
+            voter == id || peers.contains { $0.id == voter && isHeard($0, within: settings.electionTicks) }
         }
         if active < Quorum.size(voters: membership.voters.count) { becomeFollower(term: term, leader: nil) }
     }
@@ -59,7 +57,8 @@ extension Raft {
     mutating func sendHeartbeat(to number: Int) {
         let commit = commitIndexToSend(to: number)
         peers[number].progress.recordCommitSent(commit)
-        let beat = Heartbeat(term: term, commit: commit, round: reads.round, rejoin: rejoinGoal(of: number))
+        var beat = Heartbeat(term: term, commit: commit, round: reads.round, rejoin: rejoinGoal(of: number))
+        if peers[number].standing.wasInSync { beat.inSyncAfter = peers[number].standing.report?.roleChanges ?? 0 }
         send(.heartbeat(beat), to: peers[number].id)
     }
 
@@ -84,14 +83,16 @@ extension Raft {
     mutating func stepHeartbeatReply(_ reply: HeartbeatReply, from sender: MemberID) {
         guard role == .leader, let number = peerIndex(sender), reply.round <= reads.round else { return }
         markActive(number)
+        recordReport(reply, of: number)
         peers[number].progress.confirmedRound = max(peers[number].progress.confirmedRound, reply.round)
         if peers[number].progress.takeUnansweredAppend() { probeForLostAppend(number) }
         replicate(to: number)
         releaseConfirmedReads()
+        sendTimeoutNowIfReady(sender)
     }
 
     private mutating func markActive(_ number: Int) {
-        peers[number].progress.isActive = true
+        recordAnswer(number)
         let peer = peers[number].id
         disconnected.removeAll { $0 == peer }
     }
@@ -230,6 +231,7 @@ extension Raft {
     package mutating func onPeerDisconnected(_ peer: MemberID) {
         defer { finishInput() }
         if !disconnected.contains(peer) { disconnected.append(peer) }
+        resetStanding(of: peer)
         if role == .follower && leader == peer { onLeaderDisconnected() }
         guard let number = peerIndex(peer), peers[number].progress.state != .snapshot else { return }
         peers[number].progress.becomeProbe()

@@ -13,6 +13,8 @@ package struct Raft: ~Copyable, Sendable {
     package internal(set) var leader: MemberID?
     /// Role, term and leader as last reported to the caller.
     var announced: RoleChange
+    /// Number of changes of `announced`. See `HeartbeatReply.roleChanges`.
+    var roleChanges: UInt64 = 0
 
     var log: LogView
     var machine: ApplyCursors
@@ -46,7 +48,7 @@ package struct Raft: ~Copyable, Sendable {
     /// entries. It does not campaign, because it could not serve clients.
     package var lacksState = false
     /// Set by the caller if this member's log lacks committed entries, or if its id now belongs to another node. Such a
-    /// log may have an old membership, with which this member could wrongly win an election.
+    /// log may have an old membership, with which this member could wrongly win an election. Also set while it stops.
     package var mustNotCampaign = false
 
     /// True if the log may lack entries that this member has reported as written. See `Raft+Rejoin.swift`.
@@ -61,11 +63,14 @@ package struct Raft: ~Copyable, Sendable {
     var verified: LogIndex = 0
     /// Snapshot that the caller is fetching; nil if none. Until it is installed, this member accepts no entries.
     var receiving: IncomingSnapshot?
+    /// True if the leader's last heartbeat has said that this member is in sync.
+    var isConfirmedInSync = false
 
     // Leader. In every other role, `peers`, `reads` and `transfer` are empty.
     var peers: [Peer] = []
     /// Index of the no-op entry that began this leadership.
     var noop: LogIndex = 0
+    var commitTimes = CommitTimes()
     var heartbeatElapsed = 0
     /// The leader announces commits up to this index at once, even if `RaftSettings.commitUpdate` is `.atNextTick`.
     var urgentCommit: LogIndex = 0
@@ -106,6 +111,7 @@ package struct Raft: ~Copyable, Sendable {
 struct Peer: Hashable, Sendable {
     let id: MemberID
     var progress: Progress
+    var standing = Standing()
 }
 
 /// Pending `.loadEntries` request. It is kept after leadership ends, so that its late result is not mistaken for the
@@ -124,6 +130,8 @@ struct IncomingSnapshot: Hashable, Sendable {
 
 struct Transfer: Hashable, Sendable {
     let target: MemberID
+    /// Heartbeat round that the target must confirm before it is told to campaign.
+    let round: UInt64
     var elapsed = 0
     var isTimeoutNowSent = false
 }
@@ -218,6 +226,8 @@ extension Raft {
         let change = RoleChange(role: role, term: term, leader: leader)
         guard change != announced else { return }
         announced = change
+        roleChanges += 1
+        isConfirmedInSync = false
         outbox.put(.role(change))
     }
 

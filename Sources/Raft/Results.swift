@@ -19,6 +19,8 @@ package enum TransferResult: Hashable, Sendable {
     case alreadyTransferring(to: MemberID)
     /// The target is not a voter, or is this member itself.
     case notEligible
+    /// The target has not caught up (`notCaughtUp`), or no working majority could elect it (`noQuorum`).
+    case refused(ChangeRefusalReason)
 }
 
 /// One change of the membership (thesis §4.1). Every new member starts as a learner: a voter with an empty log would
@@ -51,8 +53,9 @@ package enum ChangeRefusalReason: Hashable, Sendable {
     case unknownMember
     /// The member is the last voter. Without it, no leader could be elected.
     case lastVoter
-    /// The learner lacks more than `promotionLag` entries, or the leader does not know where the learner's log ends.
-    case notCaughtUp(matched: LogIndex, last: LogIndex)
-    /// Too few of the new voters are reachable now: neither this change nor a later entry could be committed.
-    case noQuorum(reachable: Int, needed: Int)
+    /// The member has not caught up; see `Raft.hasCaughtUp`. Its disk has the entries through `matched`.
+    case notCaughtUp(matched: LogIndex, last: LogIndex, answers: Bool)
+    /// Too few of the new voters have caught up: this change and all later entries would have to wait. The voters in
+    /// `silent` do not answer. Those in `behind` answer, but have not caught up.
+    case noQuorum(working: Int, needed: Int, silent: [MemberID], behind: [MemberID])
 }

@@ -8,12 +8,15 @@ package struct RaftSettings: Hashable, Sendable {
     /// Maximum size of all unacknowledged entries that were sent to one follower, in bytes.
     package var maximumInflightBytes: Int
     package var maximumInflightAppends: Int
-    /// Maximum number of entries that a learner's disk may lack when it is promoted to voter.
-    package var promotionLag: LogIndex
+    /// Lag up to which a member that has caught up stays in sync. See `Raft.isInSync`.
+    package var maximumLagTicks = 500
     /// Decides when followers learn of a commit if there is no append that can carry the commit index.
     package var commitUpdate: CommitUpdate
     /// Whether the invariants are checked after every input. Tests and the simulator do so; a real node saves the time.
     package var checksInvariants = true
+
+    /// Maximum age of a member's last reply if it answers, and its maximum lag if it has caught up.
+    package var recentTicks: Int { 2 * electionTicks }
 
     package enum CommitUpdate: Hashable, Sendable {
         case atOnce
@@ -25,14 +28,13 @@ package struct RaftSettings: Hashable, Sendable {
     package init(
         electionTicks: Int = 30, heartbeatTicks: Int = 5, maximumAppendBytes: Int = 1 << 20,
         maximumInflightBytes: Int = 16 << 20, maximumInflightAppends: Int = 64,
-        promotionLag: LogIndex = 1_000, commitUpdate: CommitUpdate = .atNextTick
+        commitUpdate: CommitUpdate = .atNextTick
     ) {
         self.electionTicks = electionTicks
         self.heartbeatTicks = heartbeatTicks
         self.maximumAppendBytes = maximumAppendBytes
         self.maximumInflightBytes = maximumInflightBytes
         self.maximumInflightAppends = maximumInflightAppends
-        self.promotionLag = promotionLag
         self.commitUpdate = commitUpdate
     }
 }

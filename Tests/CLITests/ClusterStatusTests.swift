@@ -55,6 +55,17 @@ struct ClusterStatusTests {
         #expect(json["groups"]?.elements.first?["lag"]?.int == 41)
     }
 
+    @Test func aCopyIsShownWithItsProgress() throws {
+        let text = """
+            {"node":1,"role":"leader","term":4,"leader":1,"followers":[
+            {"node":2,"copy":{"source":"log","done":30,"total":200}},{"node":3,"copy":null},
+            {"node":4,"copy":{"source":"snapshot","done":1500000,"total":4500000}}]}
+            """
+        let table = ClusterStatus(nodes: [.responded(try address(1), try JSONValue(parsing: text))]).table
+        #expect(table.contains("node 2 copies the log: 30 of 200 entries, 15 %\nnode 4 copies a snapshot: "))
+        #expect(table.contains("1.4 MiB of 4.3 MiB, 33 %"))
+    }
+
     @Test func thereIsNoLeaderWithoutAMajority() throws {
         let reports: [[NodeReport]] = [
             [try responded(1, leader: 1, term: 4), .unreachable(try address(2), ""), .unreachable(try address(3), "")],

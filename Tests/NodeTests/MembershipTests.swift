@@ -61,7 +61,7 @@ import Testing
         for other in cluster.members.dropLast() { cluster.network.setLink(machine.id, other.id, up: false) }
         try story.make(.addLearner(4))
         try story.produce(20)
-        guard case .refused(.notCaughtUp(let matched, let last)) = try story.ask(.promote(4)) else {
+        guard case .refused(.notCaughtUp(let matched, let last, false)) = try story.ask(.promote(4)) else {
             Issue.record("promoted without an entry")
             return
         }
@@ -121,7 +121,9 @@ import Testing
         let followers = cluster.members.filter { $0.id != leader.id }
         cluster.crash(followers[0], losesPower: false)
         cluster.run(milliseconds: 50)
-        #expect(try story.ask(.remove(followers[1].id.rawValue)) == .refused(.noQuorum(reachable: 1, needed: 2)))
+        let refusal = ChangeRefusalReason.noQuorum(
+            working: 1, needed: 2, silent: [followers[0].id.rawValue], behind: [])
+        #expect(try story.ask(.remove(followers[1].id.rawValue)) == .refused(refusal))
         #expect(try story.ask(.addLearner(leader.id.rawValue)) == .refused(.alreadyMember))
         #expect(try story.ask(.remove(9)) == .refused(.unknownMember))
         #expect(try story.ask(.remove(9), of: followers[1]) == .refused(.notLeader(leader: leader.id.rawValue)))

@@ -22,8 +22,8 @@ enum Describe {
         case .alreadyMember: "already one"
         case .unknownMember: "not a member"
         case .lastVoter: "the last voter"
-        case .notCaughtUp(let matched, let last): "caught up to \(matched) of \(last) only"
-        case .noQuorum(let reachable, let needed): "of the new voters \(reachable) answer, \(needed) are needed"
+        case .notCaughtUp(let matched, let last, _): "caught up to \(matched) of \(last) only"
+        case .noQuorum(let working, let needed, _, _): "of the new voters \(working) work, \(needed) are needed"
         }
     }
 

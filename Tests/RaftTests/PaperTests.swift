@@ -145,7 +145,7 @@ import Testing
     func followersRespond() {
         var raft = member(term: 1)
         raft.step(.heartbeat(Heartbeat(term: 1, commit: 0, round: 3)), from: 2)
-        #expect(sent(outputs(&raft)) == [.heartbeatReply(HeartbeatReply(term: 1, round: 3))])
+        #expect(sent(outputs(&raft)) == [.heartbeatReply(HeartbeatReply(term: 1, round: 3, roleChanges: 1))])
     }
 
     @Test("§5.2 Followers 2: election timeout without hearing a leader or giving a vote: start an election")

@@ -220,7 +220,7 @@ import Testing
         }
         _ = raft.takeOutputs()
         raft.onHardStateSaved(term: 6, vote: nil)
-        let reply = RaftMessage.heartbeatReply(HeartbeatReply(term: 6, round: 999))
+        let reply = RaftMessage.heartbeatReply(HeartbeatReply(term: 6, round: 999, roleChanges: 1))
         #expect(raft.takeOutputs() == [.send(reply, to: 2)])
     }
 }

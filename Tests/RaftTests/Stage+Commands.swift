@@ -137,7 +137,6 @@ extension Stage {
         case "append-bytes": settings.maximumAppendBytes = number
         case "inflight-bytes": settings.maximumInflightBytes = number
         case "inflight": settings.maximumInflightAppends = number
-        case "promotion-lag": settings.promotionLag = LogIndex(number)
         default: preconditionFailure("unknown setting \(words)")
         }
     }

@@ -51,14 +51,19 @@ import Testing
         #expect(refusal("/cluster/split", #"{"node":1}"#)?.status == 404)
     }
 
+    @Test func aRefusalNamesTheNodesThatAreMissing() {
+        let error = AdminError(.noQuorum(working: 2, needed: 3, silent: [2], behind: [5]), node: "4", members: "")
+        #expect(error.message.contains("node 2 does not answer, node 5 has not caught up"))
+    }
+
     /// Programs decide by the code whether to try again.
     @Test func everyRefusalHasItsCode() {
         let refusals: [(ChangeRefusalReason, Int, String)] = [
             (.notLeader(leader: 2), 503, "no-leader"), (.notReady, 503, "not-ready"),
             (.transferring, 503, "transferring"), (.pending(index: 7), 409, "change-pending"),
             (.alreadyMember, 409, "already-member"), (.unknownMember, 404, "not-a-member"),
-            (.lastVoter, 409, "last-voter"), (.notCaughtUp(matched: 1, last: 9), 409, "not-caught-up"),
-            (.noQuorum(reachable: 1, needed: 2), 409, "no-quorum"),
+            (.lastVoter, 409, "last-voter"), (.notCaughtUp(matched: 1, last: 9, answers: true), 409, "not-caught-up"),
+            (.noQuorum(working: 1, needed: 2, silent: [2], behind: []), 409, "no-quorum"),
         ]
         for (refusal, status, code) in refusals {
             let error = AdminError(refusal, node: "4", members: "1, 2")

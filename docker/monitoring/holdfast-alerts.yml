@@ -60,7 +60,7 @@ groups:
           description: "Look for lost packets and for machines without free processor time, or raise election-ms."
 
       - alert: HoldfastFollowerFallsBehind
-        expr: holdfast_follower_lag_entries > 1000 and deriv(holdfast_follower_lag_entries[5m]) > 0
+        expr: holdfast_follower_lag_milliseconds > 5000 and deriv(holdfast_follower_lag_entries[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

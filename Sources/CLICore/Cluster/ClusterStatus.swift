@@ -132,7 +132,26 @@ package struct ClusterStatus {
                         }
                 ).text + hint("group", shown: groups.count)
         }
-        return text + queueTable + GroupText.lines(ofWaiting: waiting) + "\n" + brokenLinks + summary + "\n"
+        return text + queueTable + GroupText.lines(ofWaiting: waiting) + "\n" + brokenLinks + copiesInProgress + summary
+            + "\n"
+    }
+
+    /// One line for each node that copies the leader's data.
+    private var copiesInProgress: String {
+        (best?["followers"]?.elements ?? []).compactMap(Self.copyText).map { $0 + "\n" }.joined()
+    }
+
+    /// Progress of one of the leader's `followers`; nil unless that node copies data.
+    static func copyText(_ follower: JSONValue) -> String? {
+        guard let copy = follower["copy"], let done = copy["done"]?.int, let total = copy["total"]?.int else {
+            return nil
+        }
+        let amount =
+            copy["source"]?.text == "snapshot"
+            ? "a snapshot: \(NumberText.bytes(done)) of \(NumberText.bytes(total))"
+            : "the log: \(done) of \(total) entries"
+        let percent = done &* 100 / max(total, 1)
+        return "node \(number(follower["node"])) copies \(amount), \(percent) %"
     }
 
     /// One line for each broken link.
@@ -220,7 +239,8 @@ package struct ClusterStatus {
         return NumberText.bytes(free) + (disk["low"]?.flag == true ? " (low)" : "")
     }
 
-    /// Number of log entries that the node does not have on disk yet, according to the leader.
+    /// Number of log entries that the node does not have on disk yet, according to the leader. If the node is not in
+    /// sync, its lag in time follows.
     private func lag(of document: JSONValue) -> String {
         guard let leader, let node = document["node"]?.int else { return "-" }
         if node == leader { return "0" }
@@ -230,7 +250,10 @@ package struct ClusterStatus {
         }
         // A new leader assumes an empty log for a node that has not replied to it. That node knows better.
         let known = follower["matched"]?.int == 0 ? min(document["commit"]?.int ?? 0, lag) : 0
-        return "\(lag - known)"
+        guard follower["inSync"]?.flag == false, let time = follower["lagMilliseconds"]?.int, time > 0 else {
+            return "\(lag - known)"
+        }
+        return "\(lag - known) (\(NumberText.fixed(Duration.milliseconds(time).fractional(.seconds), 1)) s)"
     }
 
     /// Copies that acks=all waits for: "2/3" means 2 of 3 voting nodes. The text also says if too few nodes are

@@ -5,6 +5,9 @@ import HoldfastSystemIO
 package struct ClusterChange {
     private static let retryDelay = Duration.milliseconds(100)
 
+    /// Refusals that last only a moment after an election or a restart, until the leader has heard from all nodes.
+    private static let briefRefusals = ["not-caught-up", "member-absent"]
+
     private var nodes: AdminNodes
 
     init(_ arguments: Arguments) throws(CommandError) {
@@ -38,7 +41,8 @@ package struct ClusterChange {
             guard let failure = request(action, body) else { return }
             if failure.isOutcomeUnknown { mayBeDone = true }
             if mayBeDone, failure.code == doneCode { return }
-            let isRetriable = failure.isTemporary || failure.isOutcomeUnknown
+            let isRetriable =
+                failure.isTemporary || failure.isOutcomeUnknown || Self.briefRefusals.contains(failure.code)
             guard isRetriable else { throw nodes.refusal(failure) }
             try nodes.pause(failure.message, isReached: failure.code != "unreachable")
         }
@@ -66,11 +70,12 @@ package struct ClusterChange {
 
     // MARK: Progress
 
-    /// Makes a learner a voting member as soon as it has caught up, and shows its progress until then.
+    /// Makes a learner a voting member as soon as it has caught up, and shows its progress until then. Fails if the
+    /// copy does not advance for `seconds`.
     mutating func awaitCaughtUp(_ node: Int, seconds: Int) throws(CommandError) {
-        let deadline = SystemClock.now + .seconds(seconds)
+        var deadline = SystemClock.now + .seconds(seconds)
         let body = JSONValue.object([("node", .integer(Int64(node)))]).encoded
-        var shown = ""
+        var copied: JSONValue?
         var nextLine = Instant.zero
         while true {
             guard let failure = request("promote", body), failure.code != "already-member" else { return }
@@ -78,28 +83,27 @@ package struct ClusterChange {
                 failure.code == "not-caught-up" || failure.isTemporary
                 || failure.isOutcomeUnknown
             guard isWaiting else { throw nodes.refusal(failure) }
+            if SystemClock.now >= nextLine {
+                nextLine = SystemClock.now + .seconds(1)
+                let follower = follower(node)
+                if let done = follower?["copy"]?["done"], done != copied {
+                    (copied, deadline) = (done, SystemClock.now + .seconds(seconds + 1))
+                }
+                Progress.show(follower.flatMap(ClusterStatus.copyText) ?? failure.message)
+            }
             guard SystemClock.now < deadline else {
                 throw .failed(
                     "\(failure.message)\nnode \(node) stays a learner; check that it runs, then use "
                         + "'holdfast cluster promote --node \(node)'")
             }
-            if failure.message != shown, SystemClock.now >= nextLine {
-                shown = failure.message
-                nextLine = SystemClock.now + .seconds(1)
-                Progress.show(progress(of: node) ?? failure.message)
-            }
             SystemClock.sleep(for: Self.retryDelay)
         }
     }
 
-    private func progress(of node: Int) -> String? {
-        for document in statuses() {
-            let follower = document["followers"]?.elements.first { $0["node"]?.int == Int64(node) }
-            guard let matched = follower?["matched"]?.int, let last = document["last"]?.int else { continue }
-            let share = last > 0 ? matched * 100 / last : 100
-            return "node \(node): \(matched) of \(last) entries, \(share) %"
-        }
-        return nil
+    /// The leader's row for `node` in its status.
+    private func follower(_ node: Int) -> JSONValue? {
+        let followers = statuses().flatMap { $0["followers"]?.elements ?? [] }
+        return followers.first { $0["node"]?.int == Int64(node) }
     }
 
     mutating func awaitLeader(_ node: Int) throws(CommandError) {

@@ -9,7 +9,7 @@ extension Command {
             Flag("peer", "HOST:PORT", "its address for the other nodes", need: .required),
             Flag("kafka", "HOST:PORT", "its address for Kafka clients [the one in its own settings]"),
             Flag(switch: "learner", "only copy the data to it; it does not vote"),
-            Flag("wait-s", "SECONDS", "longest time to wait until it has copied the data", default: "3600"),
+            Flag("wait-s", "SECONDS", "longest time to wait while the copy does not advance", default: "600"),
         ] + Flag.cluster,
         details: """
             Prepare the new node first:
@@ -38,7 +38,7 @@ extension Command {
         flags: [Flag("node", "N", "number of the learner", need: .required)] + Flag.cluster,
         details: """
             'holdfast cluster add --learner' adds a learner: a node that copies the data but does not vote. It must have
-            copied nearly all data before it can vote.
+            caught up with the leader before it can vote.
             """
     ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)

@@ -8,8 +8,8 @@ extension Command {
         flags: [Flag("wait-s", "SECONDS", "longest time to wait until the nodes are ready", default: "0")]
             + Flag.cluster,
         details: """
-            A node is ready when it knows the leader and has processed all committed data. The exit code is 0 if every
-            named node is ready, otherwise 1.
+            A node is ready when it has caught up with the leader and has processed the committed data. The exit code is
+            0 if every named node is ready, otherwise 1.
             """
     ) { arguments throws(CommandError) in
         let selection = try ClusterSelection(arguments)

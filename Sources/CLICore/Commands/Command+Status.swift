@@ -10,7 +10,8 @@ extension Command {
         details: """
             COMMIT   last log entry that a majority of the nodes has stored
             APPLIED  last log entry that the node has processed
-            LAG      of a node: log entries that it has not stored yet; of a group: records that it has not read yet
+            LAG      of a node: log entries that it has not stored yet and, unless it is in sync, how long ago the first
+                     was committed; of a group: records that it has not read yet
             HEARS    nodes from which something has arrived in the last two seconds
             COPIES   nodes that must have a record before it is acknowledged, of all voting nodes
 

@@ -16,8 +16,6 @@ import { waitingFigures } from "./waiting.js";
 
 export const TONES = { green: "ok", yellow: "warning", red: "critical" };
 const TOP_ROWS = 4;
-// Under load, this many log entries may be on their way to a healthy node.
-const USUAL_LAG = 100;
 
 const seen = new Map();
 
@@ -137,10 +135,15 @@ function role({ reachable, role, voter }) {
   return role === "follower" ? badge("Follower") : badge("Candidate", "warning");
 }
 
-function lag({ lag, reachable }) {
+function lag({ lag, lagMilliseconds, inSync, copy }) {
   if (lag === null) return muted(UNKNOWN);
-  const entries = plural(lag, "entry", "entries");
-  return reachable && lag <= USUAL_LAG ? h("span", { title: `${entries} behind` }, "in sync") : entries;
+  const title = `${plural(lag, "entry", "entries")} behind`;
+  // The leader has no `inSync`.
+  if (inSync !== false) return h("span", { title }, lagMilliseconds >= 1000 ? age(lagMilliseconds) : "in sync");
+  if (!copy) return h("span", { title }, lagMilliseconds ? age(lagMilliseconds) : "not in sync");
+  const share = copy.done / Math.max(copy.total, 1);
+  return h("span.measure", { title }, bar(share, "neutral"),
+    h("span", `${count(Math.floor(100 * share))}% of the ${copy.source} `, muted(`· ${age(lagMilliseconds)}`)));
 }
 
 /** The other nodes that reach this one. */
@@ -159,7 +162,7 @@ function disk({ disk }) {
 }
 
 function nodes({ nodes, leader }) {
-  const canLead = (node) => leader !== null && node.id !== leader && node.voter && node.reachable;
+  const canLead = (node) => leader !== null && node.id !== leader && node.voter && node.reachable && node.inSync;
   const offer = (node) => canLead(node) && button("Make leader", () => handOver(leader, node.id),
     { look: "small", "aria-label": `Make leader: node ${node.id}` });
   const address = (node) => muted(lastSeen(node.id)?.kafka ?? node.peer);
@@ -170,7 +173,7 @@ function nodes({ nodes, leader }) {
       { title: "Node", cell: (node) => [h("strong", `Node ${node.id}`), " ", address(node)] },
       { title: "State", cell: condition },
       { title: "Role", cell: role },
-      { title: "Lag", hint: "Log entries that the node's disk lacks", cell: lag },
+      { title: "Lag", hint: "Time since the first entry that the node's disk lacks was committed", cell: lag },
       nodes.length > 1 && { title: "Hears", hint: "Nodes that have reached it in the last two seconds", cell: hears },
       { title: "Disk used", cell: disk },
       versions.length > 1 && { title: "Version", cell: (node) => node.version ?? UNKNOWN },

@@ -54,10 +54,10 @@ extension KafkaGateway {
         }
     }
 
-    /// Whether `member` could lead now: it is connected, has nearly all log entries, and is not low on disk space.
+    /// Whether `member` could lead now: it has caught up, and is not low on disk space.
     func canTakeOver(_ member: NodeID) -> Bool {
         if replica.diskSpace.isLow(member) { return false }
-        return node.connectedPeers.contains(member) && replica.membership.isCaughtUp(member)
+        return replica.membership.hasCaughtUp(member)
     }
 
     /// Error code for a client's leader epoch (KIP-320); `.none` if the epoch is current or was not sent (-1).

@@ -55,7 +55,7 @@ extension KafkaSession {
         }
         guard gateway.canTakeOver(preferred), replica.beginTransfer(to: preferred) else {
             let message =
-                "node \(preferred) cannot take over now: it is disconnected, behind or low on disk space, "
+                "node \(preferred) cannot take over now: it is silent, behind or low on disk space, "
                 + "or another transfer is in progress"
             return completion(ApiError(.preferredLeaderNotAvailable, message))
         }

@@ -162,8 +162,9 @@ extension KafkaGateway {
         let now = node.clock.wallMilliseconds
         func replica(_ member: NodeID) -> DescribeQuorumResponse.Replica {
             let isOwn = member == status.node
-            let matched = status.followers.first { $0.node == member }?.matchedIndex ?? 0
-            let behind = isOwn ? 0 : node.replica.membership.millisecondsBehind(member)
+            let follower = status.followers.first { $0.node == member }
+            let matched = follower?.matchedIndex ?? 0
+            let behind: Int64? = isOwn ? 0 : follower.flatMap { $0.answers ? $0.lagMilliseconds : nil }
             return .init(
                 replicaId: brokerID(of: member), directoryId: directory(of: member),
                 logEndOffset: Int64(clamping: isOwn ? status.lastIndex : matched) + 1,

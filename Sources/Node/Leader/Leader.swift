@@ -43,7 +43,6 @@ package final class Leader {
     private let diskSpace: DiskSpaceMonitor
     private let clock: ClusterClock
     private let ledger: Ledger
-    private let startedAt: Instant
 
     init(
         _ context: ReplicaContext, _ consensus: Consensus, _ machine: StateMachine, _ appender: LogAppender,
@@ -51,7 +50,7 @@ package final class Leader {
     ) {
         (self.context, self.consensus, self.machine) = (context, consensus, machine)
         (self.appender, self.diskSpace, self.clock, self.ledger) = (appender, diskSpace, clock, ledger)
-        (term, startedAt) = (consensus.raft.term, context.clock.now)
+        term = consensus.raft.term
         admission = Admission(leading: machine.broker, term: term)
         scheduler = WriteScheduler(context.settings, term: term)
         dedupClock = DedupClock(context, machine.broker)
@@ -307,13 +306,9 @@ package final class Leader {
     }
 
     /// Number of voters from which this leader can expect a copy, itself included. A majority makes it ready before all
-    /// voters have replied, so for its first election timeout it counts each one that is connected.
+    /// voters have replied, so it also counts those whose first reply may still be on its way.
     package var availableVoterCount: Int {
-        let timeout = Duration.milliseconds(context.settings.raft.electionTicks * context.settings.tickMilliseconds)
-        let isNew = context.clock.now - startedAt < timeout
-        return consensus.raft.membership.voters.count {
-            consensus.raft.isRecentlyActive($0) || isNew && consensus.raft.isConnected($0)
-        }
+        consensus.raft.membership.voters.count { consensus.raft.answers($0) || consensus.raft.awaitsFirstReply(of: $0) }
     }
 
     // MARK: Calls from the replica

@@ -108,24 +108,15 @@ struct DiskCapacity {
     }
 
     private func hasCapacity(_ voter: MemberID, _ raft: borrowing Raft) -> Bool {
-        raft.isRecentlyActive(voter) && !isLow(NodeID(voter))
+        raft.answers(voter) && !isLow(NodeID(voter))
     }
 
-    /// A voter with free space and nearly all entries, to take over from a leader whose disk is low; nil if there is
-    /// none.
+    /// A voter with free space that can take over from a leader whose disk is low; nil if there is none.
     func successor(_ raft: borrowing Raft) -> NodeID? {
         guard raft.role == .leader, isLow(node), raft.transferTarget == nil, hasMajorityWithCapacity(raft) else {
             return nil
         }
-        var best: (voter: NodeID, matched: UInt64)?
-        for voter in raft.membership.voters where voter != node.rawValue && hasCapacity(voter, raft) {
-            let matched = raft.progress(of: voter)?.matched ?? 0
-            guard others[NodeID(voter)] != nil, matched >= best?.matched ?? 0,
-                raft.lastPosition.index - matched <= raft.settings.promotionLag
-            else { continue }
-            best = (NodeID(voter), matched)
-        }
-        return best?.voter
+        return raft.successor { others[NodeID($0)]?.isLow == false }.map { NodeID($0) }
     }
 }
 

@@ -53,12 +53,12 @@ final class SlowDiskMonitor {
         transfer.begin(to: successor)
     }
 
-    /// Another voter that is reachable, has free disk space, and has flushed entry `index`; nil if there is none.
+    /// A successor that has free disk space, and has flushed entry `index`; nil if there is none.
     private func voter(having index: UInt64) -> NodeID? {
-        consensus.raft.membership.voters.map { NodeID($0) }.first { voter in
-            voter != context.node && consensus.raft.isRecentlyActive(voter.rawValue) && !diskSpace.isLow(voter)
-                && consensus.raft.progress(of: voter.rawValue)?.matched ?? 0 >= index
+        let successor = consensus.raft.successor { voter in
+            !diskSpace.isLow(NodeID(voter)) && consensus.raft.progress(of: voter)?.matched ?? 0 >= index
         }
+        return successor.map { NodeID($0) }
     }
 
     /// Drops flushed entries from memory on a follower that cannot apply them now, for example during a repair.

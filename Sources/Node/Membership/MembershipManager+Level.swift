@@ -4,7 +4,7 @@ import HoldfastRaft
 
 /// Reason why the cluster level cannot be raised.
 package enum UpgradeError: Error, Equatable, Sendable {
-    /// The member is not connected, so the cluster levels that it supports are unknown.
+    /// The member does not answer, so the cluster levels that it supports are unknown.
     case absent(NodeID)
     case olderBuild(NodeID, ClosedRange<ClusterLevel>)
 }
@@ -14,15 +14,15 @@ extension MembershipManager {
     /// leader supports.
     package var level: ClusterLevel { configuration.level ?? machine.broker.level }
 
-    /// Highest cluster level that all members support. Throws if a member is not connected, or if a member's older
+    /// Highest cluster level that all members support. Throws if a member does not answer, or if a member's older
     /// build is all that prevents an upgrade.
     package func commonLevel() throws(UpgradeError) -> ClusterLevel {
         var oldest = (node: context.node, levels: context.settings.levels)
         var highest = context.settings.levels.upperBound
         for member in consensus.otherMembers {
-            guard let levels = consensus.members.peerIdentities.hello(of: member.rawValue)?.levels else {
-                throw .absent(member)
-            }
+            guard consensus.raft.answers(member.rawValue),
+                let levels = consensus.members.peerIdentities.hello(of: member.rawValue)?.levels
+            else { throw .absent(member) }
             highest = max(highest, levels.upperBound)
             if levels.upperBound < oldest.levels.upperBound { oldest = (member, levels) }
         }

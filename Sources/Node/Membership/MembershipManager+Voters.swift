@@ -18,12 +18,21 @@ extension MembershipManager {
         var status = voterMonitor.status
         status.offline.removeAll { $0 == leader || $0 == context.node }
         status.outOfSync.removeAll { $0 == leader }
+        status.behind.removeAll { $0 == leader }
         return status
     }
 
-    /// Time in milliseconds since a voter last had all committed entries, as far as this leader knows; nil if unknown.
-    package func millisecondsBehind(_ voter: NodeID) -> Int64? {
-        voterMonitor.caughtUpAt(voter).map { monotonicMilliseconds - $0 }
+    /// Whether this leader's `member` has caught up. See `Raft.hasCaughtUp`.
+    package func hasCaughtUp(_ member: NodeID) -> Bool { consensus.raft.hasCaughtUp(member.rawValue) }
+
+    /// Whether the voters would have no working majority without this node, as far as it knows. True without a leader.
+    /// False for the only voter: nobody expects such a cluster to go on.
+    package var isNeededForMajority: Bool {
+        let voters = consensus.raft.membership.voters
+        guard voters.count > 1, voters.contains(context.node.rawValue) else { return false }
+        guard let behind = voterStatus?.behind else { return true }
+        let others = voters.count { $0 != context.node.rawValue && !behind.contains(NodeID($0)) }
+        return others < Quorum.size(voters: voters.count)
     }
 
     private var monotonicMilliseconds: Int64 { context.clock.now.sinceStart.wholeMilliseconds }
@@ -32,8 +41,8 @@ extension MembershipManager {
         if peer == consensus.leaderID { voterMonitor.status = status }
     }
 
-    /// Number of voters that have recently replied to this leader, itself included; 0 on a node that does not lead.
-    package var activeVoterCount: Int { consensus.raft.membership.voters.count { consensus.raft.isRecentlyActive($0) } }
+    /// Number of voters that answer this leader, itself included; 0 on a node that does not lead.
+    package var activeVoterCount: Int { consensus.raft.membership.voters.count { consensus.raft.answers($0) } }
 
     /// Number of nodes that must have a record before it is acknowledged, if the topic's `min.insync.replicas`
     /// (`minimum`) exceeds a majority. Otherwise 0: the commit is enough.
@@ -46,24 +55,16 @@ extension MembershipManager {
         (0...consensus.raft.membership.voters.count).map { consensus.raft.flushedIndex(copies: $0) }
     }
 
-    /// Whether `member` has nearly all entries of this leader's log.
-    package func isCaughtUp(_ member: NodeID) -> Bool {
-        let matched = consensus.raft.progress(of: member.rawValue)?.matched ?? 0
-        return consensus.raft.lastPosition.index - matched <= consensus.raft.settings.promotionLag
-    }
-
     /// Updates the leader's view of the voters, and sends it to the members. Called at each tick, and when a link
     /// closes.
     func watchVoters() {
         guard consensus.isLeader, context.fault == nil else { return }
         let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }.map { voter in
             VoterMonitor.Observation(
-                node: NodeID(voter), isConnected: consensus.raft.isConnected(voter),
-                isResponsive: consensus.raft.isRecentlyActive(voter),
-                matched: consensus.raft.progress(of: voter)?.matched ?? 0)
+                node: NodeID(voter), answers: consensus.raft.answers(voter), isInSync: consensus.raft.isInSync(voter),
+                hasCaughtUp: consensus.raft.hasCaughtUp(voter))
         }
-        let hasChanged = voterMonitor.update(
-            voters, term: consensus.raft.term, commit: consensus.raft.cursors.committed, now: monotonicMilliseconds)
+        let hasChanged = voterMonitor.update(voters, term: consensus.raft.term, now: monotonicMilliseconds)
         guard hasChanged || context.isDue(every: Self.voterReportMilliseconds) else { return }
         for member in consensus.otherMembers where consensus.members.peerIdentities.hello(of: member.rawValue) != nil {
             consensus.send(.voters(voterMonitor.status), to: member)

@@ -76,7 +76,7 @@ package final class MembershipManager {
         if case .promote(let member) = change, consensus.raft.refusal(of: change) == nil,
             let progress = consensus.raft.progress(of: member), configuration.record(of: member).incarnation == 0
         {
-            return respond(.refused(.notCaughtUp(matched: progress.matched, last: leader.tailIndex)))
+            return respond(.refused(.notCaughtUp(matched: progress.matched, last: leader.tailIndex, answers: true)))
         }
         let records = record.map(configuration.records(with:)) ?? configuration.records
         switch propose(change, records: records, level: level, by: leader) {

@@ -5,13 +5,14 @@ import HoldfastPorts
 package struct VoterStatus: Equatable, Sendable {
     /// Voters that have not replied to the leader for `VoterMonitor.offlineTimeoutMilliseconds`.
     package var offline: [NodeID] = []
-    /// Voters that are offline, have not replied recently, or lack entries that were committed
-    /// `VoterMonitor.lagMilliseconds` ago. After a disconnection, a voter stays out of sync until it has caught up.
+    /// Voters that are not in sync. See `Raft.isInSync`.
     package var outOfSync: [NodeID] = []
+    /// Voters that have not caught up. See `Raft.hasCaughtUp`.
+    package var behind: [NodeID] = []
 
     /// Layout of each list: count (u32), node ids (u32).
     func encode(into writer: inout ByteWriter) {
-        for nodes in [offline, outOfSync] {
+        for nodes in [offline, outOfSync, behind] {
             writer.uint32(UInt32(nodes.count))
             for node in nodes { writer.uint32(node.rawValue) }
         }
@@ -22,6 +23,7 @@ extension VoterStatus {
     init(reading reader: inout ByteReader) throws(DecodeError) {
         for _ in 0..<(try reader.uint32()) { offline.append(NodeID(try reader.uint32())) }
         for _ in 0..<(try reader.uint32()) { outOfSync.append(NodeID(try reader.uint32())) }
+        for _ in 0..<(try reader.uint32()) { behind.append(NodeID(try reader.uint32())) }
     }
 }
 
@@ -32,58 +34,34 @@ struct VoterMonitor {
     /// link does not shorten it, because librdkafka never reconnects to a broker that has left the metadata. If the
     /// group coordinator left within a second of a failover, `send_offsets_to_transaction` would wait forever.
     static let offlineTimeoutMilliseconds: Int64 = 9_000
-    static let lagMilliseconds: Int64 = 5_000
 
-    /// A voter as the leader sees it now.
+    /// A voter as the leader's `Raft` sees it now.
     struct Observation {
         let node: NodeID
-        let isConnected: Bool
-        let isResponsive: Bool
-        /// Log index up to which the voter has the leader's entries on disk.
-        let matched: UInt64
-    }
-
-    private struct Watch {
-        var repliedAt: Int64?
-        /// Latest time at which the voter had all committed entries; nil after a disconnection, until it has caught up.
-        var caughtUpAt: Int64?
-        /// Commit index that the voter has to reach next, and the time at which this was the leader's commit index.
-        var goal: (index: UInt64, time: Int64)
+        let answers: Bool
+        let isInSync: Bool
+        let hasCaughtUp: Bool
     }
 
     var status = VoterStatus()
-    private var watches: [NodeID: Watch] = [:]
+    /// Last time at which each voter answered.
+    private var answeredAt: [NodeID: Int64] = [:]
     private var term: UInt64 = 0
 
-    func caughtUpAt(_ node: NodeID) -> Int64? { watches[node]?.caughtUpAt }
-
     /// Updates `status` on the leader. Returns true if the followers must be told.
-    mutating func update(_ voters: [Observation], term: UInt64, commit: UInt64, now: Int64) -> Bool {
+    mutating func update(_ voters: [Observation], term: UInt64, now: Int64) -> Bool {
         let isNewTerm = term != self.term
-        let earlier = isNewTerm ? [:] : watches
-        (self.term, watches) = (term, [:])
+        let earlier = isNewTerm ? [:] : answeredAt
+        (self.term, answeredAt) = (term, [:])
         var next = VoterStatus()
         for voter in voters {
             // A new leader begins with the view of its predecessor.
-            var watch =
-                earlier[voter.node]
-                ?? Watch(
-                    repliedAt: status.offline.contains(voter.node) ? nil : now,
-                    caughtUpAt: status.outOfSync.contains(voter.node) ? nil : now, goal: (commit, now))
-            if voter.isResponsive {
-                watch.repliedAt = now
-                if voter.matched >= watch.goal.index {
-                    watch.caughtUpAt = voter.matched >= commit ? now : watch.goal.time
-                    watch.goal = (commit, now)
-                }
-            }
-            let isOffline = now - (watch.repliedAt ?? .min / 2) > Self.offlineTimeoutMilliseconds
-            if isOffline { next.offline.append(voter.node) }
-            if isOffline || !voter.isConnected { (watch.caughtUpAt, watch.goal) = (nil, (commit, now)) }
-            if !voter.isResponsive || now - (watch.caughtUpAt ?? .min / 2) > Self.lagMilliseconds {
-                next.outOfSync.append(voter.node)
-            }
-            watches[voter.node] = watch
+            let known = earlier[voter.node] ?? (status.offline.contains(voter.node) ? .min / 2 : now)
+            let time = voter.answers ? now : known
+            answeredAt[voter.node] = time
+            if now - time > Self.offlineTimeoutMilliseconds { next.offline.append(voter.node) }
+            if !voter.isInSync { next.outOfSync.append(voter.node) }
+            if !voter.hasCaughtUp { next.behind.append(voter.node) }
         }
         defer { status = next }
         return isNewTerm || next != status

@@ -143,15 +143,14 @@ final class StateRecovery {
         }
     }
 
-    /// Transfers leadership to the voter with the longest log. If that voter lacks damaged entries, this node could
-    /// never complete its log. In that case this node only steps down, and the other voters elect a leader.
+    /// Transfers leadership to a voter that has the damaged entries. This node could never complete the log of any
+    /// other voter. If all voters lack the entries, this node only steps down, and they elect a leader.
     private func resignLeadership(because range: DamagedRange) {
         let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }
-        let matched = { (member: MemberID) in self.consensus.raft.progress(of: member)?.matched ?? 0 }
-        guard let successor = voters.max(by: { matched($0) < matched($1) }) else { return }
-        if matched(successor) >= range.last {
+        let hasEntries = { (member: MemberID) in self.consensus.raft.progress(of: member)?.matched ?? 0 >= range.last }
+        if let successor = consensus.raft.successor(where: hasEntries) {
             transfer.begin(to: NodeID(successor))
-        } else {
+        } else if !voters.isEmpty, !voters.contains(where: hasEntries) {
             transfer.stepDown()
         }
     }

@@ -40,6 +40,8 @@ package final class Replica {
     private let schedule = TaskSchedule()
     /// Log entries that came with the message that Raft is processing now.
     var incoming: [LogEntry] = []
+    /// Whether the process is about to end. See `Node.beginStop`.
+    var isStopping = false
 
     init(group: GroupID, identity: NodeIdentity, environment: NodeEnvironment, restored: RestoredReplica) {
         let settings = environment.settings
@@ -115,7 +117,7 @@ package final class Replica {
         context.countTick()
         leader?.queueService?.tick()
         machine.broker.sweepBindings(limit: Self.bindingsSweptPerTick)
-        consensus.raft.mustNotCampaign = mustNotCampaign
+        consensus.raft.mustNotCampaign = mustNotCampaign || isStopping
         consensus.raft.tick()
         snapshotTransfers.tick()
         consensus.drain()

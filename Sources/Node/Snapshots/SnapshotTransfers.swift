@@ -35,6 +35,8 @@ final class SnapshotTransfers {
     var onFetched: (FetchedSnapshot) -> Void = { _ in }
 
     private(set) var download: SnapshotDownload
+    /// Progress of the snapshot that each peer has asked for last.
+    private(set) var uploads: [NodeID: CopyProgress] = [:]
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -78,6 +80,7 @@ final class SnapshotTransfers {
             return sendNoSnapshot(to: peer)
         }
         snapshots.onServed(from: offset)
+        uploads[peer] = CopyProgress(source: .snapshot, done: offset, total: newest.fileSize)
         let count = Int(min(UInt64(length), UInt64(context.settings.snapshotChunkBytes), newest.fileSize - offset))
         storage.run(storage.log.snapshotReadJob(newest, offset: offset, count: count)) { [unowned self] result in
             guard let bytes = result.value else {
@@ -122,8 +125,12 @@ final class SnapshotTransfers {
 
     func fetch(_ purpose: SnapshotTransfer.Purpose, from peer: NodeID) { perform(download.begin(purpose, from: peer)) }
     func onPart(_ part: SnapshotPart, from peer: NodeID) { perform(download.onPart(part, from: peer)) }
-    func onDisconnected(_ peer: NodeID) { perform(download.interrupt(from: peer)) }
     func tick() { perform(download.tick(milliseconds: context.settings.tickMilliseconds)) }
+
+    func onDisconnected(_ peer: NodeID) {
+        uploads[peer] = nil
+        perform(download.interrupt(from: peer))
+    }
 
     private func perform(_ action: SnapshotDownload.Action?) {
         switch action {

@@ -173,7 +173,7 @@ final class Snapshotter {
         if consensus.isLeader {
             for member in consensus.raft.membership.voters + consensus.raft.membership.learners {
                 guard let matched = consensus.raft.progress(of: member)?.matched, matched >= damaged else { continue }
-                if diskSpace.isLow(context.node), !consensus.raft.isRecentlyActive(member) { continue }
+                if diskSpace.isLow(context.node), !consensus.raft.answers(member) { continue }
                 if consensus.raft.lastPosition.index - matched <= context.settings.maximumFollowerLagEntries {
                     keep = min(keep, matched + 1)
                 }

@@ -49,22 +49,24 @@ struct AdminError: Error {
         case .alreadyMember: self.init(409, "already-member", "node \(node) is already a member; members: \(members)")
         case .unknownMember: self.init(404, "not-a-member", "node \(node) is not a member; members: \(members)")
         case .lastVoter: self.init(409, "last-voter", "node \(node) is the only voter")
-        case .notCaughtUp(let matched, let last):
+        case .notCaughtUp(let matched, let last, let answers):
+            let state = answers ? "has not caught up" : "does not answer"
             self.init(
                 409, "not-caught-up",
-                "node \(node) has log entries up to \(matched) of \(last) on its disk; ask again later")
-        case .noQuorum(let reachable, let needed):
+                "node \(node) \(state); it has log entries up to \(matched) of \(last) on its disk; ask again later")
+        case .noQuorum(let working, let needed, let silent, let behind):
+            let causes = silent.map { "node \($0) does not answer" } + behind.map { "node \($0) has not caught up" }
             self.init(
                 409, "no-quorum",
-                "after this change only \(reachable) voters could be reached, but \(needed) are needed to store "
-                    + "anything; start the others first")
+                "after this change only \(working) of the voters would work, but \(needed) are needed: "
+                    + causes.joined(separator: ", ") + "; start the others first, and let them catch up")
         }
     }
 
     init(_ obstacle: UpgradeError) {
         switch obstacle {
         case .absent(let node):
-            self.init(409, "member-absent", "node \(node) is not connected; start it, or remove it from the cluster")
+            self.init(409, "member-absent", "node \(node) does not answer; start it, or remove it from the cluster")
         case .olderBuild(let node, let levels):
             self.init(409, "older-build", "node \(node) supports only \(levels.words); restart it with the new build")
         }

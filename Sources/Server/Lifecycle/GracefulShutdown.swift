@@ -46,9 +46,16 @@ final class GracefulShutdown {
         startedAt = loop.now
         wasLeader = hub.replica.isLeader
         logger.info("stopping", ["leader": wasLeader ? "yes" : "no"])
+        if hub.replica.membership.isNeededForMajority { warnOfLostMajority() }
         listeners.close()
         for gateway in hub.gateways { gateway.onStopping() }
-        hub.node.beginLeadershipTransfer()
+        hub.node.beginStop()
+    }
+
+    private func warnOfLostMajority() {
+        let missing = hub.replica.membership.voterStatus?.behind.map(\.description).joined(separator: ",")
+        logger.warning(
+            "the cluster has no working majority without this node", ["silent-or-behind": missing ?? "unknown"])
     }
 
     /// Takes the next step of the shutdown if it is due, and stops the event loop after the last one.

@@ -14,12 +14,14 @@ struct ClusterHealth {
         let report: JSONValue?
         /// Number of log entries that the node's disk lacks, according to the leader.
         let lag: Int64?
+        /// The node's row in the leader's `followers`; nil for the leader itself, and without a leader.
+        var standing: JSONValue?
 
         var isReachable: Bool { report != nil }
     }
 
-    /// Lag, in log entries, at which a follower raises an alarm. Under load, a lag of a few hundred entries is normal.
-    private static let largeLag: Int64 = 10_000
+    /// Lag below which a follower that is not in sync raises no alarm. Each restart and election causes such a moment.
+    private static let briefLagMilliseconds: Int64 = 1_000
     private static let largeClockDifferenceMilliseconds: Int64 = 10_000
 
     private var alarms: [Document] = []
@@ -146,10 +148,13 @@ struct ClusterHealth {
             raise(
                 "yellow", "rejoining", id, "Node \(id) may have lost entries, and fetches them again.",
                 "Keep all other nodes running until it has caught up.")
-        } else if let lag = member.lag, lag >= Self.largeLag {
+        } else if let standing = member.standing, standing["answers"]?.flag == true, standing["inSync"]?.flag == false,
+            let lag = standing["lagMilliseconds"]?.int, lag >= Self.briefLagMilliseconds
+        {
+            let seconds = lag.converted(from: .milliseconds, to: .seconds)
             raise(
-                "yellow", "behind", id, "Node \(id) is \(lag) log entries behind.",
-                "After a restart, wait. If the lag keeps growing, check its disk and its network.")
+                "yellow", "behind", id, "Node \(id) is \(seconds) s behind the leader.",
+                "After a restart, wait, and stop no other node. If the lag grows, check its disk and its network.")
         }
         if report["damaged"]?.flag == true {
             raise(

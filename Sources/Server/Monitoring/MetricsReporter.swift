@@ -66,12 +66,7 @@ final class MetricsReporter: AdminHandler {
         page.gauge("holdfast_flushed_index", "index of the last entry fsynced on this node", status.flushedIndex)
         page.gauge("holdfast_commit_index", "index of the last entry known to be committed", status.commitIndex)
         page.gauge("holdfast_applied_index", "index of the last applied entry", status.appliedIndex)
-        for follower in status.followers {
-            let lag = status.lastIndex - min(follower.matchedIndex, status.lastIndex)
-            page.gauge(
-                "holdfast_follower_lag_entries", "entries a follower has not fsynced", lag,
-                labels: "node=\"\(follower.node)\"")
-        }
+        page.addFollowers(status)
         addDiskMetrics(to: &page)
         addSpaceMetrics(status, to: &page)
         addNodeMetrics(to: &page)

@@ -53,6 +53,7 @@ final class StatusReporter: AdminHandler {
         if let reason = context.startup?.obstacle { return .text("not ready; \(reason)\n", status: 503) }
         let status = node.status
         var text = status.isReady ? "ready" : "not ready"
+        if !status.isReady { text += status.leader == nil ? "; it knows no leader" : "; it has not caught up" }
         if let disk = status.diskSpace, disk.isLow {
             text += "; disk low: \(disk.space.free) of \(disk.space.total) bytes are free"
         }
@@ -93,11 +94,15 @@ final class StatusReporter: AdminHandler {
     /// The other members as the leader sees them; empty on other nodes.
     var followersDocument: [Document] {
         let status = node.status
-        return status.followers.map { follower in
-            [
+        return status.followers.map { follower -> Document in
+            let copy = follower.copy.map { copy -> Document in
+                ["source": copy.source.rawValue, "done": copy.done, "total": copy.total]
+            }
+            return [
                 "node": follower.node, "matched": follower.matchedIndex,
                 "lag": status.lastIndex - min(follower.matchedIndex, status.lastIndex),
-                "connected": follower.isConnected,
+                "connected": follower.isConnected, "answers": follower.answers, "inSync": follower.isInSync,
+                "lagMilliseconds": follower.lagMilliseconds, "copy": copy,
             ]
         }
     }

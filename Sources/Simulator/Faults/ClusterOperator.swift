@@ -200,7 +200,7 @@ final class ClusterOperator {
         // members to find out which.
         case .refused(.alreadyMember), .refused(.unknownMember):
             simulation.after(1_000) { [unowned self] in self.readMembers(change) }
-        case .refused(.notCaughtUp(let matched, let last)):
+        case .refused(.notCaughtUp(let matched, let last, _)):
             missing = last - min(matched, last)
             retryLater()
         case .refused(.lastVoter): simulation.fail("\(change) was refused as if only one voter was left")

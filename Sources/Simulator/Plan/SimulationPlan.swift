@@ -238,7 +238,7 @@ package struct SimulationPlan: Sendable {
         settings.raft.maximumInflightBytes =
             settings.raft.maximumAppendBytes * choices.number("full-appends-in-flight", in: 1...8)
         settings.raft.maximumInflightAppends = choices.number("appends-in-flight", in: 1...16)
-        settings.raft.promotionLag = choices.doubling("promotion-lag", from: 1, count: 8)
+        settings.raft.maximumLagTicks = choices.doubling("in-sync-ticks", from: 32, count: 4)
         settings.log.segmentBytes = choices.doubling("segment-bytes", from: 16_384, count: 3)
         settings.log.residentEntries = choices.pick("resident-entries", [1, 1, 100, 200_000])
         settings.maximumEntryBytes = choices.doubling("entry-bytes", from: 1_024, count: 8)

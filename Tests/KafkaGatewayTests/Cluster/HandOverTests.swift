@@ -50,8 +50,8 @@ struct HandOverTests {
     @Test func aFailedTransferHoldsRequestsOnlyBriefly() throws {
         let (cluster, leader, heir, client) = try begin()
         let ids = cluster.cluster.members.map(\.id)
-        cluster.cluster.network.setLink(ids[leader], ids[heir], up: false)
         transfer(cluster, from: leader, to: heir)
+        cluster.cluster.network.setLink(ids[leader], ids[heir], up: false)
         try client.send(.one(.batch(["a"]), to: "t"))
         cluster.run(milliseconds: 100)
         #expect(client.connection.takeFrame() == nil)

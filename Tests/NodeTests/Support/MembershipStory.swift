@@ -19,7 +19,6 @@ final class MembershipStory {
         settings.snapshotIntervalEntries = snapshotEntries
         settings.cacheBytes = 8 * 1024
         settings.maximumFollowerLagEntries = 20
-        settings.raft.promotionLag = 10
         // Readings of free space would also draw random numbers, and the seeds would reach other cases.
         settings.spaceMilliseconds = 0
         return settings
@@ -72,7 +71,8 @@ final class MembershipStory {
         for _ in 0..<200 {
             switch try ask(change) {
             case .committed: return
-            case .refused(.pending), .refused(.notCaughtUp), .refused(.notReady): cluster.run(milliseconds: 20)
+            case .refused(.pending), .refused(.notCaughtUp), .refused(.notReady), .refused(.noQuorum):
+                cluster.run(milliseconds: 20)
             case .refused(let refusal):
                 Issue.record("\(change): \(refusal)")
                 return

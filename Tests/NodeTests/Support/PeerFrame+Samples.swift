@@ -34,8 +34,8 @@ extension PeerFrame {
                 .appendReply(
                     AppendReply(
                         term: 3, outcome: .mismatch(rejected: 7, hint: position, lastIndex: 6))), entries: []),
-            .raft(.heartbeat(Heartbeat(term: 3, commit: 4, round: 5)), entries: []),
-            .raft(.heartbeatReply(HeartbeatReply(term: 3, round: 5)), entries: []),
+            .raft(.heartbeat(Heartbeat(term: 3, commit: 4, round: 5, inSyncAfter: 6)), entries: []),
+            .raft(.heartbeatReply(HeartbeatReply(term: 3, round: 5, roleChanges: 6, isImpaired: true)), entries: []),
             .snapshotOffer(SnapshotOffer(term: 3, position: position, membership: members), chain: 6),
             .raft(.snapshotReply(SnapshotReply(term: 3, installed: 5)), entries: []),
             .raft(.timeoutNow(TimeoutNow(term: 3)), entries: []),
@@ -66,7 +66,7 @@ extension PeerFrame {
             .raft(.preVoteReply(VoteReply(term: 3, isGranted: true, isRejoining: true)), entries: []),
             .raft(.voteRequest(VoteRequest(term: 3, last: position, isTransfer: true)), entries: []),
             .chain(index: 5, chain: 6), .clock(milliseconds: 9), .level(.test),
-            .voters(VoterStatus(offline: [NodeID(3)], outOfSync: [NodeID(2), NodeID(3)])),
+            .voters(VoterStatus(offline: [NodeID(3)], outOfSync: [NodeID(2), NodeID(3)], behind: [NodeID(3)])),
         ]
     }
 }

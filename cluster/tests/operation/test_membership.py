@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import signal
 import subprocess
 import urllib.error
 import urllib.request
@@ -268,6 +269,23 @@ def test_changes_that_would_stop_the_cluster_are_refused(new_cluster):
     cluster.change("remove", "--node", up.number)
     with pytest.raises(ClusterError, match="only voter"):
         cluster.change("remove", "--node", leader.number)
+
+
+@pytest.mark.slow
+def test_a_hung_node_counts_for_no_majority(new_cluster):
+    cluster = new_cluster()
+    leader = cluster.leader()
+    hung, healthy = [node for node in cluster.nodes if node is not leader]
+    hung.signal(signal.SIGSTOP)
+    try:
+        wait_until(lambda: leader.status()["inTouch"] == 2, 20, "the leader to miss the replies")
+        for words in (["remove", "--node", healthy.number], ["transfer", "--to", hung.number], ["upgrade"]):
+            with pytest.raises(ClusterError, match=f"node {hung.number} does not answer"):
+                cluster.change(*words, "--timeout-ms", 1000, via=[leader])
+        leader.stop()
+        assert "no working majority without this node" in leader.log_tail(50)
+    finally:
+        hung.signal(signal.SIGCONT)
 
 
 @pytest.mark.slow

@@ -81,13 +81,6 @@ final class ClusterResource: AdminHandler {
         guard target != localID else {
             return respond(AdminError(409, "already-leads", "node \(target) is already the leader").response)
         }
-        let matched = replica.raft.progress(of: target.rawValue)?.matched ?? 0
-        let last = replica.raft.lastPosition.index
-        let lag = replica.raft.settings.promotionLag
-        guard node.connectedPeers.contains(target), last - matched <= lag else {
-            let refusal = ChangeRefusalReason.notCaughtUp(matched: matched, last: last)
-            return respond(AdminError(refusal, node: "\(target)", members: memberList).response)
-        }
         guard !replica.diskSpace.isLow(target) || replica.diskSpace.isLow(localID) else {
             let message = "node \(target) is low on disk space and would hand leadership back"
             return respond(AdminError(409, "disk-low", message).response)
@@ -97,6 +90,7 @@ final class ClusterResource: AdminHandler {
         case .started: respond(.json("{\"started\":true,\"leader\":\(localID)}\n", status: 202))
         case .alreadyTransferring(let other):
             respond(AdminError(409, "transferring", "leadership is already moving to node \(other)").response)
+        case .refused(let refusal): respond(AdminError(refusal, node: "\(target)", members: memberList).response)
         case .notLeader, .notEligible: respond(AdminError.noLeader(localID).response)
         }
     }

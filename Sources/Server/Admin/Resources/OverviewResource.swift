@@ -123,7 +123,7 @@ final class OverviewResource: AdminHandler {
                 return ClusterHealth.Member(
                     id: node, isConnected: self.node.connectedPeers.contains(node),
                     isForeign: replica.isForeign(node), report: document,
-                    lag: leaderID == node.jsonValue ? 0 : follower?["lag"]?.int)
+                    lag: leaderID == node.jsonValue ? 0 : follower?["lag"]?.int, standing: follower)
             }
             let best = leader ?? localReport.jsonValue
             let health = ClusterHealth(members, leader: leaderID?.int, best: best, spool: context.spool?.document)
@@ -146,7 +146,11 @@ final class OverviewResource: AdminHandler {
             "peer": context.peers.endpoint(of: member.id)?.description, "lag": member.lag,
             "admin": member.report?["admin"], "adminTLS": member.report?["adminTLS"]?.flag == true,
         ]
-        return known + Document(member.report?["status"])
+        let standing: Document = [
+            "inSync": member.standing?["inSync"], "lagMilliseconds": member.standing?["lagMilliseconds"],
+            "copy": member.standing?["copy"],
+        ]
+        return known + standing + Document(member.report?["status"])
     }
 
     /// This node's part of the overview.

@@ -98,7 +98,7 @@ extension ManagementAPI {
     }
 
     func checkHealth(_ call: ManagementCall) throws(AdminError) {
-        let (status, voters) = (node.status, nodes.filter(isVoter))
+        let status = node.status
         let (isHealthy, reason): (Bool, String) =
             switch (call.names[0], call.names.dropFirst().first) {
             case ("alarms", nil): (!status.areWritesBlocked && status.diskSpace?.isLow != true, "disk space is low")
@@ -106,10 +106,7 @@ extension ManagementAPI {
             case ("virtual-hosts", nil), ("is-in-service", nil), ("ready-to-serve-clients", nil):
                 (context.isReady && missingDefinitions == nil, "this node is not ready")
             case ("node-is-quorum-critical", nil):
-                (
-                    voters.count == 1 || voters.count(where: node.connectedPeers.contains) > voters.count / 2,
-                    "the cluster has no majority without this node"
-                )
+                (!replica.membership.isNeededForMajority, "the cluster has no majority without this node")
             case ("port-listener", let port?): (listeners.contains { $0.address.port == UInt16(port) }, "no listener")
             case ("protocol-listener", let given?):
                 (
