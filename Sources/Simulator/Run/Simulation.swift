@@ -29,6 +29,7 @@ package final class Simulation {
     let groupHistory = GroupHistory()
     var topicHistory = TopicHistory()
     let observer: ClusterObserver
+    let majorityCheck = MajorityCheck()
     package internal(set) var coverage = Coverage()
     var networkRandom: SimulationRandom
     var diskRandom: SimulationRandom
@@ -172,6 +173,7 @@ package final class Simulation {
     func finishTurn(_ machine: Machine) {
         let work = machine.endTurn()
         workload.observe(machine)
+        if let replica = machine.node?.replica, let wrong = majorityCheck.check(replica) { fail(wrong) }
         let budget = plan.settings.stepsPerTurn
         if let wrong = MessageLedger.checkTurn(steps: work.steps, budget: budget) { fail(wrong) }
         if work.isCutShort { takeAnotherTurn(machine) }
@@ -275,6 +277,7 @@ package final class Simulation {
             self.logEvent("node \(machine.id)", "event", "queues(\(notice))")
         }
         observer.started(machine)
+        majorityCheck.watch(node)
     }
 
     /// Stops a node for the rest of the run. It has lost its newest entries without noticing it, because the damage
