@@ -16,6 +16,9 @@
 #include <unistd.h>
 
 #define RESOLVER_ERRORS 10000
+#ifndef TCP_RTO_MIN_US
+#define TCP_RTO_MIN_US 45
+#endif
 
 _Static_assert(sizeof(struct holdfast_piece) == sizeof(struct iovec), "a piece is an iovec");
 _Static_assert(offsetof(struct holdfast_piece, length) == offsetof(struct iovec, iov_len), "a piece is an iovec");
@@ -160,6 +163,13 @@ int holdfast_set_dead_peer_detection(int fd, int idle_seconds, int user_timeout_
     if (result == 0) result = set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, 3);
     if (result == 0) result = set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, user_timeout_milliseconds);
     return result;
+}
+
+int holdfast_set_unsent_limit(int fd, int bytes) { return set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, bytes); }
+
+int holdfast_set_fast_retransmission(int fd, int microseconds) {
+    int result = set_option(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, 1);
+    return result == 0 ? set_option(fd, IPPROTO_TCP, TCP_RTO_MIN_US, microseconds) : result;
 }
 
 ssize_t holdfast_receive(int fd, void *bytes, size_t count) {

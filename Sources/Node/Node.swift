@@ -72,6 +72,7 @@ package final class Node {
             for respond in forwards.takeAll(of: peer) { respond(nil) }
             relay?.onDisconnected(peer)
             replica.onDisconnected(peer)
+        case .contact(let peer, let lane): if !replica.isForeign(peer) { replica.onContact(with: peer, in: lane) }
         case .frame(let peer, let bytes):
             if replica.isForeign(peer) { return }
             onFrame(bytes, from: peer)

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
+import HoldfastPorts
 import HoldfastRaft
 
 /// Message on a link between two nodes, after the transport's handshake.
@@ -50,6 +51,18 @@ enum PeerFrame {
         case .snapshotPart(let term, _, _, _, _): term
         case .bootEpochs(let report): report.term
         default: 0
+        }
+    }
+
+    /// Lane of the frame. Frames whose order matters share a lane, and a control frame must be small.
+    var lane: PeerLane {
+        switch self {
+        // A removed leader sends TimeoutNow without waiting for replies. The successor needs the earlier appends.
+        case .raft(.append, _), .raft(.timeoutNow, _): .entries
+        case .relay: .relay
+        case .forward, .forwardReply: .requests
+        case .snapshotPart, .repairReply: .copies
+        default: .control
         }
     }
 }

@@ -7,16 +7,22 @@ package enum TransportEvent: Sendable {
     case disconnected(NodeID)
     /// One whole frame from the peer, without its length prefix.
     case frame(from: NodeID, ByteSlice)
+    /// Bytes of a frame have arrived, but the frame is not complete. The lane is nil if it is not known yet.
+    case contact(NodeID, PeerLane?)
 }
 
-/// Network links to the other nodes, at most one to each. Frames arrive in order, but a broken link can lose some. The
-/// transport reopens broken links, and resets a link with too many queued bytes. A receiver never applies backpressure
+/// Network links to the other nodes, at most one to each. The frames of a lane arrive in order, and no frame passes an
+/// earlier control frame. A broken link can lose frames.
+///
+/// The transport reopens broken links, and resets one with too many queued bytes. A receiver never applies backpressure
 /// by pausing its reads, because this would also delay heartbeats. Instead, a leader limits the bytes of entries that a
 /// follower has not acknowledged yet (`RaftSettings.maximumInflightBytes`).
 package protocol Transport: AnyObject {
     /// Sends `pieces` as one frame, without copying them. Returns false if there is no link: the frame is then dropped.
-    @discardableResult func send(_ pieces: [ByteSlice], to peer: NodeID) -> Bool
-    /// Whether a request or reply of this size may be forwarded for a client. False if it would delay Raft's messages.
+    @discardableResult func send(_ pieces: [ByteSlice], to peer: NodeID, in lane: PeerLane) -> Bool
+    /// Whether a request or reply of this size may be forwarded for a client. False if the link's queue is too full.
     func hasCapacity(for bytes: Int, to peer: NodeID) -> Bool
+    /// Number of bytes that wait in a lane, and that a control frame would pass.
+    func queuedBytes(to peer: NodeID, in lane: PeerLane) -> Int
     var deliver: ((TransportEvent) -> Void)? { get set }
 }

@@ -36,6 +36,13 @@ package struct Progress: Hashable, Sendable {
     /// Value of `written` when the last periodic heartbeat was sent; nil if no append was outstanding then. If
     /// `written` is unchanged when the heartbeat's reply arrives, an append may be lost.
     private var stalledAt: LogIndex?
+    /// In state `probe`: number of further heartbeats whose replies may come before the probe is sent again.
+    private var probeGrace = 0
+
+    /// A probe gets one heartbeat of grace for this many bytes. The follower needs time to write a large probe, and a
+    /// needless copy would occupy a slow link for seconds.
+    private static let probeBytesPerHeartbeat = 64 << 10
+    private static let maximumProbeGrace = 40
 
     package init(next: LogIndex) { self.next = next }
 }
@@ -111,6 +118,7 @@ extension Progress {
         isProbeSent = false
         isGuess = false
         stalledAt = nil
+        probeGrace = 0
         commitSent = 0
         inflight.removeAll()
     }
@@ -132,7 +140,9 @@ extension Progress {
     package mutating func recordSent(through last: LogIndex, bytes: Int, commit: LogIndex) {
         commitSent = max(commitSent, min(commit, last))
         switch state {
-        case .probe: isProbeSent = true
+        case .probe:
+            isProbeSent = true
+            probeGrace = min(bytes / Self.probeBytesPerHeartbeat, Self.maximumProbeGrace)
         case .replicate where last >= next:
             inflight.add(last: last, bytes: bytes)
             next = last + 1
@@ -149,18 +159,22 @@ extension Progress {
 
     package mutating func recordCommitSent(_ commit: LogIndex) { commitSent = max(commitSent, commit) }
 
-    /// Records that a periodic heartbeat was sent. Messages arrive in order, so its reply should come after the replies
-    /// to all earlier appends. If the heartbeat's reply comes first, an append was lost, or the follower is still
-    /// writing to its disk.
-    package mutating func recordHeartbeatSent() {
+    /// Records that a periodic heartbeat was sent. Unless it passes waiting appends, its reply should come after the
+    /// replies to all earlier appends. If the heartbeat's reply comes first, an append was lost, or the follower is
+    /// still writing to its disk.
+    package mutating func recordHeartbeatSent(passesAppends: Bool) {
         let isWaiting = state == .probe ? isProbeSent : state == .replicate && written < next - 1
-        stalledAt = isWaiting ? written : nil
+        stalledAt = isWaiting && !passesAppends ? written : nil
     }
 
     /// Handles the reply to a heartbeat. Returns true if an append sent before the heartbeat still has no reply.
     package mutating func takeUnansweredAppend() -> Bool {
         defer { stalledAt = nil }
         guard stalledAt == written else { return false }
+        if state == .probe, probeGrace > 0 {
+            probeGrace -= 1
+            return false
+        }
         isProbeSent = false
         return true
     }

@@ -39,6 +39,7 @@ extension Raft {
     }
 
     mutating func tickElection() {
+        contact.tick()
         electionElapsed += 1
         guard electionElapsed >= electionTimeout else { return }
         if isPromotable { return becomePreCandidate() }

@@ -43,7 +43,7 @@ extension Raft {
         heartbeatElapsed = 0
         broadcastHeartbeat()
         for number in peers.indices {
-            peers[number].progress.recordHeartbeatSent()
+            peers[number].progress.recordHeartbeatSent(passesAppends: backlogged.contains(peers[number].id))
             if peers[number].progress.state == .snapshot { offerSnapshot(to: number) }
         }
     }
@@ -225,6 +225,17 @@ extension Raft {
     }
 
     // MARK: Links
+
+    /// Reports that bytes of an incomplete message have arrived from `peer`. Its heartbeats or replies may wait behind
+    /// them. A follower whose heartbeats are overdue replies unasked, so that its leader keeps its quorum.
+    package mutating func onContact(with peer: MemberID) {
+        defer { finishInput() }
+        if let number = peerIndex(peer) { return markActive(number) }
+        guard role == .follower, leader == peer, contact.isRunning else { return }
+        electionElapsed = 0
+        // Round 0 confirms no read.
+        if contact.takeReply(settings) { send(.heartbeatReply(HeartbeatReply(term: term, round: 0)), to: peer) }
+    }
 
     /// Reports a broken connection. Appends in flight may be lost. `peer` gets no entries until `onPeerConnected`.
     package mutating func onPeerDisconnected(_ peer: MemberID) {

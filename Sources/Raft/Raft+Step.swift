@@ -4,6 +4,8 @@ extension Raft {
     /// Handles a message from another member. Malformed messages are ignored.
     package mutating func step(_ message: RaftMessage, from sender: MemberID) {
         defer { finishInput() }
+        // A leader that asks for votes has stepped down. Its queued data must not keep this member from campaigning.
+        if case .preVoteRequest = message, sender == leader { contact.stop() }
         guard message.isWellFormed, !shouldIgnore(message, from: sender) else { return }
         if message.term < term { return rejectStaleTerm(message, from: sender) }
         if message.term > term { adoptTerm(of: message, from: sender) }
@@ -75,6 +77,7 @@ extension Raft {
     private mutating func follow(_ sender: MemberID) -> Bool {
         guard role != .leader, leader == nil || leader == sender else { return false }
         becomeFollower(term: term, leader: sender)
+        contact.restart(settings)
         return true
     }
 }

@@ -61,6 +61,7 @@ package struct Raft: ~Copyable, Sendable {
     var verified: LogIndex = 0
     /// Snapshot that the caller is fetching; nil if none. Until it is installed, this member accepts no entries.
     var receiving: IncomingSnapshot?
+    var contact = ContactTimer()
 
     // Leader. In every other role, `peers`, `reads` and `transfer` are empty.
     var peers: [Peer] = []
@@ -71,6 +72,8 @@ package struct Raft: ~Copyable, Sendable {
     var urgentCommit: LogIndex = 0
     var reads = ReadQueue()
     var transfer: Transfer?
+    /// Followers whose appends still wait at the caller, so that a heartbeat would pass them. Set it before `tick`.
+    package var backlogged: [MemberID] = []
 
     // `loads` has the pending `.loadEntries` requests, and `disconnected` the members without a connection. Both lists
     // survive a change of role.

@@ -19,6 +19,7 @@ import Testing
         var events: [String] = []
         var frames: [[UInt8]] = []
         var reports: [PeerReport] = []
+        var contacts: [PeerLane?] = []
 
         init(
             _ loop: EventLoop, _ id: UInt32, cluster: ByteSlice = PeerLinksTests.cluster, port: UInt16 = 0,
@@ -37,6 +38,7 @@ import Testing
                 switch event {
                 case .connected(let peer): events.append("up \(peer)")
                 case .disconnected(let peer): events.append("down \(peer)")
+                case .contact(_, let lane): contacts.append(lane)
                 case .frame(let peer, let frame):
                     events.append("frame \(peer)")
                     frames.append(frame.array)
@@ -111,6 +113,35 @@ import Testing
         #expect(turn(loop) { two.frames.count == 1 })
         #expect(two.frames[0] == body)
         shutDown(loop, one, two)
+    }
+
+    @Test func controlAndOtherLanesPassALargeFrame() throws {
+        let loop = try EventLoop()
+        let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
+        #expect(connected(loop, one, two))
+        let body = randomBytes(5 << 20, seed: 32)
+        one.links.send([ByteSlice(body)], to: two.id, in: .entries)
+        one.links.send([ByteSlice([1, 1])], to: two.id, in: .entries)
+        one.links.send([ByteSlice([2, 2])], to: two.id, in: .relay)
+        one.links.send([ByteSlice([3, 3])], to: two.id, in: .control)
+        #expect(one.links.queuedBytes(to: two.id, in: .entries) > 4 << 20)
+        #expect(turn(loop) { two.frames.count == 4 })
+        let isInOrder = two.frames == [[3, 3], [2, 2], body, [1, 1]]
+        #expect(isInOrder && two.contacts.contains(.entries))
+        #expect(one.links.queuedBytes(to: two.id, in: .entries) == 0)
+        shutDown(loop, one, two)
+    }
+
+    @Test func aPartOfAFrameIsContactAndAWrongFragmentEndsTheLink() throws {
+        let loop = try EventLoop()
+        let two = try Peer(loop, 2)
+        let client = try RawClient(port: two.links.port)
+        let fragment = framed([FragmentAssembler.marker, 1, 0x7f, 0, 0, 0, 9])
+        client.send(proof(loop, client) + Array(fragment.prefix(6)), loop)
+        #expect(turn(loop) { two.contacts == [nil] })
+        client.send(Array(fragment.dropFirst(6)), loop)
+        #expect(turn(loop) { two.events == ["up 1", "down 1"] })
+        shutDown(loop, two)
     }
 
     @Test func aQueueAboveItsLimitResetsTheLink() throws {

@@ -82,6 +82,11 @@ int holdfast_set_buffers(int fd, int send_bytes, int receive_bytes);
 /// Makes the kernel close a connection whose peer is dead. It sends keep-alive probes after `idle_seconds`, and waits
 /// at most `user_timeout_milliseconds` for the acknowledgement of sent data (TCP_USER_TIMEOUT).
 int holdfast_set_dead_peer_detection(int fd, int idle_seconds, int user_timeout_milliseconds);
+/// Makes the socket refuse further bytes while it has `bytes` that are not sent yet (TCP_NOTSENT_LOWAT).
+int holdfast_set_unsent_limit(int fd, int bytes);
+/// Makes the kernel repeat a lost packet after `microseconds` instead of 200 ms, and without backoff while few packets
+/// are in flight. Linux before 6.15 does only the latter, and the result is then -ENOPROTOOPT.
+int holdfast_set_fast_retransmission(int fd, int microseconds);
 /// Returns the number of bytes read, 0 at the end of the stream, or -EAGAIN if no bytes have arrived.
 ssize_t holdfast_receive(int fd, void *bytes, size_t count);
 /// Sends `pieces` with one call of sendmsg. `more` tells the kernel that more data follows at once. Returns the number

@@ -128,6 +128,8 @@ final class ProxyChannel {
         guard stream != nil else { return }
         // The other end may have used up its credit while messages wait here.
         if !inbox.isEmpty { lastInput = now }
+        // On a slow link, the other end's status may wait for seconds behind the data of other channels.
+        if isEstablished, let busy = stream?.link?.lastBusy { lastInput = max(lastInput, busy) }
         if now - lastInput >= Self.silenceLimit { return close() }
         guard now >= nextStatus || isStatusUrgent, hasRoom else { return }
         nextStatus = now + Self.statusInterval

@@ -4,10 +4,12 @@ import HoldfastPorts
 
 /// All streams on the link to one other node. They send in round-robin order and share `budget`.
 final class RelayLink {
-    /// Maximum number of bytes in flight in one direction, over all streams. This limits the delay of Raft's messages.
+    /// Maximum number of bytes in flight in one direction, over all streams. This limits the delay of other streams.
     static let budget = 2 << 20
     /// Maximum number of bytes that a stream sends before the next one has its turn.
     static let chunkBytes = 64 << 10
+    /// Number of arrived bytes that show a busy link. The statuses of idle channels need much longer to reach it.
+    private static let busyBytes = 4 << 10
 
     let peer: NodeID
     private unowned let node: Node
@@ -20,6 +22,9 @@ final class RelayLink {
     private var bytesInFlight = 0
     /// Bytes that have arrived here and are not reported yet.
     private var unreportedBytes = 0
+    /// Last time at which another `busyBytes` had arrived. A stream's status may wait behind those of other streams.
+    private(set) var lastBusy = Instant.zero
+    private var bytesSinceBusy = 0
 
     init(to peer: NodeID, of node: Node) {
         self.peer = peer
@@ -53,6 +58,8 @@ final class RelayLink {
 
     /// Counts bytes that have come from the peer, even if their stream has ended.
     func recordArrival(of count: Int) {
+        bytesSinceBusy += count
+        if bytesSinceBusy >= Self.busyBytes { (lastBusy, bytesSinceBusy) = (node.clock.now, 0) }
         unreportedBytes += count
         guard unreportedBytes >= Self.budget / 4 else { return }
         send(.arrived(count: UInt32(clamping: unreportedBytes)))

@@ -108,6 +108,9 @@ final class LogRepair {
         recovery.fetchMissingState()
     }
 
+    /// Called while a long reply arrives. Another request would make all members send their copies again.
+    func onContact() { repair.extendAttempt() }
+
     private func requestCopies() {
         onDamageChanged()
         onReadable()

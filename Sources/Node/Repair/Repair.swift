@@ -94,6 +94,9 @@ struct Repair {
         }
     }
 
+    /// Restarts the timeout of the current attempt.
+    mutating func extendAttempt() { update { $0.ticks = 0 } }
+
     /// Counts the attempts with the result `.lost`. Returns true if the node must stop (see `lossLimit`).
     mutating func isLossConfirmed(_ status: DataLossStatus) -> Bool {
         update { request in

@@ -37,6 +37,19 @@ extension Replica {
         }
     }
 
+    /// Handles bytes of a frame that is not complete yet. A timeout must not end while the awaited frame arrives.
+    func onContact(with peer: NodeID, in lane: PeerLane?) {
+        guard context.fault == nil, !storage.restart.ignoresMessages else { return }
+        if lane == .copies {
+            snapshotTransfers.onContact(with: peer)
+            repair.onContact()
+        }
+        // A leader counts no reply of an unknown peer, and so no contact either.
+        if isOldCopy || consensus.isLeader && consensus.members.isUnknownPeer(peer) { return }
+        consensus.raft.onContact(with: peer.rawValue)
+        consensus.drain()
+    }
+
     private func step(_ message: RaftMessage, _ entries: [LogEntry], from peer: NodeID) {
         if consensus.members.isUnknownPeer(peer), !Self.isAcceptedFromUnknownPeers(message) { return }
         if case .preVoteRequest = message {

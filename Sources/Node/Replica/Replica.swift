@@ -116,6 +116,7 @@ package final class Replica {
         leader?.queueService?.tick()
         machine.broker.sweepBindings(limit: Self.bindingsSweptPerTick)
         consensus.raft.mustNotCampaign = mustNotCampaign
+        consensus.updateBacklogs()
         consensus.raft.tick()
         snapshotTransfers.tick()
         consensus.drain()

@@ -34,7 +34,7 @@ struct SnapshotTransfer {
     fileprivate var isStoring = false
     /// False if the transfer was aborted. Its state is kept, because the next transfer may resume it.
     fileprivate(set) var isActive = true
-    /// Ticks since the last chunk was asked for.
+    /// Ticks since the last chunk was asked for, or since a part of it has arrived.
     fileprivate var waiting = 0
 
     /// Lowest log index that an acceptable snapshot must cover.
@@ -132,6 +132,9 @@ struct SnapshotDownload {
         transfer?.isActive = false
         return .abort(peer)
     }
+
+    /// Restarts the timeout, because a part of a chunk has arrived from `peer`.
+    mutating func onContact(with peer: NodeID) { if transfer?.peer == peer { transfer?.waiting = 0 } }
 
     mutating func tick(milliseconds: Int) -> Action? {
         guard let current = transfer, current.isActive, !current.isStoring else { return nil }

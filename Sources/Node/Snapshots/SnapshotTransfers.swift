@@ -35,6 +35,8 @@ final class SnapshotTransfers {
     var onFetched: (FetchedSnapshot) -> Void = { _ in }
 
     private(set) var download: SnapshotDownload
+    /// Peers whose last chunk may still wait for their link.
+    private var readers: [NodeID] = []
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -90,6 +92,7 @@ final class SnapshotTransfers {
             let part = PeerFrame.snapshotPart(
                 term: consensus.raft.term, source: source, offset: offset, total: newest.fileSize, bytes: bytes)
             consensus.send(part, to: peer)
+            if !readers.contains(peer) { readers.append(peer) }
         }
         if offset == 0, snapshots.onFetchBegun(newest.index, by: peer) { scrubber.checkMetadataFiles() }
     }
@@ -123,7 +126,14 @@ final class SnapshotTransfers {
     func fetch(_ purpose: SnapshotTransfer.Purpose, from peer: NodeID) { perform(download.begin(purpose, from: peer)) }
     func onPart(_ part: SnapshotPart, from peer: NodeID) { perform(download.onPart(part, from: peer)) }
     func onDisconnected(_ peer: NodeID) { perform(download.interrupt(from: peer)) }
-    func tick() { perform(download.tick(milliseconds: context.settings.tickMilliseconds)) }
+    func onContact(with peer: NodeID) { download.onContact(with: peer) }
+
+    func tick() {
+        perform(download.tick(milliseconds: context.settings.tickMilliseconds))
+        // A peer on a slow link cannot ask for the next chunk yet. A new snapshot would make it begin again.
+        readers = readers.filter { consensus.isBacklogged(.copies, to: $0) }
+        if !readers.isEmpty { snapshots.onServed(from: UInt64(context.settings.snapshotChunkBytes)) }
+    }
 
     private func perform(_ action: SnapshotDownload.Action?) {
         switch action {

@@ -133,6 +133,16 @@ final class MetricsReporter: AdminHandler {
         page.gauge("holdfast_disk_minimum_bytes", "the setting min-free-bytes", context.configuration.minimumFreeBytes)
     }
 
+    private func addLaneMetrics(to page: inout MetricsPage) {
+        for peer in context.peers.links.connectedPeers {
+            for lane in PeerLane.allCases where lane != .control {
+                page.gauge(
+                    "holdfast_peer_queued_bytes", "bytes that wait for the link to another node",
+                    context.peers.links.queuedBytes(to: peer, in: lane), labels: "node=\"\(peer)\",lane=\"\(lane)\"")
+            }
+        }
+    }
+
     private func addNodeMetrics(to page: inout MetricsPage) {
         let counts = replica.metrics
         page.counter("holdfast_proposed_entries_total", "entries proposed as leader", counts.proposedEntries)
@@ -158,6 +168,7 @@ final class MetricsReporter: AdminHandler {
             "holdfast_refused_admin_requests_total", "admin requests with a wrong login, token, host or origin",
             port.refusals)
         context.audit.report(to: &page)
+        addLaneMetrics(to: &page)
         page.counter("holdfast_rejected_peer_frames_total", "undecodable frames from peers", node.rejectedFrames)
         page.counter(
             "holdfast_lost_log_lines_total", "log lines dropped because the reader was too slow",

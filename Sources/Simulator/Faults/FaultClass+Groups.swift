@@ -9,6 +9,7 @@ extension FaultClass: CustomStringConvertible {
             .pauseAndKill, .noSpace, .lowSpace, .stall, .slowDisk, .helix, .clockJump, .clockDrift, .transfer,
             .transferToMember, .clientKilled, .clientStalled, .overload, .leaderFrozen, .cutAtRequest,
         ] + powerFaults + dataLossFaults + membershipFaults.filter { !dataLossFaults.contains($0) }
+        + [.largePacketsDropped]
 
     /// Chance that a run has this fault among others.
     var perMille: Int {

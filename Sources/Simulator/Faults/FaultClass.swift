@@ -13,6 +13,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case reordering
     case delay
     case clog
+    case largePacketsDropped = "large-packets-dropped"
     // Processes.
     case killOne = "kill-one"
     case killSeveral = "kill-several"

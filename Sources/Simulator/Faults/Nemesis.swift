@@ -109,6 +109,7 @@ final class Nemesis {
         case .damagedLog, .damagedSegmentIndex, .damagedSnapshot, .damagedVoteSlot, .staleSector, .misdirectedWrite,
             .truncatedFile:
             damage(fault, in: simulation)
+        case .largePacketsDropped: dropLargePackets(in: simulation)
         case .helix: damageEverywhere(in: simulation)
         case .oldCopy, .oldImage: copyAndRestore(fault, in: simulation)
         case .bitRot: flipBits(in: simulation)

@@ -93,6 +93,7 @@ package final class SimulatedCluster {
     /// Advances the time by one tick. Runs no disk work, and delivers no messages.
     package func tick() {
         clock.advance(milliseconds: UInt64(settings.tickMilliseconds))
+        for member in members { member.transport?.tick() }
         for member in members { member.runtime?.tick() }
     }
 

@@ -13,6 +13,10 @@ final class LinkPair {
     var longFrameFilters = [0, 0]
     /// Number of long frames in each direction that are delivered before `longFrameFilters` drops the others.
     var longFramesToPass = [0, 0]
+    /// Number of faults that drop large packets in each direction; see `Simulation.dropLargePackets`.
+    var largePacketFilters = [0, 0]
+    /// Whether a dropped large packet blocks the current connection, for each direction.
+    var isStalled = [false, false]
     /// Frames that wait until their direction is no longer blocked.
     var held: [[ByteSlice]] = [[], []]
     /// Arrival time of the last frame in each direction, in microseconds. Only reordered frames may arrive earlier.

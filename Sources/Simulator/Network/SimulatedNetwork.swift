@@ -9,6 +9,8 @@ package final class SimulatedNetwork: FrameCarrier {
     /// Pairs of nodes whose link is down.
     private var cut: Set<Set<NodeID>> = []
     package private(set) var deliveredFrames = 0
+    /// Bytes that each link of a node carries in one tick and direction. Links between other nodes have no limit.
+    package var bandwidths: [NodeID: Int] = [:]
 
     func attach(_ machine: Machine) {
         transports[machine.id] = machine.transport
@@ -49,6 +51,10 @@ package final class SimulatedNetwork: FrameCarrier {
         frames.append((sender, receiver, frame))
     }
 
+    func bytesPerTick(from sender: NodeID, to receiver: NodeID) -> Int? {
+        bandwidths.isEmpty ? nil : [bandwidths[sender], bandwidths[receiver]].compactMap { $0 }.min()
+    }
+
     /// Reorders, drops or duplicates the frames in flight. `order` lists the indexes to keep; 0 is the oldest frame.
     package func rearrange(_ order: [Int]) { frames = order.map { frames[$0] } }
 
@@ -59,7 +65,7 @@ package final class SimulatedNetwork: FrameCarrier {
         guard !frames.isEmpty else { return false }
         let frame = frames.removeFirst()
         deliveredFrames += 1
-        transports[frame.to]?.deliver?(.frame(from: frame.from, frame.bytes))
+        transports[frame.to]?.receive(frame.bytes, from: frame.from)
         return true
     }
 }

@@ -21,6 +21,7 @@ extension Simulation: FrameCarrier {
         guard link.connection == connection else { return }
         let direction = link.direction(from: from)
         let isHello = Self.helloKinds.contains(bytes[0])
+        if bytes.count > Self.maximumShortFrame, !isHello { stallIfFiltered(from: from, to: to) }
         if link.blocks[direction] > 0 {
             if isNeverLost(bytes) || isHello { link.held[direction].append(bytes) }
             return
@@ -90,7 +91,7 @@ extension Simulation: FrameCarrier {
             let transport = machine.transport, transport.connections[machines[from].id] == connection
         else { return }
         trace.event(now, 5, from << 8 | to, bytes)
-        transport.deliver?(.frame(from: machines[from].id, bytes))
+        transport.receive(bytes, from: machines[from].id)
         finishTurn(machine)
     }
 
@@ -134,6 +135,7 @@ extension Simulation: FrameCarrier {
         pairs[number].connection = nil
         pairs[number].held = [[], []]
         for (end, peer) in [(link.low, link.high), (link.high, link.low)] {
+            endStall(from: end, to: peer)
             let delay = networkRandom.between(noticedWithin)
             schedule(.link(end: end, peer: peer, generation: connection, isUp: false), after: delay)
         }

@@ -50,6 +50,10 @@ package struct SimulationPlan: Sendable {
     package var hasReliableLinks: Bool
     /// Whether a connection between nodes breaks when it is blocked for long.
     package var timesOutLinks = true
+    /// Bytes that a link between nodes carries in a millisecond, during the phase with faults; nil for no limit.
+    let bandwidth: Int?
+    /// Whether `bandwidth` limits only the links of the first machine.
+    let hasOneThinMachine: Bool
     package var diskLatency: ClosedRange<UInt64>
 
     // MARK: Faults
@@ -101,6 +105,8 @@ package struct SimulationPlan: Sendable {
         let least: UInt64 = choices.number("link-latency", in: 20...500)
         latency = least...least + choices.number("link-jitter", in: 50...2_000)
         hasReliableLinks = choices.flag("reliable-links", perMille: 500)
+        bandwidth = choices.pickOptional("link-bandwidth", Array(repeating: nil, count: 15) + [4, 16, 64])
+        hasOneThinMachine = choices.flag("one-thin-machine", perMille: 500)
         let fastest: UInt64 = choices.number("disk-latency", in: 50...500)
         diskLatency = fastest...fastest + choices.number("disk-jitter", in: 100...5_000)
         hasOnlyFastClocks = choices.flag("only-fast-clocks", perMille: 500)
@@ -130,7 +136,8 @@ package struct SimulationPlan: Sendable {
     }
 
     /// Text of a plan with three nodes, without faults, and with only the Kafka clients that every run has.
-    package static let quiet = "machines = 3; faults =; frequent-faults =; features =; workloads ="
+    package static let quiet =
+        "machines = 3; faults =; frequent-faults =; features =; workloads =; link-bandwidth = none"
 
     /// Whether some topics have `holdfast.flush=async`. False in runs with both power failures and membership changes,
     /// because the machines that lose power could become a majority of the members.
@@ -188,7 +195,10 @@ package struct SimulationPlan: Sendable {
     private mutating func drawFaults(_ choices: PlanChoices) {
         let mix = choices.pickOptional("fault-mix", Array(repeating: nil, count: 24) + FaultMix.allCases)
         let mayLoseWrites = every.relaxed > 0
+        // Limited bandwidth is no fault. I21 can be checked only in runs without faults.
+        let isFaultless = choices.flag("thin-links-alone", perMille: 250) && bandwidth != nil
         faults = choices.subset("faults", of: FaultClass.injected) { random in
+            if isFaultless { return [] }
             if let mix { return mix.faults }
             let changesMembers = random.chance(perMille: 350)
             return FaultClass.injected.filter { fault in
@@ -203,7 +213,7 @@ package struct SimulationPlan: Sendable {
             .clockJump, .bitRot,
         ]
         let frequent = choices.subset("frequent-faults", of: FaultClass.injected) { random in
-            guard mix == nil else { return [] }
+            guard mix == nil, !isFaultless else { return [] }
             if mayLoseWrites, random.chance(perMille: 500) { return [.forgetfulMinority] }
             return random.chance(perMille: 600) ? [random.pick(aimed)] : []
         }

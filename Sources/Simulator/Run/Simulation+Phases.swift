@@ -41,6 +41,7 @@ extension Simulation {
         blockingClient?.prepare()
         if violation == nil {
             nemesis.begin(in: self)
+            watchLeader()
             blockingClient?.work(until: plan.safetyPhase)
             _ = run(until: plan.safetyPhase) { false }
         }

@@ -156,6 +156,7 @@ package final class Simulation {
     private func tick(_ number: Int, _ incarnation: Int, _ event: SimulationEvent) {
         guard let machine = process(number, incarnation, event) else { return }
         trace.event(now, 1, number, 0)
+        machine.transport?.tick()
         machine.runtime?.tick()
         finishTurn(machine)
         scheduleTick(machine)

@@ -93,24 +93,27 @@ package final class PeerLinks: Transport {
     // MARK: Transport
 
     @discardableResult
-    package func send(_ pieces: [ByteSlice], to peer: NodeID) -> Bool {
+    package func send(_ pieces: [ByteSlice], to peer: NodeID, in lane: PeerLane = .control) -> Bool {
         guard let link = links[peer], let session = link.session, session.connection.isOpen else { return false }
         var total = 0
         for piece in pieces { total += piece.count }
         guard total > 0 && total <= settings.maximumFrame else { fatalError("peer frame of \(total) bytes") }
-        if session.connection.queuedBytes > settings.queueLimit - total {
+        if session.queuedBytes > settings.queueLimit - total {
             session.connection.close(.closedLocally("peer too slow: more than \(settings.queueLimit) bytes queued"))
             return false
         }
-        session.connection.send(Self.prefix(total))
-        session.connection.send(pieces)
+        session.send(pieces, size: total, in: lane)
         return true
     }
 
     package func hasCapacity(for bytes: Int, to peer: NodeID) -> Bool {
-        guard let connection = links[peer]?.session?.connection else { return false }
+        guard let session = links[peer]?.session else { return false }
         // A frame has other fields besides the forwarded request or reply. Leave 1024 bytes for them.
-        return bytes < settings.maximumFrame - 1024 && connection.queuedBytes + bytes <= settings.queueLimit / 2
+        return bytes < settings.maximumFrame - 1024 && session.queuedBytes + bytes <= settings.queueLimit / 2
+    }
+
+    package func queuedBytes(to peer: NodeID, in lane: PeerLane) -> Int {
+        links[peer]?.session?.scheduler.queuedBytes(in: lane) ?? 0
     }
 
     /// Length prefix of a frame.
@@ -219,6 +222,7 @@ extension PeerLinks {
             }
         }
         enableDeadPeerDetection(descriptor)
+        enableFastRetransmission(descriptor)
         guard let tls else { return open(nil) }
         let deadline = loop.schedule(after: settings.handshakeTimeout) {
             tls.cancel(id, "no handshake in time")
@@ -294,6 +298,17 @@ extension PeerLinks {
         }
     }
 
+    /// Shortens the pause after a lost packet. A full link loses packets, and with Linux's default, two losses in a row
+    /// stop a link for longer than an election timeout.
+    private func enableFastRetransmission(_ descriptor: Int32) {
+        let result = holdfast_set_fast_retransmission(descriptor, Int32(settings.retransmissionTime.wholeMicroseconds))
+        if result < 0 { logMissingOption("fast retransmission", errno: -result) }
+    }
+
+    func logMissingOption(_ name: String, errno: Int32) {
+        logger?.debug("the kernel lacks a socket option", ["option": name, "reason": systemErrorText(errno)])
+    }
+
     private func dialFailed(_ link: PeerLink, _ reason: String) {
         reportOnce(.dialFailed(link.id, reason: reason), about: link)
         link.failures += 1
@@ -356,8 +371,8 @@ extension PeerLinks {
         return PeerHandshake.duplicate(openedBy: settings.localID)
     }
 
-    func received(_ frame: ByteSlice, from peer: NodeID) {
-        if cuts.isEmpty || !cuts.contains(peer) { deliver?(.frame(from: peer, frame)) }
+    func received(_ event: TransportEvent, from peer: NodeID) {
+        if cuts.isEmpty || !cuts.contains(peer) { deliver?(event) }
     }
 
     func sessionUp(_ session: PeerSession, _ peer: NodeID) {

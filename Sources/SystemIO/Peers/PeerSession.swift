@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastCSystem
 import HoldfastPorts
 
 /// Connection between two nodes, from the start of its handshake to its end. For the event-loop thread only.
@@ -7,6 +8,12 @@ final class PeerSession: ConnectionHandler {
     private(set) var phase: Phase
     var authentication: PeerAuthentication
     private var activity = LinkActivity()
+    private(set) var scheduler = LaneScheduler()
+    private var turn = TurnSize()
+    /// Value of TCP_NOTSENT_LOWAT; 0 until it is set.
+    private var kernelBytes = 0
+    /// Nil on the links of an empty node. They have no fragments, and their frames may begin with any byte.
+    private var fragments: FragmentAssembler?
     private weak var links: PeerLinks?
     private var deadline: TimerID?
 
@@ -72,6 +79,56 @@ final class PeerSession: ConnectionHandler {
         connection.closeAfterFlush()
     }
 
+    // MARK: Lanes
+
+    /// Number of bytes that the operating system has not taken yet.
+    var queuedBytes: Int { connection.queuedBytes + scheduler.queuedBytes }
+
+    /// Sends a frame of `size` bytes. The connection holds one turn and the control frames; the rest waits in its lane.
+    func send(_ pieces: [ByteSlice], size: Int, in lane: PeerLane) {
+        if lane != .control { updateTurn() }
+        guard scheduler.hold(pieces, size: size, in: lane, room: turn.bytes - connection.queuedBytes) else {
+            connection.send(PeerLinks.prefix(size))
+            return connection.send(pieces)
+        }
+        if connection.queuedBytes == 0 { connection.send(nextOutput(for: connection)) }
+    }
+
+    func nextOutput(for connection: Connection) -> [ByteSlice] {
+        guard !scheduler.isEmpty else { return [] }
+        updateTurn()
+        var output: [ByteSlice] = []
+        for pieces in scheduler.takeTurn(limit: turn.bytes) {
+            output.append(PeerLinks.prefix(pieces.reduce(0) { $0 + $1.count }))
+            output += pieces
+        }
+        return output
+    }
+
+    private func updateTurn() {
+        turn.update(sent: connection.bytesSent, now: connection.loop.now)
+        guard turn.kernelBytes != kernelBytes else { return }
+        kernelBytes = turn.kernelBytes
+        let result = holdfast_set_unsent_limit(connection.descriptor, Int32(kernelBytes))
+        if result < 0 { links?.logMissingOption("limit for unsent bytes", errno: -result) }
+    }
+
+    private func receive(_ input: ByteSlice, from peer: NodeID) {
+        do throws(DecodeError) {
+            let arrival = try fragments?.receive(input)
+            switch arrival ?? .frame(input) {
+            case .frame(let frame): links?.received(.frame(from: peer, frame), from: peer)
+            case .part(let lane): links?.received(.contact(peer, lane), from: peer)
+            }
+        } catch {
+            connection.close(.closedLocally("malformed fragment: \(error)"))
+        }
+    }
+
+    func connectionReceivedPart(_ connection: Connection) {
+        if case .up(let peer) = phase { links?.received(.contact(peer, nil), from: peer) }
+    }
+
     // MARK: Activity
 
     /// Whether bytes have arrived recently.
@@ -88,7 +145,7 @@ final class PeerSession: ConnectionHandler {
     func connection(_ connection: Connection, received frame: ByteSlice) {
         if frame.count == 1, frame == LinkActivity.keepalive, phase.isAuthenticated { return }
         switch phase {
-        case .up(let peer): links?.received(frame, from: peer)
+        case .up(let peer): receive(frame, from: peer)
         case .answering(let peer):
             if connection.queuedBytes == 0, let answer = links?.onInquiry?(frame, peer) { sendFrame(answer) }
         case .accepted, .dialled: perform(authentication.receive(frame))
@@ -136,6 +193,9 @@ final class PeerSession: ConnectionHandler {
         cancelDeadline()
         phase = .up(peer)
         connection.maximumFrame = links.settings.maximumFrame
+        if links.settings.clusterID != PeerLinksSettings.noCluster {
+            fragments = FragmentAssembler(maximumFrame: links.settings.maximumFrame)
+        }
         links.sessionUp(self, peer)
     }
 }

@@ -38,6 +38,7 @@ extension Connection {
             guard count > 0 else { return }
             assembler.filled(count)
             deliverFrames()
+            if settings.isPeer, state == .open, assembler.bufferedBytes > 0 { handler?.connectionReceivedPart(self) }
             budget -= count
             // One buffer of a client's requests is enough for a turn. The disks write them while the next are read.
             if settings.yieldsWhenBusy, assembler.largeFrame == nil { return }

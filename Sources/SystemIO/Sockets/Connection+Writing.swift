@@ -49,6 +49,9 @@ extension Connection: TurnFlushable {
             let sent = writeGathered()
             guard sent > 0 else { return }
             budget -= sent
+            if settings.isPeer, output.isEmpty, state == .open, let handler {
+                for piece in handler.nextOutput(for: self) { output.append(.bytes(piece)) }
+            }
         }
         finishFlush(hadOutput: hadOutput)
     }

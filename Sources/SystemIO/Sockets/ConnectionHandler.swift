@@ -13,10 +13,17 @@ package protocol ConnectionHandler: AnyObject {
     func connectionDrained(_ connection: Connection)
     /// Shows the first byte before any input is delivered, if the settings have `reportsFirstByte`.
     func connection(_ connection: Connection, beginsWith byte: UInt8)
+    /// Only with `isPeer`: bytes have arrived, and the last frame among them is not complete.
+    func connectionReceivedPart(_ connection: Connection)
+    /// Only with `isPeer`: returns the next output when all queued output is written; empty if there is none. It is
+    /// written in the same turn, so that long turns of the event loop do not limit the throughput.
+    func nextOutput(for connection: Connection) -> [ByteSlice]
 }
 
 extension ConnectionHandler {
     package func connection(_ connection: Connection, beginsWith byte: UInt8) {}
+    package func connectionReceivedPart(_ connection: Connection) {}
+    package func nextOutput(for connection: Connection) -> [ByteSlice] { [] }
 }
 
 package enum CloseReason: Equatable, Sendable {

@@ -104,7 +104,7 @@ final class SessionWorkload {
         let latest = simulation.now + simulation.plan.latency.upperBound
         let errors = simulation.plan.hasReliableLinks ? 0 : link.reorderingPerMille + link.duplicationPerMille
         return link.connection != nil && !link.isBlocked && link.extraDelay == 0 && errors == 0
-            && link.lastArrival.allSatisfy { $0 <= latest }
+            && link.lastArrival.allSatisfy { $0 <= latest } && !simulation.isRelayBacklogged(machine, leader)
     }
 
     /// Whether no frame of `machine` has reached the leader since the last look, and none is on its way.
