@@ -65,6 +65,7 @@ package struct Raft: ~Copyable, Sendable {
     var receiving: IncomingSnapshot?
     /// True if the leader's last heartbeat has said that this member is in sync.
     var isConfirmedInSync = false
+    var contact = ContactTimer()
 
     // Leader. In every other role, `peers`, `reads` and `transfer` are empty.
     var peers: [Peer] = []
@@ -76,6 +77,8 @@ package struct Raft: ~Copyable, Sendable {
     var urgentCommit: LogIndex = 0
     var reads = ReadQueue()
     var transfer: Transfer?
+    /// Followers whose appends still wait at the caller, so that a heartbeat would pass them. Set it before `tick`.
+    package var backlogged: [MemberID] = []
 
     // `loads` has the pending `.loadEntries` requests, and `disconnected` the members without a connection. Both lists
     // survive a change of role.

@@ -118,6 +118,7 @@ package final class Replica {
         leader?.queueService?.tick()
         machine.broker.sweepBindings(limit: Self.bindingsSweptPerTick)
         consensus.raft.mustNotCampaign = mustNotCampaign || isStopping
+        consensus.updateBacklogs()
         consensus.raft.tick()
         snapshotTransfers.tick()
         consensus.drain()
