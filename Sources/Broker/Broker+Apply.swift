@@ -53,8 +53,7 @@ extension BrokerState {
         _ command: Command, by author: Principal, index: UInt64, term: UInt64, timestamp: Int64,
         _ changes: inout BrokerChanges
     ) -> ApplyResult {
-        // A new leader may have a slow clock. Its timestamps are unconfirmed until it has checked the other nodes'
-        // clocks.
+        // A new leader may be unsure of the time. Its timestamps are unconfirmed until it says otherwise.
         if term != appliedTerm, unconfirmedSince == nil { unconfirmedSince = clock }
         appliedIndex = index
         appliedTerm = term

@@ -28,8 +28,8 @@ extension Broker {
     /// The log's clock: the largest timestamp of all applied entries, in milliseconds since 1970.
     package var clock: Int64 { state.clock }
     /// Value of `clock` from which the log's timestamps are unconfirmed; nil if all are confirmed. A timestamp is
-    /// unconfirmed until the leader has compared its clock with the other nodes (`ClockCommand.confirm`). That clock
-    /// may be slow, so data with unconfirmed timestamps does not expire.
+    /// unconfirmed until the leader is sure of the time (`ClockCommand.confirm`). Such a timestamp may be too early,
+    /// so data with unconfirmed timestamps does not expire.
     package var unconfirmedSince: Int64? { state.unconfirmedSince }
     package var configs: ConfigTable { _read { yield state.configs } }
     package var quotas: QuotaTable { _read { yield state.quotas } }

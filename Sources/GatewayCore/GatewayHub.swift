@@ -71,6 +71,8 @@ package final class GatewayHub {
     package var broker: Broker { replica.broker }
     package var quotas: ClientQuotas { authorizer.quotas }
     package var now: Instant { node.clock.now }
+    /// The cluster time, in milliseconds since 1970. Gateways use it instead of this node's clock, which may be wrong.
+    package var agreedMilliseconds: Int64 { replica.clusterClock.agreedMilliseconds }
     package var connectionCount: Int { links.count }
 
     /// Links of this node's own clients for which `isWanted` is true, oldest first.

@@ -54,7 +54,7 @@ package struct NodeSettings: Sendable {
     /// Interval at which a running node begins a new boot epoch (see `BootEpochs`). Peers can detect a restored copy of
     /// the node's data if the copy is older than this interval.
     package var bootEpochRenewalMilliseconds = 10_000
-    /// Interval at which followers send their time to the leader, and nodes report their free space.
+    /// Interval at which nodes ask the voters for their time, and report their free space.
     package var clockMilliseconds = 1_000
     /// Interval at which a node reads the free space of its disk; 0 for never.
     package var spaceMilliseconds = 250

@@ -68,7 +68,8 @@ extension PeerFrame {
             .repairReply(
                 first: try reader.uint64(), .damaged(first: try reader.uint64(), last: try reader.uint64()))
         case .chain: .chain(index: try reader.uint64(), chain: try reader.uint64())
-        case .clock: .clock(milliseconds: try time(&reader))
+        case .clockRequest: .clockRequest(sentAt: try instant(&reader))
+        case .clock: .clock(milliseconds: try time(&reader), requestedAt: try instant(&reader))
         case .space:
             .space(
                 SpaceReport(
@@ -94,6 +95,12 @@ extension PeerFrame {
         // The limit is later than any real date, and low enough that additions to it cannot overflow.
         guard (0...(1 << 53)).contains(milliseconds) else { throw .badValue("time", milliseconds) }
         return milliseconds
+    }
+
+    private static func instant(_ reader: inout ByteReader) throws(DecodeError) -> Instant {
+        let nanoseconds = try reader.int64()
+        guard nanoseconds >= 0 else { throw .badValue("monotonic time", nanoseconds) }
+        return Instant(sinceStart: .nanoseconds(nanoseconds))
     }
 
     static func flag(_ reader: inout ByteReader) throws(DecodeError) -> Bool {

@@ -51,7 +51,10 @@ extension PeerFrame {
         case .chain(let index, let chain):
             writer.bytes.uint64(index)
             writer.bytes.uint64(chain)
-        case .clock(let milliseconds): writer.bytes.int64(milliseconds)
+        case .clockRequest(let sentAt): writer.bytes.int64(sentAt.sinceStart.wholeNanoseconds)
+        case .clock(let milliseconds, let requestedAt):
+            writer.bytes.int64(milliseconds)
+            writer.bytes.int64(requestedAt.sinceStart.wholeNanoseconds)
         case .space(let report):
             writer.bytes.uint64(report.space.free)
             writer.bytes.uint64(report.space.total)
@@ -79,6 +82,7 @@ extension PeerFrame {
         case .repairReply(_, .absent): .repairAbsent
         case .repairReply(_, .damaged): .repairDamaged
         case .chain: .chain
+        case .clockRequest: .clockRequest
         case .clock: .clock
         case .space: .space
         case .voters: .voters

@@ -25,8 +25,10 @@ enum PeerFrame {
     case repairReply(first: UInt64, RepairReply)
     /// Chain checksum of an entry that the sender has applied. Equal checksums mean equal logs up to this entry.
     case chain(index: UInt64, chain: UInt64)
-    /// The sender's clock, milliseconds since 1970.
-    case clock(milliseconds: Int64)
+    /// Asks for the receiver's clock. `sentAt` is the sender's monotonic time.
+    case clockRequest(sentAt: Instant)
+    /// The sender's clock, in milliseconds since 1970. `requestedAt` repeats `sentAt` of the request.
+    case clock(milliseconds: Int64, requestedAt: Instant)
     case space(SpaceReport)
     /// The leader's view of the voters.
     case voters(VoterStatus)
@@ -64,4 +66,5 @@ enum PeerFrameKind: UInt8 {
     case notMember, incarnationMismatch, bootEpochs, level, relay
     case repairRead = 48
     case repairEntries, repairAbsent, repairDamaged, chain, clock, space, voters
+    case clockRequest = 60
 }

@@ -25,10 +25,10 @@ final class QueueContext {
     }
 
     var now: Instant { clock.now }
-    /// Monotonic time that corresponds to `wallMilliseconds` and to the times of `ClusterClock`.
+    /// Monotonic time that corresponds to `agreedMilliseconds`.
     var inputTime: Instant { clock.inputTime }
-    /// Local wall-clock time, in milliseconds since 1970. It is not the agreed time of `ClusterClock`.
-    var wallMilliseconds: Int64 { clock.wallMilliseconds }
+    /// Cluster time that has certainly been reached, in milliseconds since 1970.
+    var agreedMilliseconds: Int64 { replica.clusterClock.agreedMilliseconds }
     var broker: Broker { replica.broker }
     var ledger: Ledger { replica.ledger }
     /// Whether the leader refuses new messages because disks are low on space.

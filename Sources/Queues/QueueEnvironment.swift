@@ -33,8 +33,8 @@ package final class QueueEnvironment: QueueServiceFactory {
         (self.clock, self.entropy, self.format) = (clock, entropy, format)
     }
 
-    package func makeService(_ replica: Replica, _ leader: Leader, time: Int64) -> any QueueService {
-        QueueManager(replica, leader, self, time: time)
+    package func makeService(_ replica: Replica, _ leader: Leader) -> any QueueService {
+        QueueManager(replica, leader, self)
     }
 }
 
@@ -46,6 +46,6 @@ extension Replica {
 }
 
 extension Leader {
-    /// The manager of the queues. Nil until the leader has read the clocks of a majority.
+    /// The manager of the queues. Nil once the term is over.
     package var queues: QueueManager? { queueService as? QueueManager }
 }

@@ -130,7 +130,7 @@ extension QueueManager {
             publishedPerSecond: queue.traffic.publishRate.perSecond(now: context.now),
             deliveredPerSecond: queue.traffic.deliveryRate.perSecond(now: context.now),
             oldestMilliseconds: (isEmpty ? nil : reader.oldestTimestamp(of: queue, reads: reads))
-                .map { max(context.wallMilliseconds - $0, 0) },
+                .map { max(context.agreedMilliseconds - $0, 0) },
             policy: queue.policy.match.policy, isMuted: context.broker.isMuted(queue.name))
     }
 

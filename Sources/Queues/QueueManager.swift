@@ -32,7 +32,7 @@ package final class QueueManager: QueueService {
     private var isInEndTurn = false
     private var hasAdoptedHosts = false
 
-    init(_ replica: Replica, _ leader: Leader, _ environment: QueueEnvironment, time: Int64) {
+    init(_ replica: Replica, _ leader: Leader, _ environment: QueueEnvironment) {
         context = QueueContext(replica, leader, environment)
         scheduler = QueueScheduler(context)
         monitor = QueueMonitor(context)
@@ -43,7 +43,7 @@ package final class QueueManager: QueueService {
         lifecycle = QueueLifecycle(context, scheduler, monitor, registry, log)
         hostRemover = VirtualHostRemover(context, scheduler, registry, log, lifecycle)
         router = MessageRouter(context, registry)
-        writer = MessageWriter(context, scheduler, registry, log, scanner, time: time)
+        writer = MessageWriter(context, scheduler, registry, log, scanner)
         deadLetters = DeadLetterMover(context, scheduler, monitor, registry, reader, log, lifecycle, router, writer)
         dispatcher = Dispatcher(context, scheduler, monitor, registry, reader, log, scanner, lifecycle, deadLetters)
         streams = StreamDispatcher(context, scheduler, registry, reader, log)
@@ -69,7 +69,6 @@ package final class QueueManager: QueueService {
     // MARK: QueueService
 
     package var openBytes: Int { log.unproposedBytes }
-    package var arrivalTime: Int64 { writer.arrivalTime }
 
     /// Whether the queue has room for a Kafka producer's next batch. That batch may then exceed the length limit.
     package func takesRecords(at key: PartitionKey) -> Bool {

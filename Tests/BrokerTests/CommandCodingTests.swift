@@ -79,7 +79,6 @@ struct CommandCodingTests {
                 ])),
         .groups(.delete("g")),
         .clock(.confirm(5)),
-        .clock(.reportSkew(since: 0)),
         .offsets(.delete(group: "g", keys: [PartitionKey(topic: 1, partition: 2)])),
         .offsets(.expire(before: -1)),
         .quotas(

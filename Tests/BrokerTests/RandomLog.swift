@@ -145,8 +145,7 @@ struct RandomLog {
     private mutating func groupCommand() -> Command {
         let group = "group-\(random.below(4))"
         switch random.below(13) {
-        case 9: return .clock(.confirm(leader.clock + Int64(random.below(500))))
-        case 10: return .clock(.reportSkew(since: max(leader.clock - Int64(random.below(500)), 0)))
+        case 9, 10: return .clock(.confirm(leader.clock + Int64(random.below(500))))
         case 0, 1:
             let members = (0..<random.below(3)).map { number in
                 GroupMember(

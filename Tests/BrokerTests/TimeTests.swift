@@ -56,18 +56,6 @@ struct TimeTests {
         #expect(times(leader) == [3 * Self.hour], "nobody doubted since")
     }
 
-    @Test func aClockThatFallsBehindIsDoubtedFromItsLastRightTime() throws {
-        var leader = try leader()
-        try leader.confirmTime()
-        leader.clock += 10
-        try leader.run(commit(0, 3))
-        try leader.run(.clock(.reportSkew(since: leader.clock - 5)))
-        try leader.run(.clock(.reportSkew(since: leader.clock)))
-        #expect(leader.broker.unconfirmedSince == leader.clock - 5)
-        try leader.run(.clock(.confirm(4 * Self.hour)))
-        #expect(times(leader) == [4 * Self.hour, 3 * Self.hour])
-    }
-
     /// A retry of a forgotten producer would be stored a second time.
     @Test func aLeaderWhoseClockIsAheadForgetsNoProducer() throws {
         var leader = Leader()

@@ -162,8 +162,7 @@ struct WaitingTests {
         #expect(try nodes.stored().sorted() == ["after", "at", "later"])
     }
 
-    /// With a node down, the slow clock is the time of the majority. It must not choose the message's next queue.
-    @Test func aSlowClockMakesNoMessageLateAfterAllNodesAreBack() throws {
+    @Test func aSlowClockMakesNoMessageLateWhileANodeIsDown() throws {
         let nodes = try ProxyCluster()
         let (leader, absent) = (try nodes.leader(), try nodes.follower())
         nodes.cluster.crash(absent, losesPower: false)
@@ -171,25 +170,25 @@ struct WaitingTests {
         nodes.cluster.run(milliseconds: 11_000)
         try nodes.delay(["far"], .at(absent.clock.wallMilliseconds + 1_800_000))
         try nodes.delay(["near"], .at(absent.clock.wallMilliseconds + 2_000))
-        nodes.cluster.run(milliseconds: 4_000)
+        nodes.cluster.run(milliseconds: 1_900)
         #expect(try nodes.stored() == [])
-        try nodes.restart(absent)
-        nodes.cluster.run(milliseconds: 4_000)
+        nodes.cluster.run(milliseconds: 1_400)
         #expect(try nodes.stored() == ["near"])
     }
 
-    /// Seed 4526760: one of two voters has a slow clock. "near" must not wait behind "far" in the queue of a whole day.
-    @Test func aSlowClockOfOneOfTwoVotersMakesNoMessageLateOnceItIsRight() throws {
+    /// Two nodes start, and cannot tell which of their clocks is right. "near" must not wait behind "far" in the queue
+    /// of a whole day.
+    @Test func aSlowClockAfterARestartMakesNoMessageLateOnceItIsRight() throws {
         let nodes = try ProxyCluster()
-        let (leader, slow) = (try nodes.leader(), try nodes.follower())
-        let third = try #require(nodes.cluster.members.first { $0 !== leader && $0 !== slow })
-        let replica = nodes.hub(leader).replica
-        replica.change(.remove(third.id.rawValue), record: nil) { _ in }
+        let (slow, right) = (nodes.cluster.members[0], nodes.cluster.members[1])
+        for member in nodes.cluster.members { nodes.cluster.crash(member, losesPower: false) }
+        // The slow clock is not behind the log, which would show that it is the wrong one.
+        nodes.cluster.clock.advance(milliseconds: 400_000_000)
         slow.clock.wallOffsetMilliseconds -= 300_000_000
-        nodes.cluster.run(milliseconds: 11_000)
-        try #require(replica.membership.configuration.membership.voters.count == 2)
-        try nodes.delay(["far"], .at(leader.clock.wallMilliseconds + 200_000_000))
-        try nodes.delay(["near"], .at(leader.clock.wallMilliseconds + 2_000))
+        for member in [slow, right] { try nodes.restart(member) }
+        nodes.cluster.run(milliseconds: 3_000)
+        try nodes.delay(["far"], .at(right.clock.wallMilliseconds + 200_000_000))
+        try nodes.delay(["near"], .at(right.clock.wallMilliseconds + 2_000))
         nodes.cluster.run(milliseconds: 4_000)
         #expect(try nodes.stored() == [])
         slow.clock.wallOffsetMilliseconds += 300_000_000
@@ -350,7 +349,6 @@ struct WaitingTests {
         #expect(try outcomes == [.ended, .ended, .notFound, .notFound] && nodes.stored() == ["b"])
     }
 
-    /// With a node down, the leader cannot tell which of the two other clocks is right.
     @Test func aFastClockDelaysNoCheckWhileANodeIsDown() throws {
         let nodes = try ProxyCluster()
         nodes.setHalfMessages(Self.quick)

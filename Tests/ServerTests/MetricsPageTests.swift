@@ -50,6 +50,26 @@ import Testing
         #expect(raised["node"]?.int == 2)
     }
 
+    /// Node 1 leads. The times are in seconds.
+    @Test(arguments: [
+        (clocks: [100, 101, 99], cluster: [100, 100], alarms: [String]()),
+        (clocks: [900, 100, 100], cluster: [100, 100], alarms: ["clock 1"]),
+        (clocks: [100, 100, 20], cluster: [100, 100], alarms: ["clock 3"]),
+        (clocks: [900, 100], cluster: [100, 900], alarms: ["clocks-disagree 0"]),
+    ])
+    func theClockAlarmNamesTheNodeThatDiffersFromTheMajority(clocks: [Int], cluster: [Int], alarms: [String]) {
+        let members = clocks.enumerated().map { number, clock in
+            let source: Document = ["time": clock * 1_000]
+            let report: Document = ["status": Document([]), "source": source]
+            return ClusterHealth.Member(
+                id: NodeID(UInt32(number + 1)), isConnected: true, report: report.jsonValue, lag: 0)
+        }
+        let best: Document = ["clusterTime": cluster.map { $0 * 1_000 }]
+        let health = ClusterHealth(members, leader: 1, best: best.jsonValue, spool: nil).document.jsonValue
+        let raised = health["alarms"]?.elements.map { "\($0["code"]?.text ?? "") \($0["node"]?.int ?? 0)" }
+        #expect(raised == alarms)
+    }
+
     @Test func bucketsAreCumulative() {
         let histogram = LogLinearHistogram()
         for value in [1, 5, 100, 1000, 1000] as [UInt64] { histogram.record(value) }

@@ -52,6 +52,22 @@ groups:
           summary: "Node {{ $labels.instance }} may lack entries that it has acknowledged"
           description: "It does not vote until the other nodes answer. Start all of them."
 
+      - alert: HoldfastClockWrong
+        expr: abs(holdfast_clock_error_milliseconds) >= 10000
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of node {{ $labels.instance }} differs from the majority"
+          description: "The cluster uses the time of the majority. Synchronise the clock of this machine."
+
+      - alert: HoldfastClocksDisagree
+        expr: holdfast_clock_uncertainty_milliseconds >= 10000
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} finds no majority of clocks that agree"
+          description: "Retention and delays may be late. Synchronise all clocks, and start the missing nodes."
+
       - alert: HoldfastManyElections
         expr: max by (job) (changes(holdfast_term[15m])) > 5
         labels: {severity: warning}

@@ -36,9 +36,11 @@ extension Admission {
         if let filtered {
             openBytes += ids.add(filtered, to: pending[pendingIndex].key, at: base, isQueue: settings.isQueue)
         }
-        return .accepted(
-            baseOffset: base, logAppendTime: settings.usesLogAppendTime ? clock : -1, logStartOffset: logStart)
+        let time = settings.usesLogAppendTime ? appendTime(settings) : -1
+        return .accepted(baseOffset: base, logAppendTime: time, logStartOffset: logStart)
     }
+
+    private func appendTime(_ settings: TopicSettings) -> Int64 { settings.isQueue ? arrivalTime : clock }
 
     private mutating func append(
         _ batch: ByteSlice, _ header: RecordBatchHeader, _ producer: Sender, to pendingIndex: Int,
@@ -46,7 +48,7 @@ extension Admission {
     ) {
         let base = pending[pendingIndex].endOffset
         if settings.usesLogAppendTime {
-            RecordBatch.stampAppendTime(clock, in: batch, isFromClient: settings.isQueue)
+            RecordBatch.stampAppendTime(appendTime(settings), in: batch, isFromClient: settings.isQueue)
         } else if header.usesLogAppendTime {
             RecordBatch.clearAppendTime(in: batch)
         }

@@ -19,6 +19,8 @@ package struct Admission: Sendable {
     let leaderEpoch: Int32
     /// Clock for the timestamps of batches, in milliseconds since 1970. It never goes back.
     private(set) var clock: Int64
+    /// Timestamp for the batches of queues. A message's lifetime begins with it, so it is the latest plausible time.
+    private(set) var arrivalTime: Int64 = 0
     var pending: [PendingPartition] = []
     private var pendingIndexOfKey: [PartitionKey: Int] = [:]
     /// Unused positions in `pending`, which new partitions reuse.
@@ -52,8 +54,8 @@ package struct Admission: Sendable {
     /// batches are accepted only if none of their producers is idempotent. Accepted batches get their offsets and
     /// leader epoch.
     ///
-    /// - `now`: the leader's clock, in milliseconds since 1970.
-    /// - `time`: range that certainly contains the current time, for checks of timestamps. If nil, `now` is used.
+    /// - `now`: the log's time, in milliseconds since 1970.
+    /// - `time`: range that certainly contains the current time. If nil, `now` is used.
     /// - `mayJoin`: whether a transactional batch adds its partition to the transaction (KIP-890).
     /// - `produced`: the message ids in `batches`. If nil, no record counts as a repeat or as an original.
     /// - `limits`: the limits for new producers and for transactions that grow. If nil, there are none.
@@ -63,6 +65,7 @@ package struct Admission: Sendable {
         limits: ResourceLimits? = nil
     ) -> AdmissionOutcome {
         advanceClock(now, broker)
+        arrivalTime = max(clock, time?.upperBound ?? clock)
         guard let slot = broker.directory.slot(key.topic) else { return .rejected(.unknownPartition) }
         guard Int(key.partition) < broker.directory.topics[slot].partitions.count else {
             return .rejected(.unknownPartition)

@@ -1,16 +1,13 @@
-/// If the leader's clock is slow, its timestamps are too early, and records, offsets and producers would expire too
-/// early. So timestamps are unconfirmed until the leader has compared its clock with those of the other nodes:
+/// A leader that has not seen a majority of the clocks agree uses the earliest plausible time. Its timestamps may be
+/// too early, and records, offsets and producers would expire too early. So timestamps are unconfirmed at first:
 ///
 /// 1. Node 1 begins to lead. Timestamps from its first entry on are unconfirmed.
-/// 2. Node 1 finds that its clock is right, and proposes `confirm`. Everything with an unconfirmed timestamp now counts
-///    as stored at this moment.
-/// 3. The clock of node 1 falls behind. Node 1 proposes `reportSkew`. Timestamps are unconfirmed again, from the last
-///    time when the clock was right.
+/// 2. Node 1 knows the time, and proposes `confirm`. Everything with an unconfirmed timestamp now counts as stored at
+///    this moment.
 extension BrokerState {
     mutating func apply(_ command: ClockCommand) -> ApplyResult {
         switch command {
         case .confirm(let time): confirm(time)
-        case .reportSkew(let time): unconfirmedSince = min(unconfirmedSince ?? .max, time)
         }
         return .done
     }

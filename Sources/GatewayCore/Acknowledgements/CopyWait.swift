@@ -46,8 +46,8 @@ extension Replica {
         membership.copiesBeyondMajority(minimumCopies(ofTopic: number, settings))
     }
 
-    /// Number of nodes that must have a commit for a topic; 0 if a majority is enough. A new leader learns the queues'
-    /// policies a little after it takes commits. Until then, the strictest policy counts.
+    /// Number of nodes that must have a commit for a topic; 0 if a majority is enough. Only the leader knows the
+    /// queues' policies. On any other node, the strictest policy counts.
     func neededCopies(ofCommitTo number: UInt32) -> Int {
         let settings = broker.settings(ofTopic: number)
         let copies = neededCopies(ofTopic: number, settings)

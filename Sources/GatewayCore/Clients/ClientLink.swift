@@ -27,6 +27,7 @@ package final class ClientLink {
     package private(set) var isClosed = false
     var activity: ClientActivity
     package var summary: ClientSummary
+    private let openedAt: Instant
     /// Size of the responses that the session and the connection hold, in bytes, when they were last counted.
     private(set) var unreadBytes = 0
 
@@ -69,7 +70,8 @@ package final class ClientLink {
         self.protocolID = protocolID
         number = hub.openedLinks
         activity = ClientActivity(lastSeen: hub.now)
-        summary = ClientSummary(openedAt: hub.node.clock.wallMilliseconds)
+        openedAt = hub.now
+        summary = ClientSummary(openedAt: hub.agreedMilliseconds)
         self.connection = connection
         self.client = client
         self.isForwarded = isForwarded
@@ -159,7 +161,7 @@ package final class ClientLink {
         if replica.lacksState { return close(reason: "this node does not have the cluster's state yet") }
         if !held.isEmpty { return hold(frame) }
         if hub.users.areStale, !isForwarded, mustLogIn || !rights.areUnlimited {
-            let mayWait = hub.node.clock.wallMilliseconds - summary.openedAt < UserOperations.staleWaitMilliseconds
+            let mayWait = (hub.now - openedAt).wholeMilliseconds < UserOperations.staleWaitMilliseconds
             return mayWait ? holdForLeader(frame) : close(reason: UserOperations.staleReason)
         }
         if replica.isTransferringLeadership, !isForwarded { return holdForLeader(frame) }

@@ -45,8 +45,7 @@ extension RecordRules {
         let batch = RecordBatchFields(batches)
         let (first, largest) = (batch.baseTimestamp, batch.maxTimestamp)
         if settings.timestampLimits.isStrict || largest < first { return true }
-        let now = hub.node.clock.wallMilliseconds
-        return settings.timestampLimits.refusal(of: largest, at: now...now) != nil
+        return settings.timestampLimits.refusal(of: largest, at: hub.replica.clusterClock.plausibleMilliseconds) != nil
     }
 }
 
@@ -76,16 +75,14 @@ package struct RecordCheck: Sendable {
     private var compressions = 0
     /// Errors by `Item.position`.
     private var errors: [Int: BrokerError] = [:]
-    /// Whether the timestamps were checked against the clocks of a majority, and not only the leader's clock.
+    /// Whether the timestamps were checked against the clocks of a majority, and not only this node's clock.
     private let isTimeConfirmed: Bool
 
-    /// Checks the records. `now` is this node's time. `plausible` is the range of current times that agrees with the
-    /// clocks of a majority; nil if those clocks are unknown. Both are in milliseconds since 1970.
-    private init(_ items: [Item], _ batches: [ByteSlice], now: Int64, plausible: ClosedRange<Int64>?) {
+    /// Checks the records. `time` is the range of plausible current times, in milliseconds since 1970.
+    private init(_ items: [Item], _ batches: [ByteSlice], at time: ClosedRange<Int64>, isTimeConfirmed: Bool) {
         self.items = items
-        isTimeConfirmed = plausible != nil
-        let time = plausible ?? now...now
-        var inspector = RecordInspector(now: min(now, time.lowerBound)...max(now, time.upperBound))
+        self.isTimeConfirmed = isTimeConfirmed
+        var inspector = RecordInspector(now: time)
         for (item, batches) in zip(items, batches) {
             var ids = item.rules.hasher.map(ProducedIDs.init)
             let error = inspector.error(in: batches, item.rules, ids: &ids)
@@ -96,8 +93,8 @@ package struct RecordCheck: Sendable {
 
     /// Makes the job that reads all records; any thread can run it. `batches` has one element for each of `items`.
     package static func job(_ items: [Item], _ batches: [ByteSlice], _ hub: GatewayHub) -> @Sendable () -> RecordCheck {
-        let (now, plausible) = (hub.node.clock.wallMilliseconds, hub.replica.clusterClock.plausibleMilliseconds)
-        return { RecordCheck(items, batches, now: now, plausible: plausible) }
+        let (time, isKnown) = (hub.replica.clusterClock.plausibleMilliseconds, hub.replica.clusterClock.isKnown)
+        return { RecordCheck(items, batches, at: time, isTimeConfirmed: isKnown) }
     }
 
     /// Whether the job for `batches` is short enough for the event loop.
@@ -142,7 +139,7 @@ package struct RecordCheck: Sendable {
     /// Error for the partition at `position`; nil if its records have passed the check.
     package func error(at position: Int) -> OperationError? {
         guard let error = errors[position] else { return nil }
-        // Do not refuse a record by the leader's clock alone. `notLeader` makes the client retry.
+        // Do not refuse a record by this node's clock alone. `notLeader` makes the client retry.
         if case .timestampOutOfRange = error, !isTimeConfirmed { return .notLeader }
         return .refused(error)
     }

@@ -168,13 +168,6 @@ package final class LeaderProxy {
     /// Memory of the appends and calls that have no result yet, in bytes.
     package var pendingBytes: Int { budget.bytes }
 
-    /// Estimate of the leader's wall clock, in milliseconds since 1970. This node's clock until a leader is connected.
-    package var leaderMilliseconds: Int64 {
-        guard let leaderStatus, !hub.replica.isLeader else { return hub.node.clock.wallMilliseconds }
-        let age = hub.node.clock.inputTime - leaderStatus.arrival
-        return leaderStatus.value.wallMilliseconds &+ age.wholeMilliseconds
-    }
-
     /// Time for which this node has lacked an entry that the leader has applied. It is measured only after `connect`.
     package var lag: Duration {
         lagMarks.first { $0.index > hub.replica.appliedIndex }.map { max(hub.now - $0.since, .zero) } ?? .zero
@@ -240,9 +233,7 @@ package final class LeaderProxy {
     // MARK: Events
 
     var status: ProxyStatus {
-        ProxyStatus(
-            wallMilliseconds: hub.node.clock.wallMilliseconds, appliedIndex: hub.replica.appliedIndex,
-            hasWaitingReaders: hub.now < hasReadersUntil)
+        ProxyStatus(appliedIndex: hub.replica.appliedIndex, hasWaitingReaders: hub.now < hasReadersUntil)
     }
 
     func markDue() { hasWork = true }

@@ -22,7 +22,6 @@ enum BatchOutcome: Equatable {
 
 /// State that both ends of a `ProxyChannel` send regularly.
 struct ProxyStatus: Equatable {
-    let wallMilliseconds: Int64
     let appliedIndex: UInt64
     /// Whether the sender's clients wait for new records.
     let hasWaitingReaders: Bool
@@ -93,7 +92,7 @@ extension ProxyMessage {
             writer.write(Kind.events, client, events)
         case .allAttached: writer.write(Kind.allAttached)
         case .status(let status):
-            writer.write(Kind.status, status.wallMilliseconds, status.appliedIndex, status.hasWaitingReaders)
+            writer.write(Kind.status, status.appliedIndex, status.hasWaitingReaders)
         }
     }
 
@@ -120,10 +119,7 @@ extension ProxyMessage {
         case .events: self = .events(try reader.read(), try reader.read(), size: frame.count)
         case .allAttached: self = .allAttached
         case .status:
-            self = .status(
-                ProxyStatus(
-                    wallMilliseconds: try reader.read(), appliedIndex: try reader.read(),
-                    hasWaitingReaders: try reader.read()))
+            self = .status(ProxyStatus(appliedIndex: try reader.read(), hasWaitingReaders: try reader.read()))
         }
     }
 }

@@ -28,7 +28,7 @@ final class ProxyServer {
     /// Whether sessions may handle their input. False while a term begins, and while leadership is transferred.
     var isReady: Bool {
         guard let leader = hub.replica.leader else { return false }
-        return leader.acceptsProposals && leader.queueService != nil
+        return leader.acceptsProposals
     }
 
     /// Rights of the client of a `ClientCall`.

@@ -18,13 +18,18 @@ package struct DelayOperations {
 
     let hub: GatewayHub
 
+    /// Latest time at which a new message may be due, in milliseconds since 1970.
+    package var latestDueTime: Int64 {
+        hub.replica.clusterClock.plausibleMilliseconds.upperBound + Self.maximum.wholeMilliseconds
+    }
+
     /// Stores a message that is appended to the partition `key` once, and not before it is due. For the other
     /// arguments and the errors, see `LeaderProxy.append`. A delay of more than a year gives `timestampOutOfRange`.
     package func append(
         _ record: NewRecord, to key: PartitionKey, due: Due, with grant: Grant, by payer: Rights? = nil,
         deadline: Instant, completion: @escaping WaitingCompletion
     ) {
-        let now = hub.proxy.leaderMilliseconds
+        let now = hub.replica.clusterClock.plausibleMilliseconds.upperBound
         let (event, time): (WaitingEnvelope.Event, Int64)
         switch due {
         case .after(let delay):
@@ -32,7 +37,7 @@ package struct DelayOperations {
             (event, time) = (.age(milliseconds: milliseconds, refusals: 0), now &+ milliseconds)
         case .at(let due): (event, time) = (.time(due), due)
         }
-        guard time <= now &+ Self.maximum.wholeMilliseconds else {
+        guard time <= latestDueTime else {
             return completion(.failure(.refused(.timestampOutOfRange(timestamp: time, now: now))))
         }
         hub.proxy.internalQueues.append(

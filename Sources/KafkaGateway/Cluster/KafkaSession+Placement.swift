@@ -159,7 +159,7 @@ extension KafkaSession {
 extension KafkaGateway {
     fileprivate var quorum: DescribeQuorumResponse.Partition {
         let status = node.status
-        let now = node.clock.wallMilliseconds
+        let now = hub.agreedMilliseconds
         func replica(_ member: NodeID) -> DescribeQuorumResponse.Replica {
             let isOwn = member == status.node
             let matched = status.followers.first { $0.node == member }?.matchedIndex ?? 0

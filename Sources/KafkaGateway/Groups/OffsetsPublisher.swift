@@ -72,7 +72,7 @@ final class OffsetsPublisher {
 
     /// Copies the changes in the next part of the sweep. Returns true if the sweep should go on in the next tick.
     private func publish(to partition: PartitionKey, with grant: Grant) -> Bool {
-        let (view, time) = (rights.view, gateway.node.clock.wallMilliseconds)
+        let (view, time) = (rights.view, gateway.hub.agreedMilliseconds)
         let groups = view.committedOffsets
         var (batch, next) = (RecordBatchBuilder(), cursor)
         var (changed, removed) = ([(GroupPartition, Published)](), [Int]())

@@ -17,7 +17,7 @@ extension KafkaSession {
         let unknown = request.stateFilters.filter { !Transaction.kafkaStates.contains($0) }
         let known = Set(request.stateFilters.filter { Transaction.kafkaStates.contains($0) })
         let producers = Set(request.producerIdFilters)
-        let now = gateway.node.clock.wallMilliseconds
+        let now = gateway.hub.agreedMilliseconds
         let pattern: NamePattern?
         do throws(NamePatternError) {
             let text = request.transactionalIdPattern ?? ""

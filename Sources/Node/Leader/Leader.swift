@@ -24,7 +24,7 @@ package final class Leader {
     package private(set) var isActive = true
     /// Assigns offsets to records, and tracks the changes that are not applied yet.
     package private(set) var admission: Admission
-    /// Service that runs the queues. Nil until a majority of the voters has reported its clocks.
+    /// Service that runs the queues. Nil once the term is over.
     package private(set) var queueService: (any QueueService)?
 
     let dedupClock: DedupClock
@@ -216,22 +216,14 @@ package final class Leader {
         if let ids, admission.ids.hasReserved(anyOf: ids) { queueService?.flush() }
         if admission.openBytes + size > context.settings.maximumEntryBytes { flushOpenEntry() }
         guard isActive else { return nil }
-        var now = appender.nextTimestamp
         if machine.broker.storesQueue(key.topic) {
             guard let queues = queueService else { return nil }
             guard queues.takesRecords(at: key) else { return .rejected(.queueFull) }
-            now = max(now, queues.arrivalTime)
         }
-        let outcome = admission.admit(
-            batches, to: key, broker: machine.broker, now: now, earlier: earlier, mayJoin: mayJoin, ids: ids,
-            limits: ledger.limits)
-        guard case .rejected(.timestampOutOfRange) = outcome else { return outcome }
-        // A wrong clock on the leader must not reject a record, so check again with the voters' clocks. If too few
-        // clocks are known, the client has to retry.
-        guard let time = clock.plausibleMilliseconds else { return nil }
+        let time = clock.plausibleMilliseconds
         return admission.admit(
-            batches, to: key, broker: machine.broker, now: now, time: time, earlier: earlier, mayJoin: mayJoin,
-            ids: ids, limits: ledger.limits)
+            batches, to: key, broker: machine.broker, now: max(appender.lastTimestamp, time.lowerBound), time: time,
+            earlier: earlier, mayJoin: mayJoin, ids: ids, limits: ledger.limits)
     }
 
     /// Commit status of a record, counting the entries that are not applied yet; nil if its partition does not exist.

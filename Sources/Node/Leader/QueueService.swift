@@ -5,8 +5,6 @@ import HoldfastBroker
 package protocol QueueService: AnyObject {
     /// Size of the messages that are accepted and not in the log yet, in bytes.
     var openBytes: Int { get }
-    /// Timestamp for new messages, in milliseconds since 1970.
-    var arrivalTime: Int64 { get }
     /// Whether the queue that is stored in partition `key` has room for another batch from a producer.
     func takesRecords(at key: PartitionKey) -> Bool
     /// Called before retention deletes the records before `offset`. Returns the offset up to which it may do so now.
@@ -27,6 +25,6 @@ package protocol QueueService: AnyObject {
 }
 
 package protocol QueueServiceFactory: AnyObject {
-    /// Makes the service for a new term. `time` is the first `arrivalTime`; the clocks of a majority agree with it.
-    func makeService(_ replica: Replica, _ leader: Leader, time: Int64) -> any QueueService
+    /// Makes the service for a new term.
+    func makeService(_ replica: Replica, _ leader: Leader) -> any QueueService
 }

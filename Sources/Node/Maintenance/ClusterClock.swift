@@ -1,57 +1,123 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 
-/// Time that decides when records and committed offsets expire. Expiry deletes data, so this is the time that the
-/// clocks of a majority of the voters have reached.
+/// The cluster time: the time by the clocks of a majority of the voters. Every node keeps it, and uses it for all
+/// timestamps and all decisions by time. Times are in milliseconds since 1970.
+///
+/// The cluster time is a range that contains the true time while only a minority of the clocks is wrong. The monotonic
+/// clock advances the range. The voters' clocks narrow it, or move it if a majority has left it. Nothing widens it:
+///
+/// 1. Nodes 1, 2 and 3 agree, so the range is narrow.
+/// 2. Node 3 stops, and the clock of node 1 jumps by five hours.
+/// 3. The clocks of nodes 1 and 2 allow any time in these five hours. So both nodes keep their narrow range.
 package final class ClusterClock {
-    private var clocks = PeerClocks()
+    /// Difference between two clocks from which one of them counts as wrong, in milliseconds.
+    package static let toleranceMilliseconds: Int64 = 10_000
+    /// Largest error of this node's clock that can go unnoticed.
+    private static let precision = Duration.milliseconds(100)
+    /// Interval between two requests while the cluster time is unknown, in milliseconds.
+    private static let retryMilliseconds = 100
+
+    private var peers = PeerClocks()
+    /// The cluster time, relative to the monotonic clock. Nil until a majority of the voters' clocks is known.
+    private var offsets: ClosedRange<ClockOffset>?
+    /// Offset of this node's clock at the last `update`.
+    private var lastOwnOffset = ClockOffset.zero
 
     private let context: ReplicaContext
     private let consensus: Consensus
+    private let machine: StateMachine
 
-    init(_ context: ReplicaContext, _ consensus: Consensus) {
-        self.context = context
-        self.consensus = consensus
+    init(_ context: ReplicaContext, _ consensus: Consensus, _ machine: StateMachine) {
+        (self.context, self.consensus, self.machine) = (context, consensus, machine)
+        update()
     }
 
-    /// Sends this follower's time to the leader, at regular intervals.
+    // MARK: Reading
+
+    /// Whether a majority of the voters has told its time since this node's start. Always true while a `Leader` exists.
+    package var isKnown: Bool { offsets != nil }
+
+    /// Range that contains the true time. It is this node's clock alone if the majority confirms that clock, and until
+    /// `isKnown`. It is wide only if no majority has agreed since this node's start. The upper bound is the safe
+    /// beginning of a lifetime or a delay.
+    package var plausibleMilliseconds: ClosedRange<Int64> {
+        let own = context.clock.wallMilliseconds
+        guard let offsets else { return own...own }
+        let now = context.clock.inputTime.sinceStart
+        let (earliest, latest) = (offsets.lowerBound + now, offsets.upperBound + now)
+        // The wall clock and the monotonic clock are not read at the same moment, so they may differ by a millisecond.
+        let isConfirmed =
+            latest - earliest <= Self.precision && own >= earliest.wholeMilliseconds - 1
+            && own <= latest.wholeMilliseconds + 1
+        return isConfirmed ? own...own : earliest.wholeMilliseconds...latest.wholeMilliseconds
+    }
+
+    /// Time that has certainly been reached. Log entries get this time, and data expires by it.
+    package var agreedMilliseconds: Int64 { plausibleMilliseconds.lowerBound }
+
+    /// Width of `plausibleMilliseconds`.
+    package var uncertaintyMilliseconds: Int64 {
+        let time = plausibleMilliseconds
+        return time.upperBound - time.lowerBound
+    }
+
+    /// Time by which this node's clock is ahead of the cluster time; negative if it is behind.
+    package var ownErrorMilliseconds: Int64 {
+        let (own, time) = (context.clock.wallMilliseconds, plausibleMilliseconds)
+        return own - min(max(own, time.lowerBound), time.upperBound)
+    }
+
+    // MARK: Asking the voters
+
     func tick() {
-        if context.isDue(every: context.settings.clockMilliseconds) { report() }
+        let change = ownOffsets.lowerBound - lastOwnOffset
+        let hasJumped = max(change, .zero - change) > Self.precision
+        let interval = isKnown ? context.settings.clockMilliseconds : Self.retryMilliseconds
+        guard hasJumped || context.isDue(every: interval) else { return }
+        // The other clocks may have been set, too. An old reply must not make a majority with this node's new time.
+        if hasJumped { peers = PeerClocks() }
+        update()
+        for voter in consensus.raft.membership.voters where voter != context.node.rawValue { ask(NodeID(voter)) }
     }
 
-    func report() {
-        guard let leader = consensus.leaderID, leader != context.node else { return }
-        consensus.send(.clock(milliseconds: context.clock.wallMilliseconds), to: leader)
+    func ask(_ peer: NodeID) { consensus.send(.clockRequest(sentAt: context.clock.inputTime), to: peer) }
+
+    func onRequest(sentAt: Instant, from peer: NodeID) {
+        consensus.send(.clock(milliseconds: context.clock.wallMilliseconds, requestedAt: sentAt), to: peer)
     }
 
-    func onReport(_ milliseconds: Int64, from peer: NodeID) {
-        if !consensus.members.isUnknownPeer(peer) {
-            clocks.record(milliseconds, of: peer, now: context.clock.inputTime)
-        }
-    }
-
-    /// Time that a majority of the voters' clocks has reached, in milliseconds since 1970; nil if unknown.
-    package var agreedMilliseconds: Int64? {
-        return knownTimes.map { times, needed in times[times.count - needed] }
-    }
-
-    /// Range that contains the true time if a majority of the voters' clocks is right; nil unless a majority of the
-    /// clocks is known. With an even number of voters, it also does if half of the clocks are wrong.
-    package var plausibleMilliseconds: ClosedRange<Int64>? {
-        knownTimes.map { times, needed in times[times.count - needed]...times[needed - 1] }
-    }
-
-    /// Current times of the voters whose clocks are known, ascending, and the size of a majority. Nil unless a majority
-    /// of the clocks is known.
-    private var knownTimes: (times: [Int64], needed: Int)? {
+    func onReply(_ milliseconds: Int64, requestedAt: Instant, from peer: NodeID) {
         let now = context.clock.inputTime
-        let voters = consensus.raft.membership.voters
-        let times = voters.compactMap { voter in
-            voter == context.node.rawValue
-                ? context.clock.wallMilliseconds : clocks.milliseconds(of: NodeID(voter), now: now)
-        }
+        guard requestedAt <= now, !consensus.members.isUnknownPeer(peer) else { return }
+        peers.record(milliseconds, of: peer, roundTrip: requestedAt...now)
+        update()
+    }
+
+    /// Narrows or moves the cluster time by the clocks that are known now. Does nothing unless they are a majority.
+    func update() {
+        let (now, own, voters) = (context.clock.inputTime, ownOffsets, consensus.raft.membership.voters)
+        lastOwnOffset = own.lowerBound
+        let known = voters.compactMap { $0 == context.node.rawValue ? own : peers.offsets(of: NodeID($0), now: now) }
         let needed = Quorum.size(voters: voters.count)
-        return times.count >= needed ? (times.sorted(), needed) : nil
+        guard known.count >= needed else { return }
+        // Each majority has a right clock. So the true time is not before a time that a majority has reached, and not
+        // after a time that a majority has not passed.
+        let reached = known.map(\.lowerBound).sorted(by: >)
+        let allowed = reached[needed - 1]...known.map(\.upperBound).sorted()[needed - 1]
+        let range = offsets?.clamped(to: allowed) ?? allowed
+        // A clock that is behind the log is one of the wrong ones, so fewer of the other clocks can be wrong. This only
+        // narrows the range: the log itself is ahead if a majority was once wrong.
+        let logged = Duration.milliseconds(machine.broker.clock - Self.toleranceMilliseconds) - now.sinceStart
+        let witnesses = needed - known.count { $0.upperBound < logged }
+        let earliest = witnesses > 0 ? max(range.lowerBound, reached[witnesses - 1]) : range.lowerBound
+        offsets = min(earliest, range.upperBound)...range.upperBound
+    }
+
+    private var ownOffsets: ClosedRange<ClockOffset> {
+        let now = context.clock.inputTime
+        return PeerClocks.offsets(of: context.clock.wallMilliseconds, during: now...now)
     }
 }

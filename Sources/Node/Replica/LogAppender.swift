@@ -18,13 +18,19 @@ final class LogAppender {
     private let context: ReplicaContext
     private let storage: Storage
     private let consensus: Consensus
+    private let clock: ClusterClock
 
-    init(_ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, lastTimestamp: Int64) {
+    init(
+        _ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ clock: ClusterClock,
+        lastTimestamp: Int64
+    ) {
         (self.context, self.storage, self.consensus, self.lastTimestamp) = (context, storage, consensus, lastTimestamp)
+        self.clock = clock
     }
 
-    /// Timestamp that an entry would get now, in milliseconds since 1970.
-    var nextTimestamp: Int64 { max(lastTimestamp, context.clock.wallMilliseconds) }
+    /// Timestamp that an entry would get now, in milliseconds since 1970. The log's time never goes back, so it must
+    /// not follow this node's clock alone. Only the first entry of a term can come before the cluster time is known.
+    var nextTimestamp: Int64 { clock.isKnown ? max(lastTimestamp, clock.agreedMilliseconds) : lastTimestamp }
 
     func raiseTimestamp(to timestamp: Int64) { lastTimestamp = max(lastTimestamp, timestamp) }
 

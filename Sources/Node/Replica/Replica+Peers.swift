@@ -23,7 +23,8 @@ extension Replica {
             repair.onReply(first: first, reply, from: peer)
             consensus.drain()
         case .chain(let index, let chain): scrubber.compareChain(index: index, chain: chain, of: peer)
-        case .clock(let milliseconds): clusterClock.onReport(milliseconds, from: peer)
+        case .clockRequest(let sentAt): clusterClock.onRequest(sentAt: sentAt, from: peer)
+        case .clock(let time, let requestedAt): clusterClock.onReply(time, requestedAt: requestedAt, from: peer)
         case .space(let report): diskSpace.onReport(report, from: peer)
         case .voters(let status): membership.onVoterReport(status, from: peer)
         case .hello(let hello): membership.onHello(hello, from: peer)
@@ -78,6 +79,7 @@ extension Replica {
     func onConnected(_ peer: NodeID) {
         consensus.perform([consensus.members.hello(to: peer)])
         rollback.report(to: peer)
+        clusterClock.ask(peer)
         diskSpace.report(to: [peer])
         consensus.raft.onPeerConnected(peer.rawValue)
         consensus.drain()

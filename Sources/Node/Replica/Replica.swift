@@ -11,7 +11,8 @@ package final class Replica {
     /// Number of bindings of deleted queues and exchanges that one tick frees.
     package static let bindingsSweptPerTick = 1_000
 
-    /// This node's leadership. Nil unless this node leads and has applied the first entry of its term.
+    /// This node's leadership. Nil unless this node leads, has applied the first entry of its term, and knows
+    /// the cluster time.
     package private(set) var leader: Leader?
     /// Reads the records of partitions.
     package let reader: PartitionReader
@@ -56,13 +57,13 @@ package final class Replica {
 
         let entries = LogReader(context, storage)
         reader = PartitionReader(context, storage, machine, entries)
-        appender = LogAppender(context, storage, consensus, lastTimestamp: restored.lastTimestamp)
+        clusterClock = ClusterClock(context, consensus, machine)
+        appender = LogAppender(context, storage, consensus, clusterClock, lastTimestamp: restored.lastTimestamp)
         applier = Applier(context, storage, consensus, machine, entries)
         followers = FollowerEntryLoader(context, storage, consensus, entries)
         transfer = LeadershipTransfer(context, consensus)
         membership = MembershipManager(context, consensus, machine, transfer)
         rollback = RollbackDetector(context, storage, consensus, appender)
-        clusterClock = ClusterClock(context, consensus)
         diskSpace = DiskSpaceMonitor(context, storage, consensus, transfer)
         backups = BackupServer(context, storage, consensus, machine, entries)
         snapshots = Snapshotter(context, storage, consensus, machine, diskSpace, backups, newest: restored.snapshot)
@@ -248,24 +249,20 @@ package final class Replica {
         slowDisk.onRoleChange()
         transfer.onRoleChange()
         endLeadership(notifiesWaiters: true)
-        // Report this node's clock at once: a new leader starts its queues only when it knows the clocks of a majority.
-        clusterClock.report()
         context.callbacks.onRoleChange?(change)
     }
 
     private func refreshLeadership() {
         guard consensus.raft.isReady, context.fault == nil else { return endLeadership(notifiesWaiters: true) }
-        if leader == nil {
-            let new = Leader(context, consensus, machine, appender, diskSpace, clusterClock, ledger)
-            new.start(LeaderTasks(new, self, schedule))
-            (leader, applier.isLeading) = (new, true)
-            diskSpace.checkWrites()
-            context.report(.admitting(term: new.term))
-        }
-        guard let leader, leader.queueService == nil else { return }
-        // Messages expire by their timestamps, so queues need a time that does not depend on this node's clock alone.
-        guard let time = clusterClock.plausibleMilliseconds else { return }
-        leader.start(queueFactory.makeService(self, leader, time: time.upperBound))
+        guard leader == nil else { return }
+        clusterClock.update()
+        guard clusterClock.isKnown else { return }
+        let new = Leader(context, consensus, machine, appender, diskSpace, clusterClock, ledger)
+        new.start(LeaderTasks(new, self, schedule))
+        (leader, applier.isLeading) = (new, true)
+        diskSpace.checkWrites()
+        context.report(.admitting(term: new.term))
+        leader?.start(queueFactory.makeService(self, new))
     }
 
     private func endLeadership(notifiesWaiters: Bool) {

@@ -114,7 +114,7 @@ final class Cleaning: RewriteTask {
                     pieces: [empty], byteCount: empty.count, nextOffset: part.nextOffset, maxTimestamp: -1))
         }
         guard part.rows.last?.nextOffset == part.nextOffset else { return rewriter.finish() }
-        guard let time = replica.clusterClock.agreedMilliseconds else { return rewriter.finish() }
+        let time = replica.clusterClock.agreedMilliseconds
         let summary = Replacement.Cleaning(
             through: reader.end, time: time, hasTombstones: hasTombstones, removedTombstones: plan.tombstonesBefore > 0)
         step.close(part, by: isFinished ? .endOfCleaning(summary) : .cleaning)

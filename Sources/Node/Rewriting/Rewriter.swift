@@ -94,9 +94,8 @@ final class Rewriter: CommitWaiter {
         case .merge(let keys): task = Relocation.merging(keys, self, replica)
         case .clean(let plan):
             // The plan is rebuilt, because the topic's settings may have changed meanwhile.
-            guard let time = replica.clusterClock.agreedMilliseconds,
-                let plan = replica.broker.cleaning(of: plan.key, at: time)
-            else { return }
+            let time = replica.clusterClock.agreedMilliseconds
+            guard let plan = replica.broker.cleaning(of: plan.key, at: time) else { return }
             task = Cleaning(self, replica, plan)
         case .empty(let end, let sharing):
             task = Relocation.emptyingSegments(through: end, except: sharing, self, replica)

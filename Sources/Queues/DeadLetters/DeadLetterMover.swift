@@ -125,7 +125,7 @@ final class DeadLetterMover {
         _ original: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason, isConverted: Bool
     ) -> Decision {
         var letter = original
-        letter.leave(queue, reason, time: context.wallMilliseconds)
+        letter.leave(queue, reason, time: context.agreedMilliseconds)
         context.charge(Steps.command + 3 * letter.codingSteps)
         if let key = queue.settings.deadLetterKey {
             letter.history.keysAreDenied = !context.mayWrite(queue.user, to: queue.name.sibling(key))

@@ -49,9 +49,8 @@ final class Dispatcher {
         var hasDemand = false
         /// Whether the scanner has read enough priorities to choose the next message.
         var knowsPriorities = true
-        /// Cluster time for expiry checks, read on first use. The inner value is nil if too few nodes' clocks are
-        /// known.
-        var time: Int64??
+        /// Cluster time for expiry checks, read on first use.
+        var time: Int64?
     }
 
     private let context: QueueContext
@@ -283,18 +282,17 @@ final class Dispatcher {
     }
 
     /// Whether a message has expired. If it has not, the queue is scheduled for its expiry. The age is measured by the
-    /// clocks of a majority. But the timestamp may come from a fast clock, or too few clocks may be known. So a message
+    /// cluster time. But while no majority of the clocks agrees, the timestamp may come from a fast one. So a message
     /// also expires when this leader has seen it wait for its whole lifetime.
     private func isExpired(_ expiry: Expiry?, _ visit: inout Visit) -> Bool {
         guard let expiry else { return false }
-        let (queue, time) = (visit.queue, visit.time ?? context.replica.clusterClock.agreedMilliseconds)
-        visit.time = .some(time)
+        let (queue, time) = (visit.queue, visit.time ?? context.agreedMilliseconds)
+        visit.time = time
         let now = context.now
         if expiry.offset >= queue.expiry.observed.end { queue.expiry.observed = (queue.messages.end, now) }
-        let age = max((now - queue.expiry.observed.at).wholeMilliseconds, time.map { $0 - expiry.timestamp } ?? 0)
+        let age = max((now - queue.expiry.observed.at).wholeMilliseconds, time - expiry.timestamp)
         if age >= expiry.lifetime { return !lifecycle.isExpiryHeld(queue) }
-        let wait = time == nil ? Int64(QueueContext.retryMilliseconds) : expiry.lifetime - age
-        scheduler.schedule(queue, afterMilliseconds: wait)
+        scheduler.schedule(queue, afterMilliseconds: expiry.lifetime - age)
         return false
     }
 

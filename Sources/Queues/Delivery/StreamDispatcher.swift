@@ -59,7 +59,7 @@ final class StreamDispatcher {
         case nil: break
         case .last: (offset, time) = (offset - 1, StreamStart.orEarlier)
         case .offset(let first, let earliest): (offset, time) = (first, earliest)
-        case .age(let age): (offset, time) = (0, context.wallMilliseconds &- age)
+        case .age(let age): (offset, time) = (0, context.agreedMilliseconds &- age)
         }
         offset = min(max(offset, 0), stream.messages.end)
         // The index in memory gives a lower bound. The cursor passes over the older messages behind it.
@@ -152,7 +152,7 @@ final class StreamDispatcher {
     private func applyRetention(to stream: LeaderQueue) {
         guard let first = stream.messages.ready.first else { return }
         scheduler.schedule(stream, afterMilliseconds: context.settings.tasks.retentionCheckMilliseconds)
-        let time = context.replica.clusterClock.agreedMilliseconds
+        let time = context.agreedMilliseconds
         let start = context.broker.retentionStart(ofStream: stream.key, stream.settings, at: time)
         context.charge(Steps.queue)
         guard start > first else { return }

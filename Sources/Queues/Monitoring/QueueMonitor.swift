@@ -88,7 +88,7 @@ final class QueueMonitor {
         reportNotices(now: now)
         guard now >= nextSample else { return }
         nextSample = now + QueueSampler.interval
-        sampler.sample(time: context.wallMilliseconds)
+        sampler.sample(time: context.agreedMilliseconds)
         incidents.prune(now: now)
     }
 

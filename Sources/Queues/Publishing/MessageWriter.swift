@@ -10,26 +10,18 @@ final class MessageWriter {
     private let registry: QueueRegistry
     private let log: QueueLog
     private let scanner: QueueScanner
-    /// Last timestamp that the clocks of a majority have confirmed, and the monotonic time of that confirmation.
-    private var knownTime: (milliseconds: Int64, at: Instant)
 
     init(
         _ context: QueueContext, _ scheduler: QueueScheduler, _ registry: QueueRegistry, _ log: QueueLog,
-        _ scanner: QueueScanner, time: Int64
+        _ scanner: QueueScanner
     ) {
         (self.context, self.scheduler, self.registry) = (context, scheduler, registry)
         (self.log, self.scanner) = (log, scanner)
-        knownTime = (time, context.inputTime)
     }
 
-    /// Timestamp for new messages: the latest time that is plausible by the clocks of a majority. So slow clocks on a
-    /// minority cannot make messages expire early. If no such time is known, the last one is advanced by the monotonic
-    /// clock.
-    var arrivalTime: Int64 {
-        let now = context.inputTime
-        if let time = context.replica.clusterClock.plausibleMilliseconds?.upperBound { knownTime = (time, now) }
-        return knownTime.milliseconds + (now - knownTime.at).wholeMilliseconds
-    }
+    /// Timestamp for new messages: the latest plausible cluster time. So a slow clock cannot end a lifetime or a delay
+    /// early.
+    var arrivalTime: Int64 { context.replica.clusterClock.plausibleMilliseconds.upperBound }
 
     // MARK: Capacity
 
@@ -116,9 +108,8 @@ final class MessageWriter {
     private func store(_ publication: Publication, _ delayed: DelayedCopies) {
         let header = RecordHeader(name: QueueMessage.envelopeHeader, value: publication.message.envelope)
         for envelope in delayed.envelopes {
-            // A late timestamp only delays the message, so the leader's own clock counts, too.
             let record = Record(
-                offset: 0, timestamp: max(arrivalTime, context.wallMilliseconds), key: nil,
+                offset: 0, timestamp: arrivalTime, key: nil,
                 value: publication.message.body, headers: [header, delayed.history, envelope])
             context.charge(Steps.queue + Steps.copying(record.sizeInBatch))
             log.append(record, id: nil, to: delayed.queue)

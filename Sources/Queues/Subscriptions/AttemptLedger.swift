@@ -48,7 +48,7 @@ final class AttemptLedger {
     /// Time until an attempt of an earlier leader is due, in milliseconds. One wrong clock cannot shorten it. If the
     /// clocks disagree by hours, the wait at most begins again.
     private func remainingWait(of stored: Attempt) -> Int64 {
-        let agreed = max(context.replica.clusterClock.agreedMilliseconds ?? 0, 0)
+        let agreed = context.agreedMilliseconds
         let whole = Duration.seconds(stored.waitSeconds).wholeMilliseconds
         return min(max(stored.due, agreed) - agreed, whole)
     }
@@ -135,8 +135,7 @@ final class AttemptLedger {
         var logged = attempt
         if attempt.phase == .locked { logged.token = 0 }
         let wait = attempt.phase == .invisible ? max(attempt.due - clock, 0) : 0
-        // The reports of the other clocks may have come late, so this node's clock counts, too.
-        logged.due = wait > 0 ? max(writer.arrivalTime, context.wallMilliseconds) + wait : 0
+        logged.due = wait > 0 ? writer.arrivalTime + wait : 0
         logged.waitSeconds = UInt16(clamping: Duration.milliseconds(wait + 999).wholeSeconds)
         logged.phase = .stored
         update(partition, passing: attempt.offsets.upperBound) { step in

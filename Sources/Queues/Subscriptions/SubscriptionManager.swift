@@ -41,7 +41,7 @@ package final class SubscriptionManager {
     init(_ context: QueueContext, _ log: QueueLog, _ writer: MessageWriter) {
         (self.context, self.log, agenda) = (context, log, SubscriptionAgenda(context))
         ledger = AttemptLedger(context, log, writer, agenda)
-        starter = SubscriptionStarter(context, log, writer, agenda)
+        starter = SubscriptionStarter(context, log, agenda)
         cache = BatchCache(context, agenda)
         dispatcher = TakeDispatcher(context, log, agenda, ledger, cache)
         deadLetters = SubscriptionDeadLetters(context, log, writer, agenda, ledger, cache)

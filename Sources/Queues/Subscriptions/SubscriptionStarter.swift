@@ -30,7 +30,6 @@ final class SubscriptionStarter {
 
     private let context: QueueContext
     private let log: QueueLog
-    private let writer: MessageWriter
     private let agenda: SubscriptionAgenda
     /// Jobs that make a subscription. Further requests for it join the job.
     private var creations: [Key: Job] = [:]
@@ -41,8 +40,8 @@ final class SubscriptionStarter {
     /// Totals of all jobs that have not ended.
     private var pending = (partitions: 0, replies: 0)
 
-    init(_ context: QueueContext, _ log: QueueLog, _ writer: MessageWriter, _ agenda: SubscriptionAgenda) {
-        (self.context, self.log, self.writer, self.agenda) = (context, log, writer, agenda)
+    init(_ context: QueueContext, _ log: QueueLog, _ agenda: SubscriptionAgenda) {
+        (self.context, self.log, self.agenda) = (context, log, agenda)
     }
 
     var hasWork: Bool { !ready.isEmpty || !searching.isEmpty && !isSearchRunning }
@@ -63,7 +62,7 @@ final class SubscriptionStarter {
         if let running { return running.replies.append(reply) }
         let committed = broker.offsets(ofGroup: group).contains(topic: topic) ? SubscriptionStart.committed : nil
         var start = start ?? committed ?? SubscriptionSettings(group: group, kind, topics: [], broker).start
-        if case .age(let age) = start { start = .timestamp(writer.arrivalTime - age) }
+        if case .age(let age) = start { start = .timestamp(context.agreedMilliseconds - age) }
         let job = Job(key, kind, start, resets: resets, partitionCount: broker.partitionCount(ofTopic: topic) ?? 0)
         (job.replies, job.user) = ([reply], user)
         pending.partitions += job.partitionCount

@@ -90,16 +90,16 @@ package final class PolicyPreview {
             return
         }
         if isTighter(\.retentionMilliseconds) || isTighter(\.retentionBytes) {
-            let start = context.broker.retentionStart(ofStream: queue.key, new, at: context.wallMilliseconds)
+            let start = context.broker.retentionStart(ofStream: queue.key, new, at: context.agreedMilliseconds)
             dropped += ready.count(in: 0..<max(start, 0))
             return
         }
         let limits: [KeyPath<QueueSettings, Int64?>] = [\.messageLifetime, \.maximumLength, \.maximumBytes]
         guard limits.contains(where: isTighter) || new.overflow != old.overflow else { return }
-        let count = context.broker.countOverLimits(new, of: queue.key, ready: ready, time: context.wallMilliseconds)
+        let count = context.broker.countOverLimits(new, of: queue.key, ready: ready, time: context.agreedMilliseconds)
         if count > 0, new.messageLifetime != nil { isExact = false }
         if count > 0, isTighter(\.messageLifetime), let lifetime = new.messageLifetime, !expiresMessages {
-            let (byAge, now) = (QueueSettings(["x-message-ttl": .int64(lifetime)]), context.wallMilliseconds)
+            let (byAge, now) = (QueueSettings(["x-message-ttl": .int64(lifetime)]), context.agreedMilliseconds)
             expiresMessages = context.broker.countOverLimits(byAge, of: queue.key, ready: ready, time: now) > 0
         }
         if new.maximumBytes != nil, new.overflow == .dropHead, !ready.isEmpty { isExact = false }

@@ -53,7 +53,7 @@ final class DelayScheduler {
         loadNewQueues()
         guard !queues.isEmpty, !context.areWritesBlocked else { return }
         mover.beginWork()
-        let time = context.replica.clusterClock.agreedMilliseconds
+        let time = context.agreedMilliseconds
         for _ in queues.indices where mover.mayContinue {
             let queue = queues[next]
             next = (next + 1) % queues.count
@@ -81,7 +81,7 @@ final class DelayScheduler {
 
     /// Does one step with the queue's oldest message. Returns false if there is nothing to do now. `time` is the time
     /// that the clocks of a majority have reached.
-    private func advance(_ queue: DelayQueue, time: Int64?) -> Bool {
+    private func advance(_ queue: DelayQueue, time: Int64) -> Bool {
         guard let offset = queue.messages.ready.first, context.now >= queue.retryAt else { return false }
         if offset >= queue.observed.end { queue.observed = (queue.messages.end, context.now) }
         guard let head = queue.head, head.offset == offset else {
@@ -92,16 +92,14 @@ final class DelayScheduler {
         }
         // The timestamp may come from a fast clock. So the time for which this leader has seen the message counts, too.
         // Both clocks cut off parts of a millisecond.
-        let byClocks = time.map { $0 - min(max(head.timestamp, 0), $0) - 1 } ?? 0
+        let byClocks = time - min(max(head.timestamp, 0), time) - 1
         let age = max((context.now - queue.observed.at).wholeMilliseconds, byClocks)
         var (left, event) = (Int64.zero, head.event)
         switch head.event {
         case .age(let milliseconds, let refusals):
             left = milliseconds - age
             event = .age(milliseconds: left, refusals: refusals)
-        case .time(let due):
-            guard let time else { return false }
-            left = due - time
+        case .time(let due): left = due - time
         case .end:
             mover.setAside(offset, of: queue.messages)
             return true
@@ -109,11 +107,9 @@ final class DelayScheduler {
         guard left <= 0 || age >= queue.wait else { return false }
         return read(offset, of: queue) { message in
             guard left > 0 else { return release(message, of: queue.messages) }
-            // While clocks are unknown or half of them are slow, `time` may be behind. A long queue would then make the
+            // While no majority of the clocks agrees, `time` may be behind. A long queue would then make the
             // message late. If it may be due already, it waits for as long as it may be overdue: each wait doubles.
-            if case .time(let due) = event, let times = context.replica.clusterClock.plausibleMilliseconds {
-                left = min(left, abs(due - times.upperBound))
-            }
+            if case .time(let due) = event { left = min(left, abs(due - mover.arrivalTime)) }
             return mover.dropIfOrphaned(offset, of: queue.messages, target: message.envelope.target)
                 || mover.requeue(message, of: queue.messages, to: InternalQueueName.delay(within: left), event)
         }

@@ -71,9 +71,8 @@ final class HalfMessageChecker {
 
     func serve() {
         isDue = false
-        guard let queue = store.queue(named: InternalQueueName.open),
-            let time = context.replica.clusterClock.agreedMilliseconds
-        else { return }
+        guard let queue = store.queue(named: InternalQueueName.open) else { return }
+        let time = context.agreedMilliseconds
         mover.beginWork()
         while unsentBytes < Self.maximumUnsentBytes {
             guard mover.mayContinue else {
@@ -150,7 +149,7 @@ final class HalfMessageChecker {
         for record: Record, _ origin: WaitingEnvelope.Origin, of queue: InternalQueue, time: Int64
     ) -> Timer {
         if groupNames.count >= Self.maximumGroupNames { groupNames = [] }
-        let storedAt = min(max(record.timestamp, 0), mover.plausibleTime)
+        let storedAt = min(max(record.timestamp, 0), mover.arrivalTime)
         let wait = origin.firstCheck ?? settings.firstCheck.wholeMilliseconds
         var timer = Timer(
             due: min(storedAt, time) + wait, offset: record.offset,
@@ -213,7 +212,7 @@ final class HalfMessageChecker {
         copy.headers.removeAll { header in fields.contains { $0.0 == header.name } }
         copy.headers += fields.map { RecordHeader(name: $0.0, value: ByteSlice($0.1)) }
         if let topic, context.broker.refusal(of: copy, at: topic) == nil {
-            mover.append(copy, to: topic, timestamp: mover.plausibleTime)
+            mover.append(copy, to: topic, timestamp: mover.arrivalTime)
         }
         return true
     }

@@ -92,7 +92,7 @@ package struct WaitingEnvelope: Equatable, Sendable {
     }
 
     /// Internal queue in which a new record with this envelope begins. A due time begins in the shortest delay queue:
-    /// only the leader knows the clocks of a majority, which the choice of the next queue needs.
+    /// the leader chooses the next queue, by the time at which it looks at the record.
     package var firstQueue: ByteString {
         switch event {
         case .age(let milliseconds, _): InternalQueueName.delay(within: milliseconds)

@@ -33,11 +33,8 @@ final class WaitingMover {
         (self.context, self.log, self.writer) = (context, log, writer)
     }
 
-    /// Latest time that is plausible by the clocks of a majority, in milliseconds since 1970.
-    var plausibleTime: Int64 { writer.arrivalTime }
-    /// Time at which a record that is stored now begins to wait, in milliseconds since 1970. A late value only delays
-    /// the record, so the leader's own clock counts, too.
-    var arrivalTime: Int64 { max(plausibleTime, context.wallMilliseconds) }
+    /// Timestamp for a record that is stored now, in milliseconds since 1970.
+    var arrivalTime: Int64 { writer.arrivalTime }
 
     /// Begins a piece of work. It gets a part of the turn's budget, so that the other queues are served, too.
     func beginWork() {
@@ -86,7 +83,7 @@ final class WaitingMover {
         case .open: return .originalInTransaction
         // If the topic is deleted before this entry, the message ends with the topic's other messages.
         case nil:
-            move(record, id: id.map(NewID.init), of: queue, to: target, timestamp: plausibleTime)
+            move(record, id: id.map(NewID.init), of: queue, to: target, timestamp: arrivalTime)
         case .committed, .accepted:
             context.charge(Steps.queue + 2 * record.headers.count + Steps.copying(record.sizeInBatch))
             log.addRepeat(in: target.topic)

@@ -84,7 +84,7 @@ final class Authenticator {
 
     private func isCurrent(_ headers: CallHeaders) -> Bool {
         guard let signed = headers.signedMilliseconds else { return false }
-        return abs(signed - gateway.hub.node.clock.wallMilliseconds)
+        return abs(signed - gateway.hub.agreedMilliseconds)
             <= gateway.settings.signatureWindow.wholeMilliseconds
     }
 

@@ -179,7 +179,7 @@ private final class KeySearch {
             }
         }
         if count > 0 {
-            let now = hub.node.clock.wallMilliseconds
+            let now = hub.agreedMilliseconds
             let fields: HeaderFields = ["indexLastUpdateTimestamp": now, "indexLastUpdatePhyoffset": 0]
             return job.respond(fields: fields, messages: output.finish(), with: grant)
         }

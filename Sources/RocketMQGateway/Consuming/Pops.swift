@@ -116,7 +116,7 @@ final class Pops {
 
     private func deliver(_ taken: [TakenMessages], of topic: RocketMQTopic, for take: TakeRequest, _ old: Responder) {
         let (session, number) = (old.session, take.sources[0].topic)
-        let response = PopResponse(time: hub.proxy.leaderMilliseconds, invisibleTime: take.invisibleTime ?? 0)
+        let response = PopResponse(time: hub.agreedMilliseconds, invisibleTime: take.invisibleTime ?? 0)
         if taken.isEmpty { return old.respond(.pollingTimeout, fields: response.fields) }
         let bytes = taken.flatMap(\.batches).reduce(0) { $0 + $1.count }
         let responder: Responder
@@ -151,7 +151,7 @@ final class Pops {
         let invalid = RocketMQError(.noMessage, "the receipt is not that of the message's newest delivery")
         guard let receipt = PopResponse.receipt(header, at: key) else { throw invalid }
         let responder = try request.responder.holding(512)
-        let response = PopResponse(time: hub.proxy.leaderMilliseconds, invisibleTime: time)
+        let response = PopResponse(time: hub.agreedMilliseconds, invisibleTime: time)
         // Java does not repeat an acknowledgement, so the call gets time for an election.
         let end = hub.now + .seconds(10)
         hub.subscriptions.settle([receipt], topic: key.topic, type, milliseconds: time, with: grant, deadline: end) {

@@ -96,7 +96,7 @@ final class Redrives {
     }
 
     private func onRead(_ records: [Record], before end: Int64, areOldest: Bool, _ redrive: Redrive) {
-        let now = hub.proxy.leaderMilliseconds
+        let now = hub.agreedMilliseconds
         let letters = records.map { ($0, RedriveTarget(of: $0, group: redrive.group, nodeRights.view, now: now)) }
         let last = letters.indices.filter { letters[$0].1 != nil }.prefix(redrive.limit - redrive.moved).last
         if areOldest, let last { return move(letters[...last], before: records[last].offset + 1, redrive) }
@@ -108,7 +108,7 @@ final class Redrives {
     }
 
     private func move(_ letters: ArraySlice<(Record, RedriveTarget?)>, before offset: Int64, _ redrive: Redrive) {
-        let (group, now, deadline) = (redrive.group, hub.proxy.leaderMilliseconds, hub.now + Self.stepTimeout)
+        let (group, now, deadline) = (redrive.group, hub.agreedMilliseconds, hub.now + Self.stepTimeout)
         var (retries, kept, originals) = ([NewRecord](), [NewRecord](), [PartitionKey: [Int64]]())
         for (record, target) in letters {
             switch target {

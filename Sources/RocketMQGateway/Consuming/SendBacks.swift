@@ -182,7 +182,7 @@ final class SendBacks {
         guard sources.isEmpty else { return add(sources, to: key.topic, sendBack, isDead: isDead) }
         if mustWait(sendBack) { return paused.append(sendBack) }
         var copy = NewRecord(
-            copying: original, of: topic, retryCount: min(retries, .max - 1) + 1, at: hub.proxy.leaderMilliseconds)
+            copying: original, of: topic, retryCount: min(retries, .max - 1) + 1, at: hub.agreedMilliseconds)
         let id = OffsetMessageID(host: sendBack.responder.session.storeHost, locator: sendBack.locator.rawValue)
         // A producer may have forged these properties, so only those in a retry topic stay.
         let origin: [(ByteString, ByteString)] = [("RETRY_TOPIC", topic.name), ("ORIGIN_MESSAGE_ID", "\(id)")]

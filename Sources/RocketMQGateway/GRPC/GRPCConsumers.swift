@@ -150,7 +150,7 @@ final class GRPCConsumers {
         }
         let bytes = responses.reduce(0) { $0 + $1.count }
         gateway.traffic.countOut(Int64(responses.count), bytes: bytes, topic: taken[0].key.topic)
-        let timestamp = ProtobufWriter.encode { $0.duration(3, .milliseconds(hub.proxy.leaderMilliseconds)) }
+        let timestamp = ProtobufWriter.encode { $0.duration(3, .milliseconds(hub.agreedMilliseconds)) }
         call.respond(more: responses + [timestamp]) { _ in }
     }
 

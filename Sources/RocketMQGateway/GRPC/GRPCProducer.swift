@@ -18,8 +18,8 @@ struct GRPCProducer {
 
     func send(_ message: ProtobufMessage, _ request: Request) throws {
         let (gateway, (topic, messages)) = (call.gateway, try Self.decode(message))
-        let (first, now) = (messages[0], gateway.hub.proxy.leaderMilliseconds)
-        if let due = first.dueTime, due > now &+ DelayOperations.maximum.wholeMilliseconds {
+        let (first, now) = (messages[0], gateway.hub.agreedMilliseconds)
+        if let due = first.dueTime, due > gateway.hub.delays.latestDueTime {
             throw GRPCStatus(.illegalDeliveryTime, "the delivery time is more than a year ahead")
         }
         var (header, command) = (SendRequest(), request.command)
@@ -95,7 +95,7 @@ struct GRPCProducer {
         call.gateway.transactions.end(header, topic: topic.storedName, for: call.responder) { result in
             switch result {
             // Before the first check, only this producer can have ended the message: the call is a repeat.
-            case .success(.notFound) where call.gateway.hub.proxy.leaderMilliseconds < checkTime:
+            case .success(.notFound) where call.gateway.hub.agreedMilliseconds < checkTime:
                 call.responder.respond()
             case .success(.notFound), .success(.mismatch):
                 call.fail(GRPCStatus(.invalidTransactionID, "no such transaction is open; a check may have ended it"))

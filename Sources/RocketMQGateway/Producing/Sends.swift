@@ -230,7 +230,7 @@ final class Sends {
     /// Timestamp for a record: the birth time, if the topic keeps the times of producers and accepts this one.
     /// RocketMQ refuses no message because of its producer's clock.
     private func timestamp(_ born: Int64, _ settings: TopicSettings) -> Int64 {
-        let now = turnMilliseconds ?? hub.proxy.leaderMilliseconds
+        let now = turnMilliseconds ?? hub.agreedMilliseconds
         turnMilliseconds = now
         let isKept =
             !settings.usesLogAppendTime && born > 0

@@ -9,7 +9,7 @@ extension AdminHandler {
     /// Time since the last complete backup began, in seconds; nil if there was none.
     private var backupAge: Int64? {
         guard let last = broker.backups.last, last.cluster == "\(node.identity.cluster)" else { return nil }
-        return max(context.loop.wallMilliseconds - last.startedAt, 0).converted(from: .milliseconds, to: .seconds)
+        return max(hub.agreedMilliseconds - last.startedAt, 0).converted(from: .milliseconds, to: .seconds)
     }
 
     private var maximumBackupAge: Int { context.configuration.backupHours.converted(from: .hours, to: .seconds) }

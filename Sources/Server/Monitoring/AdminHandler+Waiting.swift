@@ -65,7 +65,7 @@ extension AdminHandler {
     func addWaitingMetrics(to page: inout MetricsPage) {
         guard replica.isLeader else { return }
         let counts = hub.waitingCounts
-        let age = counts.oldestOpen.map { max(context.loop.wallMilliseconds - max($0, 0), 0) } ?? 0
+        let age = counts.oldestOpen.map { max(hub.agreedMilliseconds - max($0, 0), 0) } ?? 0
         page.gauge("holdfast_delayed_messages", "messages and retries that wait for their time", counts.delayed)
         page.gauge("holdfast_half_messages_open", "half messages that wait for their end", counts.open)
         page.gauge("holdfast_half_messages_parked", "half messages that wait for an operator", counts.parked)

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastNode
 import HoldfastPorts
 import HoldfastSystemIO
 
@@ -20,7 +21,6 @@ struct ClusterHealth {
 
     /// Lag, in log entries, at which a follower raises an alarm. Under load, a lag of a few hundred entries is normal.
     private static let largeLag: Int64 = 10_000
-    private static let largeClockDifferenceMilliseconds: Int64 = 10_000
 
     private var alarms: [Document] = []
     private var colour = "green"
@@ -66,7 +66,8 @@ struct ClusterHealth {
                 "red", "too-few-copies", nil, "\(queues) refuse confirmed publishes, because too few nodes answer.",
                 "Start the missing nodes, or lower that setting.")
         }
-        check(members, time: best["source"]?["time"]?.int ?? 0, hasLeader: leader != nil)
+        check(members, hasLeader: leader != nil)
+        checkClocks(of: members, best: best)
         if best["expiryHeld"]?.flag == true {
             raise(
                 "yellow", "expiry-held", nil, "The queues and messages of the restored backup do not expire.",
@@ -106,18 +107,18 @@ struct ClusterHealth {
         }
     }
 
-    private mutating func check(_ members: [Member], time: Int64, hasLeader: Bool) {
+    private mutating func check(_ members: [Member], hasLeader: Bool) {
         let statuses = members.compactMap { member in member.report?["status"].map { (Int64(member.id.rawValue), $0) } }
         let broken = BrokenLink.find(in: statuses)
         for link in broken { raise("yellow", "link-broken", nil, link.text, link.advice) }
         for member in members {
             // A cut explains why a node does not answer.
             let isCutOff = broken.contains { $0.isCut && [$0.sender, $0.receiver].contains(Int64(member.id.rawValue)) }
-            if member.isReachable || !isCutOff { check(member, time: time, hasLeader: hasLeader) }
+            if member.isReachable || !isCutOff { check(member, hasLeader: hasLeader) }
         }
     }
 
-    private mutating func check(_ member: Member, time: Int64, hasLeader: Bool) {
+    private mutating func check(_ member: Member, hasLeader: Bool) {
         let id = member.id
         if member.isForeign {
             return raise(
@@ -156,13 +157,31 @@ struct ClusterHealth {
                 "yellow", "damaged", id, "Node \(id) has damaged log entries.",
                 "It fetches copies from the other nodes. Check its disk.")
         }
-        let own = report["source"]?["time"]?.int ?? time
-        let difference = (own &- time).magnitude
-        if difference >= Self.largeClockDifferenceMilliseconds {
-            let seconds = difference.converted(from: .milliseconds, to: .seconds)
+    }
+
+    /// Compares each node's clock with the cluster time in `best`: its earliest and its latest plausible value.
+    private mutating func checkClocks(of members: [Member], best: JSONValue) {
+        let bounds = best["clusterTime"]?.elements.compactMap(\.int) ?? []
+        guard let earliest = bounds.min(), let latest = bounds.max() else { return }
+        func seconds(from one: Int64, to other: Int64) -> UInt64? {
+            let difference = (other &- one).magnitude
+            guard difference >= ClusterClock.toleranceMilliseconds else { return nil }
+            return difference.converted(from: .milliseconds, to: .seconds)
+        }
+        if let seconds = seconds(from: earliest, to: latest) {
             raise(
-                "yellow", "clock", id, "The clock of node \(id) differs by \(seconds) seconds.",
-                "Synchronise the clocks of all machines.")
+                "yellow", "clocks-disagree", nil,
+                "The clocks differ by \(seconds) seconds, and no majority agrees. Retention and delays may be late.",
+                "Synchronise the clocks of all machines, and start the missing nodes.")
+        }
+        for member in members {
+            guard let own = member.report?["source"]?["time"]?.int,
+                let seconds = seconds(from: own, to: min(max(own, earliest), latest))
+            else { continue }
+            raise(
+                "yellow", "clock", member.id,
+                "The clock of node \(member.id) differs by \(seconds) seconds from the majority.",
+                "Synchronise the clock of its machine. The cluster uses the time of the majority.")
         }
     }
 

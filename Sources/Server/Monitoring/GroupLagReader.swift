@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
@@ -116,6 +117,6 @@ final class GroupLagReader: AdminHandler {
             replica.reader.prefetchIndex(key, at: offset) { [self] in pendingReads -= 1 }
         }
         // A batch without a timestamp has -1 there; report its age as 0.
-        return range.map { $0.maxTimestamp < 0 ? 0 : max(context.loop.wallMilliseconds - $0.maxTimestamp, 0) }
+        return range.map { $0.maxTimestamp < 0 ? 0 : max(hub.agreedMilliseconds - $0.maxTimestamp, 0) }
     }
 }

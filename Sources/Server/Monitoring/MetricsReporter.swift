@@ -95,6 +95,12 @@ final class MetricsReporter: AdminHandler {
         page.gauge(
             "holdfast_start_time_seconds", "start time of the process, since 1970",
             context.started.wall.converted(from: .milliseconds, to: .seconds))
+        page.gauge(
+            "holdfast_clock_error_milliseconds", "lead of this node's clock over the majority's; negative if behind",
+            replica.clusterClock.ownErrorMilliseconds)
+        page.gauge(
+            "holdfast_clock_uncertainty_milliseconds", "width of the range in which this node knows the cluster time",
+            replica.clusterClock.uncertaintyMilliseconds)
         page.gauge("holdfast_resident_bytes", "resident memory", ProcessMetrics.residentBytes ?? 0)
         page.gauge("holdfast_open_descriptors", "open file descriptors", ProcessMetrics.openDescriptors ?? 0)
         return page

@@ -19,7 +19,7 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             "rocketmq-login", "true|false",
             "check the signatures of RocketMQ clients (default: true if other clients are checked)"),
         Setting("rocketmq-remote-guests", "true|false", "without rocketmq-login, serve other machines, too", "false"),
-        Setting("rocketmq-signature-minutes", "N", "how far a gRPC signature's date may be from this clock", "855"),
+        Setting("rocketmq-signature-minutes", "N", "how far a gRPC signature's date may be from the time now", "855"),
     ]
 
     static let featureSettings = [

@@ -109,7 +109,7 @@ final class RestoreResource: AdminHandler {
 
     private func batches(of chunk: RestoreChunk) throws(AdminError) -> [QueueBatch] {
         // Messages with their old arrival times would expire at once.
-        let arrival = mayExpire(chunk) ? replica.leader?.queueService?.arrivalTime : nil
+        let arrival = mayExpire(chunk) ? replica.clusterClock.plausibleMilliseconds.upperBound : nil
         return try zip(chunk.partitions, chunk.batches).map { partition, batch throws(AdminError) in
             let key = PartitionKey(topic: chunk.topic, partition: partition)
             let header: RecordBatchHeader

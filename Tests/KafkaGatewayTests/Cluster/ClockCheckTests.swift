@@ -2,41 +2,63 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
-import HoldfastSimulator
 import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastKafkaGateway
 @testable import HoldfastNode
+@testable import HoldfastSimulator
 
 struct ClockCheckTests {
-    /// Entries with timestamps of a slow clock look too old to the next leader, which would delete them too early. So
-    /// the log notes since when timestamps are uncertain.
-    @Test func timestampsAreUncertainWhileTheLeadersClockIsBehind() throws {
-        let cluster = try TestCluster.ready(nodes: 3)
-        let replica = cluster.gateways[try cluster.elect()].node.replica
-        cluster.run(milliseconds: 1_500)
-        #expect(cluster.gateways.allSatisfy { $0.hub.broker.unconfirmedSince == nil })
-        let before = replica.broker.clock
-        for other in replica.consensus.otherMembers {
-            replica.onFrame(.clock(milliseconds: cluster.cluster.clock.wallMilliseconds + 3_600_000), from: other)
+    private static let hours: Int64 = 5 * 3_600_000
+    private static let appendTime = CreateTopicsRequest.Config(name: "message.timestamp.type", value: "LogAppendTime")
+
+    /// Case 287: the leader's clock is wrong for three seconds. Then another node takes over.
+    @Test(arguments: [hours, -hours]) func aShortJumpOfTheLeadersClockLeavesNoTrace(jump: Int64) throws {
+        let cluster = try TestCluster.ready(nodes: 3, node: { $0.tasks.retentionCheckMilliseconds = 500 })
+        let (leader, time) = (cluster.cluster.members[try cluster.elect()], cluster.cluster.clock)
+        var client = try cluster.connect()
+        try client.create("stamped", configs: [Self.appendTime])
+        try client.create("brief", configs: [.init(name: "retention.ms", value: "2000")])
+        leader.clock.wallOffsetMilliseconds = jump
+        for _ in 0..<3 {
+            #expect(try client.produce(.batch(["during"]), to: "stamped").logAppendTimeMs == time.wallMilliseconds)
+            cluster.run(milliseconds: 1_000)
         }
-        cluster.run(milliseconds: 100)
-        #expect(replica.broker.unconfirmedSince.map { $0 >= before } == true)
+        leader.clock.wallOffsetMilliseconds = 0
+        try cluster.handOver()
+        client = try cluster.connect()
+        #expect(try client.produce(.batch(["later"]), to: "stamped").logAppendTimeMs == time.wallMilliseconds)
+        #expect(try client.produce(.batch(["later"], timestamp: time.wallMilliseconds), to: "brief").baseOffset == 0)
+        let starts = { cluster.gateways.map { $0.hub.broker.topic(named: "brief")?.partitions[0].logStartOffset } }
         cluster.run(milliseconds: 1_500)
-        #expect(cluster.gateways.allSatisfy { $0.hub.broker.unconfirmedSince == nil }, "the other clocks agree again")
+        #expect(starts() == [0, 0, 0])
+        cluster.run(milliseconds: 3_000)
+        #expect(starts() == [1, 1, 1])
     }
 
-    /// A third voter would make a majority for the later time, and the leader's offsets would expire by it.
-    @Test func aLeaderThatIsBehindItsOnlyFollowerDoubtsItsTimestamps() throws {
-        let cluster = try TestCluster.ready(nodes: 2)
+    @Test(arguments: [hours, -hours]) func timestampsAreCheckedByTheClusterTime(jump: Int64) throws {
+        let cluster = try TestCluster.ready(nodes: 3)
+        let client = try cluster.connect()
+        try client.create("t")
+        cluster.cluster.members[try cluster.elect()].clock.wallOffsetMilliseconds = jump
+        let now = cluster.cluster.clock.wallMilliseconds
+        #expect(try client.produce(.batch(["a"], timestamp: now), to: "t").errorCode == .none)
+        #expect(try client.produce(.batch(["a"], timestamp: now + Self.hours), to: "t").errorCode == .invalidTimestamp)
+    }
+
+    /// Entries with timestamps of a slow clock would look too old once the time is known, and be deleted too early.
+    @Test func timestampsAreUnconfirmedUntilAMajorityOfTheClocksAgrees() throws {
+        let cluster = try TestCluster(nodes: 2)
+        let slow = cluster.cluster.members[0].clock
+        slow.wallOffsetMilliseconds = -Self.hours
         let replica = cluster.gateways[try cluster.elect()].node.replica
+        try cluster.connect().create("t")
+        cluster.run(milliseconds: 1_500)
+        #expect(replica.broker.unconfirmedSince != nil)
+        slow.wallOffsetMilliseconds = 0
         cluster.run(milliseconds: 1_500)
         #expect(replica.broker.unconfirmedSince == nil)
-        let later = cluster.cluster.clock.wallMilliseconds + 3_600_000
-        replica.onFrame(.clock(milliseconds: later), from: replica.consensus.otherMembers[0])
-        cluster.run(milliseconds: 100)
-        #expect(replica.broker.unconfirmedSince != nil)
     }
 
     @Test func producersAreForgottenAfterADay() throws {

@@ -65,7 +65,8 @@ extension PeerFrame {
             .repairReply(first: 6, .absent(base: LogPoint(index: 9, term: 3, chain: change.chain))),
             .raft(.preVoteReply(VoteReply(term: 3, isGranted: true, isRejoining: true)), entries: []),
             .raft(.voteRequest(VoteRequest(term: 3, last: position, isTransfer: true)), entries: []),
-            .chain(index: 5, chain: 6), .clock(milliseconds: 9), .level(.test),
+            .chain(index: 5, chain: 6), .level(.test),
+            .clockRequest(sentAt: .zero + .seconds(8)), .clock(milliseconds: 9, requestedAt: .zero + .seconds(8)),
             .voters(VoterStatus(offline: [NodeID(3)], outOfSync: [NodeID(2), NodeID(3)])),
         ]
     }

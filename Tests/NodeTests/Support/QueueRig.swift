@@ -47,7 +47,7 @@ final class QueueRig {
     }
 
     private func awaitLeader() throws {
-        try #require(cluster.run(until: { self.cluster.leader?.node?.replica.clusterClock.agreedMilliseconds != nil }))
+        try #require(cluster.run(until: { self.cluster.leader != nil }))
     }
 
     var replica: Replica { get throws { try #require(cluster.leader?.node?.replica) } }

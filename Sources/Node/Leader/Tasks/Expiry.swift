@@ -32,10 +32,8 @@ struct Expiry {
     }
 
     private mutating func begin(_ replica: Replica, _ schedule: TaskSchedule, now: Instant) {
-        guard now >= min(schedule.offsetExpiry, schedule.producerExpiry),
-            let time = replica.clusterClock.agreedMilliseconds
-        else { return }
-        let settings = replica.settings.tasks
+        guard now >= min(schedule.offsetExpiry, schedule.producerExpiry) else { return }
+        let (settings, time) = (replica.settings.tasks, replica.clusterClock.agreedMilliseconds)
         if now >= schedule.offsetExpiry {
             schedule.offsetExpiry = now + .milliseconds(settings.offsetCheckMilliseconds)
             sweeps.append(Sweep(table: .offsets, oldest: time - settings.offsetRetentionMilliseconds))

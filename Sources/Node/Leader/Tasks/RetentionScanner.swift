@@ -8,8 +8,8 @@ struct RetentionScanner {
 
     /// Topics that the current scan has not reached yet.
     private var remaining: ArraySlice<UInt32> = []
-    /// Time that decides which records are too old, in milliseconds since 1970. If nil, only size limits count.
-    private var time: Int64?
+    /// Time that decides which records are too old, in milliseconds since 1970.
+    private var time: Int64 = 0
 
     mutating func commands(_ replica: Replica, _ schedule: TaskSchedule, now: Instant) -> [Command] {
         if remaining.isEmpty {

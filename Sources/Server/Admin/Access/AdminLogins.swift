@@ -27,7 +27,7 @@ final class AdminLogins: AdminHandler {
         if let login = BasicLogin(request) {
             return passwords.cachedProof(of: login, from: host).map { _ in caller(login.user, host) }
         }
-        let (token, now) = (request.credentials("bearer") ?? "", context.loop.wallMilliseconds)
+        let (token, now) = (request.credentials("bearer") ?? "", hub.agreedMilliseconds)
         let user = SessionToken.verify(token, now: now, keys: keys?.accepted ?? []) { user in
             ScramMechanism.allCases.compactMap { broker.users.credential(of: user, $0) }
         }

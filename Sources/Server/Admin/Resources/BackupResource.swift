@@ -54,7 +54,7 @@ final class BackupResource: AdminHandler {
     func recordCompletion(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let elapsed = Int64(clamping: try parameters.unsigned("milliseconds"))
         try beginChange(parameters)
-        let start = max(context.loop.wallMilliseconds - elapsed, 0)
+        let start = max(hub.agreedMilliseconds - elapsed, 0)
         let backup = CompletedBackup(cluster: "\(node.identity.cluster)", startedAt: start)
         hub.submit([.backups(.recordBackup(backup))], for: try parameters.caller.nodeRights(in: hub)) { [self] in
             acknowledge(respond)(OperationError($0[0]))

@@ -25,7 +25,7 @@ final class IncidentResource: AdminHandler {
 
     /// All nodes take their samples at the same times of day, so that the samples can be added up.
     private func scheduleSample() {
-        let (now, step) = (context.loop.wallMilliseconds, Self.sampleMilliseconds)
+        let (now, step) = (hub.agreedMilliseconds, Self.sampleMilliseconds)
         let time = ((now + step / 10) / step + 1) * step
         context.loop.schedule(after: .milliseconds(time - now)) { [weak self] in self?.sample(time: time) }
     }

@@ -35,7 +35,7 @@ final class MessageResource: AdminHandler {
         let chosen = number ?? key.map { Partitioner.partition(forKey: $0, count: topic.partitions.count) }
         let partition = try partitions(chosen, of: topic).lowerBound
         var batch = RecordBatchBuilder()
-        batch.append(key: key, value: value, headers: headers, timestamp: context.loop.wallMilliseconds)
+        batch.append(key: key, value: value, headers: headers, timestamp: hub.agreedMilliseconds)
         let target = PartitionKey(topic: topic.number, partition: UInt32(partition))
         let bytes = batch.finish()
         try requireQuota(.producerByteRate, of: parameters.caller.owner)

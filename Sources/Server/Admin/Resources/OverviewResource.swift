@@ -32,7 +32,7 @@ final class OverviewResource: AdminHandler {
         roleSince = context.started.wall
     }
 
-    func onRoleChange() { roleSince = context.loop.wallMilliseconds }
+    func onRoleChange() { roleSince = hub.agreedMilliseconds }
 
     func access(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let (caller, ports) = (parameters.caller, ["listeners": context.listeners.documents] as Document)
@@ -49,7 +49,7 @@ final class OverviewResource: AdminHandler {
     /// Begins a session. That needs the password, so a stolen session cannot renew itself.
     func logIn(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
-        let end = context.loop.wallMilliseconds + SessionToken.lifetime.wholeMilliseconds
+        let end = hub.agreedMilliseconds + SessionToken.lifetime.wholeMilliseconds
         guard let session = parameters.caller.makeSession?(end) else {
             throw .badRequest("send name and password in the header 'Authorization: Basic'")
         }
@@ -157,7 +157,9 @@ final class OverviewResource: AdminHandler {
             "topics": broker.topicCount - broker.queueCount, "partitions": broker.partitionCount - broker.queueCount,
             "queues": broker.queueCount + broker.exclusiveQueues.count, "groups": groupCount,
         ]
+        let time = replica.clusterClock.plausibleMilliseconds
         return [
+            "clusterTime": replica.clusterClock.isKnown ? [time.lowerBound, time.upperBound] : [],
             "source": source, "status": status.nodeDocument, "since": roleSince, "followers": status.followersDocument,
             "counts": counts, "traffic": totalTraffic, "commits": commits(),
             "backup": backupDocument, "backupAlarms": backupAlarms + RestoreProgress.alarms(in: broker),

@@ -64,7 +64,7 @@ extension ManagementAPI {
             "message_bytes": broker.number(ofQueue: name).map { broker.size(ofTopic: $0).bytes },
             "message_stats": report.messageStats,
             "head_message_timestamp": report.oldestMilliseconds.map {
-                (context.loop.wallMilliseconds - $0).converted(from: .milliseconds, to: .seconds)
+                (hub.agreedMilliseconds - $0).converted(from: .milliseconds, to: .seconds)
             },
         ]
         if type == .quorum {
