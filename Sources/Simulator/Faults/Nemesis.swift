@@ -14,7 +14,7 @@ final class Nemesis {
     private(set) var isActive = true
     /// Machines whose stored data may be damaged: a fixed minority, so that the others always have a good copy.
     let victims: [Int]
-    /// Machines whose wall clocks jump: a minority, because records expire by the clocks of a majority.
+    /// Machines whose wall clocks jump: a minority, because the cluster time is that of a majority.
     private var clockJumpMachines: [Machine] = []
     /// Log indexes of the entries that the fault `helix` has damaged. Each is damaged on just one machine.
     var corruptedEntries: Set<UInt64> = []
@@ -537,6 +537,11 @@ extension Nemesis {
             let jump = Int64(isAhead ? random.below(reach) : random.below(2 * reach) - reach)
             recordFault(fault, in: simulation, "node \(machine.id) by \(jump) ms")
             machine.clock.wallOffsetMilliseconds += jump
+            guard random.chance(perMille: 500) else { return }
+            // This is no lasting fault: with one wrong clock, all nodes are well.
+            simulation.after(random.between(60_000...3_000_000)) { [unowned self] in
+                if isActive { machine.clock.wallOffsetMilliseconds -= jump }
+            }
         } else {
             let machine = random.pick(simulation.machines)
             let drift = Int64(random.below(200_001)) - 100_000

@@ -57,11 +57,12 @@ final class Weather {
 }
 
 extension Simulation {
-    /// Time by which a clock can bring a deadline forward, in microseconds. A clock that has jumped ahead cannot. A
-    /// leader whose clock has jumped back relies on the other nodes' reports, and these may be late.
+    /// Time by which a clock can bring a deadline forward, in microseconds. A clock that has jumped ahead cannot. One
+    /// that has jumped back can, if a new process knows too few other clocks. Drift counts for the reading of a clock,
+    /// and for the monotonic clock that advances this reading.
     func error(of clock: MachineClock) -> UInt64 {
         if clock.wallOffsetMilliseconds < 0 { return plan.safetyPhase }
         let drifted = clock.wallMilliseconds - clock.wallOffsetMilliseconds - time.wallMilliseconds
-        return 20_000 + 2 * drifted.magnitude.converted(from: .milliseconds, to: .microseconds)
+        return 20_000 + 4 * drifted.magnitude.converted(from: .milliseconds, to: .microseconds)
     }
 }

@@ -293,7 +293,7 @@ private enum FaultMix: CaseIterable {
     case transfers
     /// Each fault freezes the leader. In between, consumers have time to take their locks.
     case freezes
-    /// Only a new leader looks at the wall clocks, so clock jumps need many transfers.
+    /// A wrong clock shows when leadership moves to or from its node, so clock jumps need many transfers.
     case jumps
     /// Deposed leaders must truncate their logs, and the power fails while they do so.
     case truncations

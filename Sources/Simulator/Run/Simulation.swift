@@ -179,6 +179,7 @@ package final class Simulation {
         if let fault = machine.node?.replica.fault { return processEnded(machine, fault) }
         if machine.node?.replica.membership.removedAt != nil { leave(machine) }
         if let reason = observer.check(at: machine) { fail(reason) }
+        if let reason = checkLogTime(at: machine) { fail(reason) }
         if work.steps > 0, let broken = machine.node?.replica.leader?.queues?.checkInvariants(onlyRecent: true) {
             fail("queue state: \(broken)")
         }
