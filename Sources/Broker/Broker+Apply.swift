@@ -101,9 +101,13 @@ extension BrokerState {
             routing.remove(queue: QueueID(topic), index: appliedIndex)
             changes.insert(PartitionKey(queue: topic))
         }
+        var partitions = 0
+        if case .delete(let topic) = command, let slot = directory.slot(topic) {
+            partitions = directory.topics[slot].partitions.count
+        }
         let result = directory.apply(command, by: author, index: appliedIndex, defaults: configs.topicDefaults)
         if case .delete(let topic) = command, directory.slot(topic) == nil {
-            forgetOffsets(ofTopic: topic)
+            forgetOffsets(ofTopic: topic, partitions: partitions)
             locks.remove(topic: topic)
             subscriptions.remove(topic: topic)
         }

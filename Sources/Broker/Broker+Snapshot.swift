@@ -75,7 +75,7 @@ extension BrokerState {
         producers = try ProducerRegistry(from: &reader)
         directory = try TopicDirectory(from: &reader)
         offsets = try NameTable(from: &reader)
-        groupsByTopic = GroupsByTopic(offsets.elements)
+        groupsByTopic = GroupsByTopic(offsets.elements, directory)
         groups = try NameTable(from: &reader)
         configs = try ConfigTable(from: &reader)
         quotas = try QuotaTable(from: &reader)

@@ -52,6 +52,23 @@ struct GroupTests {
         #expect(leader.broker.offsets(ofGroup: "g").isEmpty)
     }
 
+    @Test func manyOffsetsOfADeletedTopicAreHiddenAndThenRemovedInSteps() throws {
+        var leader = try leader()
+        try leader.run(.topics(.create(name: "u", id: topicID(1), partitionCount: 10_000, configs: [])))
+        for group: ByteString in ["a", "b", "c"] {
+            try leader.run(.offsets(.commit(group: group, offsets: [commit(0, 1), commit(0, 2, topic: 1)])))
+        }
+        func storedCounts(_ broker: Broker) -> [Int] { broker.committedOffsets.map(\.offsets.count) }
+        for _ in 0..<2 { try leader.run(.topics(.delete(1))) }
+        #expect(storedCounts(leader.broker) == [2, 2, 2] && leader.broker.offsets(ofGroup: "a").map(\.offset) == [1])
+        try leader.run(.offsets(.expire(before: .min, in: SlotRange(start: 1, end: 3))))
+        try leader.reload()
+        #expect(storedCounts(leader.broker) == [2, 1, 1] && leader.broker.offsets(ofGroup: "a").map(\.offset) == [1])
+        let rest = try #require(leader.broker.expiry(of: .offsets, before: .min, in: .all))
+        try leader.run(rest)
+        #expect(storedCounts(leader.broker) == [1, 1, 1] && leader.broker.hasOffsetsOfDeletedTopics == false)
+    }
+
     /// A snapshot counts the memory again from nothing.
     @Test func theMemoryOfOffsetsFollowsEachChange() throws {
         var leader = try leader()

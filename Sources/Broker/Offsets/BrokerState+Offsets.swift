@@ -29,7 +29,16 @@ extension BrokerState {
         return known.count == committed.count ? [] : committed.map(\.key).filter { !directory.hasPartition($0) }
     }
 
-    mutating func forgetOffsets(ofTopic topic: UInt32) {
+    /// Most offsets that the deletion of a topic removes at once.
+    private static let maximumForgottenOffsets = 20_000
+
+    /// Removes the offsets of a deleted topic. If they may be many, they are only hidden, and `OffsetCommand.expire`
+    /// removes them in steps. A repeated deletion has no `partitions`, and changes nothing.
+    mutating func forgetOffsets(ofTopic topic: UInt32, partitions: Int) {
+        guard partitions > 0 else { return }
+        guard groupsByTopic.groupCount(ofTopic: topic) * partitions <= Self.maximumForgottenOffsets else {
+            return groupsByTopic.markDeleted(topic)
+        }
         for slot in groupsByTopic.remove(topic: topic, of: offsets) {
             offsets[slot].remove(topic: topic)
         }
@@ -41,10 +50,19 @@ extension BrokerState {
         groupsByTopic.remove(group.name, keys) { group.offsets.contains(topic: $0) }
     }
 
+    /// Partitions of deleted topics in which a group still has offsets.
+    fileprivate func deletedPartitions(of group: GroupOffsets) -> [PartitionKey] {
+        groupsByTopic.deletedTopics.isEmpty ? [] : group.offsets.map(\.key).filter { directory.slot($0.topic) == nil }
+    }
+
     func hasGroup(_ name: ByteString) -> Bool { groups.slot(name) != nil || offsets.slot(name) != nil }
 
     /// Removes expired offsets and groups; see `OffsetCommand.expire` (KIP-211).
     private mutating func expireOffsets(before time: Int64, in slots: SlotRange) {
+        for slot in slots.indices(below: offsets.elements.count) {
+            let keys = deletedPartitions(of: offsets[slot])
+            if !keys.isEmpty { removeOffsets(keys, at: slot) }
+        }
         for slot in slots.indices(below: offsets.elements.count).reversed() where isUnused(offsets[slot], since: time) {
             let expired = offsets[slot].offsets.filter { $0.isExpired(before: time) }.map(\.key)
             removeOffsets(expired, at: slot)
@@ -62,10 +80,17 @@ extension BrokerState {
 extension Broker {
     /// The group's committed offsets, sorted by partition; empty if there are none.
     package func offsets(ofGroup name: ByteString) -> ChunkedArray<CommittedOffset> {
-        state.offsets[name]?.offsets ?? ChunkedArray()
+        guard var group = state.offsets[name] else { return ChunkedArray() }
+        for topic in state.groupsByTopic.deletedTopics where group.offsets.contains(topic: topic) {
+            group.remove(topic: topic)
+        }
+        return group.offsets
     }
 
-    /// Committed offsets of all groups, not sorted.
+    /// Whether offsets of deleted topics wait for `OffsetCommand.expire`.
+    package var hasOffsetsOfDeletedTopics: Bool { !state.groupsByTopic.deletedTopics.isEmpty }
+
+    /// Committed offsets of all groups, not sorted. Some may belong to deleted topics.
     package var committedOffsets: [GroupOffsets] { state.offsets.elements }
 
     /// True if `OffsetCommand.expire` with this time would change the state.
@@ -73,7 +98,8 @@ extension Broker {
         let time = state.confirmed(time)
         let (offsets, groups) = (state.offsets.elements, state.groups.elements)
         return offsets[slots.indices(below: offsets.count)].contains { group in
-            state.isUnused(group, since: time)
+            if !state.deletedPartitions(of: group).isEmpty { return true }
+            return state.isUnused(group, since: time)
                 && (group.offsets.isEmpty || group.offsets.contains { $0.isExpired(before: time) })
         }
             || groups[slots.indices(below: groups.count)].contains {

@@ -3,9 +3,14 @@ import HoldfastBytes
 /// Groups that have offsets or locks in each topic, so that the deletion of a topic visits only those groups.
 struct GroupsByTopic: Sendable {
     private var groupsOfTopic: [UInt32: Set<ByteString>] = [:]
+    /// Deleted topics in which groups still have offsets, ascending.
+    private(set) var deletedTopics: [UInt32] = []
 
-    init(_ groups: [GroupOffsets] = []) {
+    init() {}
+
+    init(_ groups: [GroupOffsets], _ directory: TopicDirectory) {
         for group in groups { add(group.name, group.offsets.lazy.map(\.key)) }
+        deletedTopics = groupsOfTopic.keys.sorted().filter { directory.slot($0) == nil }
     }
 
     func groupCount(ofTopic topic: UInt32) -> Int { groupsOfTopic[topic]?.count ?? 0 }
@@ -26,8 +31,16 @@ struct GroupsByTopic: Sendable {
             last = key.topic
             if isKept(key.topic) { continue }
             groupsOfTopic[key.topic]?.remove(group)
-            if groupsOfTopic[key.topic]?.isEmpty == true { groupsOfTopic[key.topic] = nil }
+            guard groupsOfTopic[key.topic]?.isEmpty == true else { continue }
+            groupsOfTopic[key.topic] = nil
+            deletedTopics.removeAll { $0 == key.topic }
         }
+    }
+
+    /// Notes that a topic with groups is deleted. Its groups are removed later, one by one.
+    mutating func markDeleted(_ topic: UInt32) {
+        let position = deletedTopics.lowerBound { $0 < topic }
+        deletedTopics.insert(topic, at: position)
     }
 
     /// Removes a topic. Returns the positions of its groups in `table`, ascending.

@@ -18,6 +18,7 @@ struct Expiry {
 
     mutating func commands(_ replica: Replica, _ schedule: TaskSchedule, now: Instant) -> [Command] {
         if sweeps.isEmpty { begin(replica, schedule, now: now) }
+        if sweeps.isEmpty, replica.broker.hasOffsetsOfDeletedTopics { sweeps = [Sweep(table: .offsets, oldest: .min)] }
         var commands: [Command] = []
         for position in sweeps.indices {
             let sweep = sweeps[position]
