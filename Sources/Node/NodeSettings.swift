@@ -88,6 +88,8 @@ package struct NodeSettings: Sendable {
     /// Work budget for one turn of the event loop, in steps of about 0.1 microseconds. Each kind of queue work gets
     /// this budget, and so does applying entries on a node that does not lead.
     package var stepsPerTurn = 100_000
+    /// Budget for applying entries on the leader in one turn of the event loop, in the same steps.
+    package var leaderApplySteps = 500_000
     /// Maximum cost of routing one message, in steps of about 0.1 microseconds.
     package var maximumRoutingSteps = 250_000
     /// Limits of the tables that clients can fill. The node's `Ledger` begins with them.

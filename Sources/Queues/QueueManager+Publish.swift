@@ -40,12 +40,16 @@ extension QueueManager {
         }
     }
 
-    /// Adds a message to its queues, in one log entry. Returns false if a queue is full or `awaitsTransaction`; the
-    /// other queues get their copies. Otherwise `success` is logged as the outcome of `operation`.
+    /// Adds a message to its queues, in one log entry. Returns false if a queue is full, `awaitsTransaction` or has one
+    /// of the `blockedOwners`; the other queues get their copies. Otherwise `success` is logged for `operation`.
     package func publish(
         _ publication: Publication, as operation: OperationID? = nil, success: OperationOutcome.Kind? = nil
     ) -> Bool {
         guard isOpen else { return false }
+        if context.diskShares.hasBlockedOwners, let rest = withoutBlockedOwners(publication) {
+            _ = publish(rest, as: operation, success: .refused)
+            return false
+        }
         log.ensureCapacity(for: publication.byteCount)
         var (full, isUndecided) = ([LeaderQueue](), false)
         var copies = MessageWriter.Copies()

@@ -92,6 +92,7 @@ package final class QueueManager: QueueService {
         subscriptions.tick()
         guard !context.broker.internalQueues.isEmpty else { return }
         (delays.isDue, halfMessages.isDue, orphans.isDue) = (true, true, true)
+        halfMessages.meter.isDue = context.diskShares.isShort
         checker.tick()
     }
 
@@ -101,6 +102,7 @@ package final class QueueManager: QueueService {
     package func onApplied(_ changes: BrokerChanges) {
         registry.onApplied(changes)
         subscriptions.onApplied(changes)
+        delays.onApplied(changes)
         if changes.parts.contains(.topics) { orphans.needsSweep = true }
     }
 
@@ -155,6 +157,7 @@ package final class QueueManager: QueueService {
         if checker.isDue { checker.serve() }
         if delays.isDue { delays.serve() }
         if orphans.isDue { orphans.serve() }
+        if halfMessages.meter.isDue { halfMessages.meter.serve(halfMessages.allQueues) }
         if subscriptions.hasWork { subscriptions.serve() }
         scheduler.admitBlocked()
         for _ in 0..<scheduler.dueCount {

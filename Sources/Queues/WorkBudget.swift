@@ -43,8 +43,8 @@ struct WorkBudget {
     var account = Account.requests
     /// Counter of the event loop's turns, from 0.
     private(set) var turn = 0
-    /// Cost of applying the deletions that are proposed. One turn applies all committed entries, so new work waits
-    /// while this exceeds the limit.
+    /// Cost of applying the deletions that are proposed. The `Applier` does not know this cost, so new work
+    /// waits while it exceeds the limit.
     var debt = 0
     private var spent = SIMD4<Int>.zero
 

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
+import HoldfastRaft
 import HoldfastSimulator
 import HoldfastTestSupport
 import Testing
@@ -34,6 +35,36 @@ import Testing
         #expect(writer.unknown == 0 && barriers.isEmpty)
         try #require(cluster.run(until: { !leader.isActive }))
         #expect(replica.leader == nil && writer.acknowledged == 0 && writer.unknown == 1 && barriers == [false])
+    }
+
+    @Test func commandsThatAreCommittedAtOnceAreAppliedInSeveralTurns() throws {
+        var settings = NodeSettings()
+        settings.leaderApplySteps = 2_000
+        let cluster = try SimulatedCluster(count: 3, seed: 1, settings: settings)
+        let writer = try Writer(cluster)
+        let replica = try #require(cluster.leader?.node?.replica)
+        let leader = try #require(replica.leader)
+        let followers = cluster.members.map(\.id).filter { $0 != replica.node }
+        for id in followers { cluster.network.setLink(replica.node, id, up: false) }
+        let topic = try #require(replica.broker.topicNumber(named: "t"))
+        let offsets = [CommittedOffset(key: PartitionKey(topic: topic, partition: 0), offset: 1)]
+        for _ in 0..<600 {
+            _ = leader.propose(.offsets(.commit(group: "g", offsets: offsets)), waiter: writer, ticket: 1)
+        }
+        cluster.settle()
+        for id in followers { cluster.network.setLink(replica.node, id, up: true) }
+        var (largest, hasAsked, barriers) = (UInt64.zero, false, [Bool]())
+        for _ in 0..<20_000 where replica.appliedIndex < leader.tailIndex {
+            let before = replica.appliedIndex
+            if !cluster.step() { cluster.tick() }
+            largest = max(largest, replica.appliedIndex - before)
+            guard !hasAsked, replica.raft.commitIndex > replica.appliedIndex else { continue }
+            hasAsked = true
+            leader.readBarrier { barriers.append($0) }
+        }
+        cluster.settle()
+        #expect(replica.appliedIndex == leader.tailIndex && largest <= 30)
+        #expect(barriers == [true], "a read waits for the entries before it")
     }
 
     @Test func aLeaderOfAnEarlierTermStaysEndedWhenItsNodeLeadsAgain() throws {

@@ -25,17 +25,13 @@ extension BrokerState {
         }
     }
 
-    /// Creates a delayed exchange, and all missing delay queues. So a publish never has to wait for its delay queue.
+    /// Creates a delayed exchange, and its owner's missing delay queues. So a publish never has to wait for one.
     mutating func declare(delayed exchange: ExchangeDeclaration) -> ApplyResult {
-        for name in Self.delayQueues {
+        for seconds in DelayQueueName.allWaits {
+            let name = directory.delayQueue(seconds: seconds, of: Principal(declaredBy: exchange.owner))
             if case .refused(let error) = directory.declareInternal(name) { return .refused(error) }
         }
         return routing.apply(.declare(exchange), directory, index: appliedIndex)
-    }
-
-    /// All results of `InternalQueueName.delay`.
-    private static let delayQueues = [(59, TimeUnit.seconds), (59, .minutes), (24, .hours)].flatMap { count, unit in
-        (1...count).map { ByteString("delay-\($0.converted(from: unit, to: .seconds))") }
     }
 
     private func hasTaken(_ topic: UInt32, _ refusing: Set<UInt32>) -> Bool {

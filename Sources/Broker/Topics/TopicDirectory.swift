@@ -21,7 +21,9 @@ struct TopicDirectory: Sendable {
         var sourcesPerTopic = 1_000
         /// Maximum number of queues. Queues count neither as topics nor as partitions.
         var queues = 250_000
-        var internalQueues = 1_000
+        var internalQueues = 50_000
+        /// Number of internal queues from which no user gets another delay queue of its own.
+        var ownDelayQueues = 20_000
     }
 
     var limits = Limits()

@@ -32,7 +32,7 @@ final class PartBudget {
 }
 
 extension GatewayHub {
-    /// Like `submit`, for many or costly commands. The leader applies all committed entries in one turn. So commands go
+    /// Like `submit`, for many or costly commands. Applying them can cost far more than their size shows. So they go
     /// in parts, and all users take turns. `willPropose` gets each command when its part begins.
     package func submitInParts(
         _ commands: [Command], for rights: Rights, by author: Principal? = nil, deadline: Instant?,

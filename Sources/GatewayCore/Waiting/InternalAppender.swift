@@ -164,7 +164,7 @@ final class InternalAppender {
         var record = record
         let envelope = WaitingEnvelope(target: target, event)
         record.headers.append(envelope.header)
-        let name = envelope.firstQueue
+        let name = envelope.firstQueue(hub.broker)
         let position = declaring.firstIndex { $0.name == name }
         if position == nil, let key = hub.broker.internalQueue(named: name) {
             return send(Append(record: record, permit: permit, deadline: deadline, completion: completion), to: key)

@@ -81,6 +81,21 @@ struct DiskCapacity {
         own.map { report in peers.map { .send(.space(report), to: $0) } } ?? []
     }
 
+    /// Used bytes of this node's disk, and free bytes above the watermark; nil before the first reading. A leader has
+    /// no more free space than a majority of the voters.
+    func usableSpace(_ raft: borrowing Raft) -> (used: UInt64, free: UInt64)? {
+        guard let space = own?.space else { return nil }
+        var free = space.free
+        if raft.role == .leader {
+            let voters = raft.membership.voters
+            let reports = voters.filter { raft.isRecentlyActive($0) }.map { NodeID($0) }
+                .compactMap { $0 == node ? own : others[$0] }
+            let needed = reports.map(\.space.free).sorted(by: >).dropFirst(Quorum.size(voters: voters.count) - 1)
+            free = min(free, needed.first ?? free)
+        }
+        return (space.total - min(space.total, space.free), free - min(free, minimumFreeBytes))
+    }
+
     // MARK: Blocking writes
 
     /// Decides whether this leader accepts records. Nothing changes while leadership is being transferred.

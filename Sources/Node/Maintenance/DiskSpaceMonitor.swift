@@ -32,6 +32,7 @@ package final class DiskSpaceMonitor {
     /// Whether this leader refuses records, because its own disk is low or too few voters have capacity.
     package var areWritesBlocked: Bool { capacity.areWritesBlocked }
     package func isLow(_ member: NodeID) -> Bool { capacity.isLow(member) }
+    var usableSpace: (used: UInt64, free: UInt64)? { capacity.usableSpace(consensus.raft) }
 
     func tick() {
         if context.settings.spaceMilliseconds > 0,

@@ -21,10 +21,11 @@ final class Applier {
     var onEntry: (LogEntry, ApplyResult?) -> Void = { _, _ in }
     /// Called once after a series of entries was applied.
     var onProgress: () -> Void = {}
-    /// Whether this node is a leader that serves requests. A leader applies entries without pausing, because it has
-    /// proposed them within its work budget. Any other node pauses after each budget, so that it can reply to its
-    /// peers.
+    /// Whether this node is a leader that serves requests. Every node pauses after a budget, so that it can reply to
+    /// its peers. A leader's budget is larger, so it pauses only when the entries of many turns are committed at once.
     var isLeading = false
+    /// Cost of the entries that were applied since the last call of `resume`.
+    private var stepsOfTurn = 0
 
     /// Entries from the disk that wait for the next turn to be applied.
     private var pausedRead: (entries: [LogEntry], run: EntryRun)?
@@ -65,6 +66,7 @@ final class Applier {
 
     /// Applies the next entries, if an earlier turn of the event loop has left some.
     func resume() {
+        stepsOfTurn = 0
         guard isPaused, context.fault == nil else { return }
         state = .idle
         if let (entries, run) = pausedRead.take() { apply(entries, of: run) } else { applyCommitted() }
@@ -81,7 +83,8 @@ final class Applier {
     private var committedAndApplied: UInt64 { min(machine.appliedIndex, consensus.raft.commitIndex) }
 
     private func pause(after steps: Int) -> Bool {
-        guard !isLeading, steps >= context.settings.stepsPerTurn else { return false }
+        guard isLeading ? stepsOfTurn >= context.settings.leaderApplySteps : steps >= context.settings.stepsPerTurn
+        else { return false }
         state = .paused
         return true
     }
@@ -137,6 +140,7 @@ final class Applier {
                 return false
             }
         }
+        let before = steps
         switch result {
         case .produced, .replaced: steps += Steps.message + entry.payloadLength / 16
         case nil: if entry.kind == .configuration { hasAppliedMetadata = true }
@@ -144,6 +148,7 @@ final class Applier {
             hasAppliedMetadata = true
             steps += Steps.command + entry.payloadLength
         }
+        stepsOfTurn += steps - before
         onEntry(entry, result)
         return true
     }

@@ -17,6 +17,7 @@ package final class Replica {
     package let reader: PartitionReader
     package let membership: MembershipManager
     package let diskSpace: DiskSpaceMonitor
+    package let diskShares: DiskShares
     package let clusterClock: ClusterClock
     package let backups: BackupServer
     package let ledger: Ledger
@@ -38,6 +39,8 @@ package final class Replica {
     private let maintenance: LogMaintenance
     private let slowDisk: SlowDiskMonitor
     private let schedule = TaskSchedule()
+    /// Read barriers that a majority has confirmed, and that wait for a paused `Applier`, in order.
+    private var confirmedReads = Deque<(index: UInt64, respond: (Bool) -> Void)>()
     /// Log entries that came with the message that Raft is processing now.
     var incoming: [LogEntry] = []
 
@@ -64,6 +67,7 @@ package final class Replica {
         rollback = RollbackDetector(context, storage, consensus, appender)
         clusterClock = ClusterClock(context, consensus)
         diskSpace = DiskSpaceMonitor(context, storage, consensus, transfer)
+        diskShares = DiskShares(context, machine, ledger, diskSpace)
         backups = BackupServer(context, storage, consensus, machine, entries)
         snapshots = Snapshotter(context, storage, consensus, machine, diskSpace, backups, newest: restored.snapshot)
         scrubber = Scrubber(context, storage, consensus, machine, entries, snapshots)
@@ -91,6 +95,7 @@ package final class Replica {
         }
         reader.entries.onSuspect = { [unowned self] in repair.suspect($0) }
         diskSpace.onLow = { [unowned self] in snapshots.freeSpace() }
+        diskShares.onBlocked = { [unowned self] in snapshots.freeSpace() }
         maintenance.onJobEnded = { [unowned self] in snapshotTransfers.restartLogIfPossible() }
         snapshotTransfers.onStateReplaced = { [unowned self] in reader.onStateLoaded() }
         snapshotTransfers.onFetched = { [unowned self] in repair.onSnapshotFetched($0) }
@@ -130,6 +135,7 @@ package final class Replica {
         clusterClock.tick()
         membership.watchVoters()
         diskSpace.tick()
+        diskShares.tick()
         slowDisk.tick()
         leader?.runTasks()
         consensus.drain()
@@ -156,6 +162,7 @@ package final class Replica {
 
     func endTurn() {
         applier.resume()
+        answerReads()
         leader?.endTurn()
     }
 
@@ -223,8 +230,16 @@ package final class Replica {
         guard index <= consensus.raft.commitIndex else {
             fatalError("read barrier \(id) at \(index) above commit \(consensus.raft.commitIndex)")
         }
+        confirmedReads.append((index, respond))
         applier.applyCommitted()
-        respond(machine.appliedIndex >= index)
+        answerReads()
+    }
+
+    private func answerReads() {
+        while let read = confirmedReads.first, machine.appliedIndex >= read.index || !applier.isPaused {
+            confirmedReads.removeFirst()
+            read.respond(machine.appliedIndex >= read.index)
+        }
     }
 
     private func onApplied(_ entry: LogEntry, _ result: ApplyResult?) {
@@ -271,6 +286,7 @@ package final class Replica {
     private func endLeadership(notifiesWaiters: Bool) {
         applier.isLeading = false
         leader.take()?.end(notifiesWaiters: notifiesWaiters)
+        while let read = confirmedReads.popFirst() { if notifiesWaiters { read.respond(false) } }
     }
 }
 

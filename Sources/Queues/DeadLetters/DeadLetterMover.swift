@@ -211,6 +211,9 @@ final class DeadLetterMover {
     ) -> Decision {
         if letter.size > context.settings.maximumQueueEntryBytes { return .wait(.tooLarge) }
         if context.areWritesBlocked { return .wait(.lowDisk) }
+        if context.diskShares.hasBlockedOwners, !context.blockedOwners(of: targets.map(\.id), letter.delayed).isEmpty {
+            return .wait(.lowDisk)
+        }
         if chargeQuota(bytes: 0, for: letter, of: queue) > 0 { return .wait(.overQuota) }
         return .store(letter, in: targets, unrouted)
     }

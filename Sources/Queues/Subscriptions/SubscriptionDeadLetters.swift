@@ -62,7 +62,7 @@ final class SubscriptionDeadLetters {
 
     private func moveAll(of partition: SubscribedPartition) {
         // Retention may be the only way to more space, so the messages that it waits for are moved in any case.
-        let end = context.areWritesBlocked ? partition.expiring.upperBound : .max
+        let end = lacksSpace(for: partition) ? partition.expiring.upperBound : .max
         guard partition.dead.first(from: partition.deadRetry?.offset ?? 0) ?? 0 < end else {
             return postpone(before: .max, in: partition, "disks are low on space")
         }
@@ -88,6 +88,13 @@ final class SubscriptionDeadLetters {
         }
         if moved.isEmpty { return }
         log.whenStored { [self, moved] _ in if context.isOpen { finish(moved, of: partition) } }
+    }
+
+    /// Whether the disks are low, or the owner of the dead-letter topic has used up its share of them.
+    private func lacksSpace(for partition: SubscribedPartition) -> Bool {
+        guard !context.areWritesBlocked, context.diskShares.hasBlockedOwners else { return context.areWritesBlocked }
+        let name = Subscription.deadLetterTopic(ofGroup: partition.owner.group)
+        return context.broker.topicNumber(named: name).map(context.isBlocked) ?? false
     }
 
     /// Finds the dead-letter topic. If it is missing or lacks the partition's topic as a source, begins to change that,

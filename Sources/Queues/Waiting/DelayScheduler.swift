@@ -4,13 +4,26 @@ import HoldfastNode
 import HoldfastRecords
 
 /// Moves delayed messages from one delay queue to the next, and at last to their targets. All messages of a queue have
-/// the same wait, so only the oldest one of each queue needs attention.
+/// the same wait, so only the oldest one of each queue needs attention. Owners take turns, and so do the queues of
+/// one owner.
 final class DelayScheduler {
+    private final class Owner {
+        /// Queues that may have messages, in the order of their turns.
+        var queues = Deque<DelayQueue>()
+        /// Whether the owner is in `turns`, or is being served.
+        var isListed = false
+    }
+
     private final class DelayQueue {
         let messages: InternalQueue
         /// Longest time that a message stays in this queue, in milliseconds.
         let wait: Int64
         let reader: InternalReader
+        let owner: Principal
+        /// Whether the queue is in its owner's list, or is being served.
+        var isListed = false
+        /// The queue's part of `cachedBytes`.
+        var cachedBytes = 0
         /// The oldest message as last read. This saves reading it again in each tick.
         var head: (offset: Int64, timestamp: Int64, event: WaitingEnvelope.Event)?
         /// All messages below the offset `end` were already in the queue at the time `at`.
@@ -18,12 +31,13 @@ final class DelayScheduler {
         /// Time before which a failed read is not repeated.
         var retryAt = Instant.zero
 
-        init(_ messages: InternalQueue, wait: Int64, _ reader: InternalReader) {
-            (self.messages, self.wait, self.reader) = (messages, wait, reader)
+        init(_ messages: InternalQueue, wait: Int64, _ reader: InternalReader, of owner: Principal) {
+            (self.messages, self.wait, self.reader, self.owner) = (messages, wait, reader, owner)
         }
     }
 
-    private static let maximumReads = 4
+    private static let maximumReads = 16
+    private static let maximumReadsOfOwner = 4
     /// Memory for the records that all delay queues have read ahead, in bytes.
     private static let readAheadBytes = 16 << 20
 
@@ -31,10 +45,15 @@ final class DelayScheduler {
     private let mover: WaitingMover
     let exchanges: DelayedExchanges
     private var queues: [DelayQueue] = []
+    private var queueOfTopic: [UInt32: DelayQueue] = [:]
+    private var owners: [Principal: Owner] = [:]
     /// Number of the broker's internal queues that were looked at.
     private var knownCount = 0
-    /// Position in `queues` of the queue that is served next. Queues take turns.
-    private var next = 0
+    /// Owners that may have messages, in the order of their turns.
+    private var turns = Deque<Owner>()
+    /// Queues whose read may be under way.
+    private var reading: [DelayQueue] = []
+    private var cachedBytes = 0
     /// Whether a message may have become due, or a read has ended.
     var isDue = false
 
@@ -42,7 +61,12 @@ final class DelayScheduler {
         (self.context, self.mover, self.exchanges) = (context, mover, exchanges)
     }
 
-    func close() { queues = [] }
+    func close() { (queues, queueOfTopic, owners, turns, reading) = ([], [:], [:], [], []) }
+
+    func onApplied(_ changes: BrokerChanges) {
+        guard !queues.isEmpty else { return }
+        for topic in changes.changedTopics { queueOfTopic[topic].map(list) }
+    }
 
     /// The messages of each delay queue that `serve` has seen.
     var messages: [InternalQueue] { queues.map(\.messages) }
@@ -51,31 +75,56 @@ final class DelayScheduler {
     func serve() {
         isDue = false
         loadNewQueues()
-        guard !queues.isEmpty, !context.areWritesBlocked else { return }
+        guard !turns.isEmpty, !context.areWritesBlocked else { return }
         mover.beginWork()
         let time = context.replica.clusterClock.agreedMilliseconds
-        for _ in queues.indices where mover.mayContinue {
-            let queue = queues[next]
-            next = (next + 1) % queues.count
-            queue.messages.refresh(context.broker)
-            while mover.mayContinue, advance(queue, time: time) {}
-            if queue.reader.byteCount > 0, queue.messages.ready.isEmpty || cachedBytes > Self.readAheadBytes {
-                queue.reader.evict()
+        for _ in 0..<turns.count {
+            guard mover.mayContinue, let owner = turns.popFirst() else { break }
+            for _ in 0..<owner.queues.count {
+                guard mover.mayContinue, let queue = owner.queues.popFirst() else { break }
+                serve(queue, time: time)
+                queue.isListed = !queue.messages.ready.isEmpty || queue.reader.isReading
+                if queue.isListed { owner.queues.append(queue) }
             }
+            owner.isListed = !owner.queues.isEmpty
+            if owner.isListed { turns.append(owner) }
         }
         if !mover.mayContinue { isDue = true }
     }
 
-    private var cachedBytes: Int { queues.reduce(0) { $0 + $1.reader.byteCount } }
+    private func serve(_ queue: DelayQueue, time: Int64?) {
+        queue.messages.refresh(context.broker)
+        while mover.mayContinue, advance(queue, time: time) {}
+        // An entry may have been applied meanwhile.
+        queue.messages.refresh(context.broker)
+        let others = cachedBytes - queue.cachedBytes
+        if queue.messages.ready.isEmpty || others + queue.reader.byteCount > Self.readAheadBytes {
+            queue.reader.evict()
+        }
+        (queue.cachedBytes, cachedBytes) = (queue.reader.byteCount, others + queue.reader.byteCount)
+    }
+
+    private func list(_ queue: DelayQueue) {
+        guard !queue.isListed else { return }
+        let owner = owners[queue.owner] ?? Owner()
+        owners[queue.owner] = owner
+        owner.queues.append(queue)
+        if !owner.isListed { turns.append(owner) }
+        (queue.isListed, owner.isListed) = (true, true)
+    }
 
     private func loadNewQueues() {
         for number in context.broker.internalQueues.dropFirst(knownCount) {
             knownCount += 1
             guard let name = context.broker.queue(ofTopic: number)?.declaration.name.name,
-                let wait = InternalQueueName.wait(of: name)
+                let seconds = DelayQueueName(name)?.seconds, let owner = context.broker.owner(ofRecordsIn: number)
             else { continue }
             let reader = InternalReader(context, maximumBytes: 128 << 10) { [unowned self] in isDue = true }
-            queues.append(DelayQueue(InternalQueue(PartitionKey(queue: number), context.broker), wait: wait, reader))
+            let messages = InternalQueue(PartitionKey(queue: number), context.broker)
+            let queue = DelayQueue(messages, wait: Duration.seconds(seconds).wholeMilliseconds, reader, of: owner)
+            queues.append(queue)
+            queueOfTopic[number] = queue
+            list(queue)
         }
     }
 
@@ -114,8 +163,9 @@ final class DelayScheduler {
             if case .time(let due) = event, let times = context.replica.clusterClock.plausibleMilliseconds {
                 left = min(left, abs(due - times.upperBound))
             }
+            let next = message.envelope.delayQueue(within: left, context.broker)
             return mover.dropIfOrphaned(offset, of: queue.messages, target: message.envelope.target)
-                || mover.requeue(message, of: queue.messages, to: InternalQueueName.delay(within: left), event)
+                || mover.requeue(message, of: queue.messages, to: next, event)
         }
     }
 
@@ -128,8 +178,12 @@ final class DelayScheduler {
 
     /// Passes the message at `offset` to `use`, and returns its result. Returns false if the read must wait.
     private func read(_ offset: Int64, of queue: DelayQueue, use: (WaitingMessage) -> Bool) -> Bool {
-        if !queue.reader.has(offset, of: queue.messages), queues.count(where: \.reader.isReading) >= Self.maximumReads {
-            return false
+        if !queue.reader.has(offset, of: queue.messages) {
+            reading.removeAll { !$0.reader.isReading }
+            guard !queue.reader.isReading, reading.count < Self.maximumReads,
+                reading.count(where: { $0.owner == queue.owner }) < Self.maximumReadsOfOwner
+            else { return false }
+            reading.append(queue)
         }
         switch queue.reader.lookUp(offset, in: queue.messages) {
         case .message(let message): return use(message)

@@ -9,7 +9,7 @@ final class DelayedCopies: Sendable {
     static let maximumExchanges = 16
     private static let maximumDelay = Duration.days(366)
 
-    /// Delay queue in which the copies begin.
+    /// Delay queue in which the copies begin. It belongs to the owner of the first exchange.
     let queue: PartitionKey
     let history: RecordHeader
     let envelopes: [RecordHeader]
@@ -19,8 +19,10 @@ final class DelayedCopies: Sendable {
         _ exchanges: [QueueName], delay: Int64, isMandatory: Bool = false, _ history: MessageHistory,
         _ context: QueueContext
     ) {
+        let broker = context.broker
+        let owner = Principal(declaredBy: exchanges.first.flatMap { broker.routing[$0]?.owner } ?? "")
         guard exchanges.count <= Self.maximumExchanges, delay <= Self.maximumDelay.wholeMilliseconds,
-            let queue = context.broker.internalQueue(named: InternalQueueName.delay(within: delay))
+            let queue = broker.internalQueue(named: InternalQueueName.delay(within: delay, of: owner, broker))
         else { return nil }
         var history = history
         history.copies = UInt32(clamping: Int(history.copies) * exchanges.count)
@@ -57,8 +59,8 @@ final class DelayedExchanges {
         (self.router, self.writer, self.mover) = (router, writer, mover)
     }
 
-    /// Drops a message before its time if its exchange is deleted. That is only for low disks: an application may
-    /// declare the exchange again.
+    /// Drops a message before its time if its exchange is deleted. That is only for a lack of space: an application
+    /// may declare the exchange again.
     func dropIfOrphaned(_ message: WaitingMessage, of queue: InternalQueue) {
         guard let name = message.envelope.exchange, context.broker.routing[name] == nil else { return }
         monitor.countDrop(.unroutable, at: name)
@@ -75,7 +77,7 @@ final class DelayedExchanges {
         var (record, envelope, refusals) = (message.record, message.envelope, UInt8.zero)
         if case .age(_, let count) = envelope.event { refusals = min(count, 32) }
         let backoff = min(1_000 << Int64(refusals), WaitingMover.maximumBackoff)
-        guard let next = mover.key(of: InternalQueueName.delay(within: backoff)) else { return false }
+        guard let next = mover.key(of: envelope.delayQueue(within: backoff, context.broker)) else { return false }
         do {
             if let reason = try store(record, by: exchange, &envelope) {
                 envelope.event = .age(milliseconds: backoff, refusals: refusals + 1)
@@ -139,12 +141,19 @@ final class DelayedExchanges {
             if isExcessive || copies * count > limits.maximumQueuesPerMessage { return .tooCostly }
             if charge(0, to: history.payer) > 0 { return .overQuota }
         }
-        return store(publication, history, besides: record.sizeInBatch + 8 * count, full: &envelope.fullQueues)
+        let (source, bytes) = (envelope.target.topic, record.sizeInBatch + 8 * count)
+        return store(publication, history, from: source, besides: bytes, full: &envelope.fullQueues)
     }
 
-    private func store(_ given: Publication, _ history: MessageHistory, besides bytes: Int, full: inout [QueueID])
-        -> UnroutedReason?
-    {
+    /// Whether a copy must wait for its queue's share of the disk. It need not if it counts for that owner already.
+    private func lacksShare(_ queue: QueueID, from source: UInt32) -> Bool {
+        guard let owner = context.diskShares.blockedOwner(ofTopic: UInt32(queue)) else { return false }
+        return owner != context.broker.owner(ofRecordsIn: source)
+    }
+
+    private func store(
+        _ given: Publication, _ history: MessageHistory, from source: UInt32, besides bytes: Int, full: inout [QueueID]
+    ) -> UnroutedReason? {
         var (publication, filter) = (given, RepeatFilter())
         var (ids, repeats, waiting) = ([NewID?](), [QueueID](), [QueueID]())
         publication.queues = []
@@ -154,6 +163,7 @@ final class DelayedExchanges {
             case .repeated: repeats.append(queue.id)
             case .undecided: waiting.append(queue.id)
             case .new where !writer.hasCapacity(in: queue, for: given.message): waiting.append(queue.id)
+            case .new where lacksShare(queue.id, from: source): waiting.append(queue.id)
             case .new(let id):
                 publication.queues.append(queue.id)
                 ids.append(id)

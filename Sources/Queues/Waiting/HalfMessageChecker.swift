@@ -38,6 +38,10 @@ final class HalfMessageChecker {
     private lazy var reader = InternalReader(context, maximumBytes: 0) { [unowned self] in isDue = true }
     /// Timers of the open messages below `scanned`, and of some that have ended since.
     private var timers = Heap<Timer>()
+    /// Timers that are due, by the owner of their messages. The key is nil for messages that were not read yet.
+    private var dueTimers: [Principal?: Deque<Timer>] = [:]
+    /// Keys of `dueTimers`, in the order of their turns. So one user's burst delays no other user's checks.
+    private var turns = Deque<Principal?>()
     /// Timer whose message is being read.
     private var current: Timer?
     private var scanned: Int64 = 0
@@ -80,24 +84,35 @@ final class HalfMessageChecker {
                 isDue = true
                 return
             }
-            guard let timer = current.take() ?? nextTimer(of: queue, time: time) else { return }
             context.charge(Steps.message)
+            if let first = timers.min, first.due <= time {
+                timers.popMin().map(addDue)
+                continue
+            }
+            guard let timer = current.take() ?? nextTimer(of: queue, time: time) else { return }
             guard queue.ready.contains(timer.offset), !advance(timer, of: queue, time: time) else { continue }
             current = timer
             return
         }
     }
 
+    private func addDue(_ timer: Timer) {
+        let owner = timer.group?.owner
+        if dueTimers[owner] == nil { turns.append(owner) }
+        dueTimers[owner, default: []].append(timer)
+    }
+
     private func nextTimer(of queue: InternalQueue, time: Int64) -> Timer? {
-        if let first = timers.min, first.due <= time, var timer = timers.popMin() {
-            if let node = store.undelivered.removeValue(forKey: timer.offset), timer.checks > 0 {
-                (timer.checks, timer.sender) = (timer.checks - 1, node &+ 1)
-            }
-            return timer
+        if dueTimers[nil] == nil, let offset = queue.ready.first(from: scanned), offset < recentEnds.earlier {
+            scanned = offset + 1
+            addDue(Timer(due: time, offset: offset))
         }
-        guard let offset = queue.ready.first(from: scanned), offset < recentEnds.earlier else { return nil }
-        scanned = offset + 1
-        return Timer(due: time, offset: offset)
+        guard let owner = turns.popFirst(), var timer = dueTimers[owner]?.popFirst() else { return nil }
+        if dueTimers[owner]?.isEmpty == true { dueTimers[owner] = nil } else { turns.append(owner) }
+        if timer.group != nil, let node = store.undelivered.removeValue(forKey: timer.offset), timer.checks > 0 {
+            (timer.checks, timer.sender) = (timer.checks - 1, node &+ 1)
+        }
+        return timer
     }
 
     private func set(_ timer: Timer, due: Int64) {

@@ -23,6 +23,7 @@ package final class HalfMessageStore {
     private let context: QueueContext
     private let log: QueueLog
     private let mover: WaitingMover
+    let meter: HalfMessageMeter
     private lazy var reader = InternalReader(context, maximumBytes: 0) { [unowned self] in isDue = true }
     private var queues: [ByteString: InternalQueue] = [:]
     private var requests = Deque<Request>()
@@ -36,7 +37,11 @@ package final class HalfMessageStore {
 
     init(_ context: QueueContext, _ log: QueueLog, _ mover: WaitingMover) {
         (self.context, self.log, self.mover) = (context, log, mover)
+        meter = HalfMessageMeter(context, mover)
     }
+
+    /// The queues of open and of parked messages, as far as they exist.
+    var allQueues: [InternalQueue] { [InternalQueueName.open, InternalQueueName.parked].compactMap(queue) }
 
     /// Finds a queue of half messages, with all applied entries; nil if it was not declared yet.
     func queue(named name: ByteString) -> InternalQueue? {
@@ -65,6 +70,7 @@ package final class HalfMessageStore {
     /// Forgets all requests. Returns the functions that fail them.
     func close() -> [(QueueError) -> Void] {
         context.ledger.clear(.halfMessages)
+        meter.close()
         return requests.takeAll().map(\.fail)
     }
 
@@ -98,6 +104,7 @@ package final class HalfMessageStore {
     package func firstWithoutRoom(of owners: [Principal]) -> Principal? {
         guard !owners.isEmpty, let open = queue(named: InternalQueueName.open) else { return nil }
         let proposed = (context.proposedEndOffset(of: open.key) ?? open.end) - open.end
+        if let blocked = owners.first(where: context.diskShares.blockedOwners.contains) { return blocked }
         // Messages whose owner is not known yet count only in the total.
         var added = Tally<Principal>()
         let known = context.ledger.use(of: .halfMessages, by: .cluster).total
@@ -119,6 +126,7 @@ package final class HalfMessageStore {
     /// Makes a message count if it is open, and not otherwise. Call it after each read or change of a message.
     func recount(_ message: WaitingMessage, of queue: InternalQueue) {
         let offset = message.record.offset
+        if !queue.ready.contains(offset) { meter.onEnded(message, of: queue) }
         guard queue === queues[InternalQueueName.open], case .end(let origin) = message.envelope.event else { return }
         let isOpen = queue.ready.contains(offset)
         guard isOpen != counted.contains(offset) else { return }
@@ -164,7 +172,9 @@ package final class HalfMessageStore {
             mover.settle(end.offset, of: queue)
             context.environment.waitingEvents.rolledBack += 1
         case .commit:
-            if context.areWritesBlocked {
+            // A commit into the sender's own topic adds nothing to what that user holds.
+            let blocked = context.diskShares.blockedOwner(ofTopic: target.topic)
+            if context.areWritesBlocked || blocked ?? origin.owner != origin.owner {
                 // The producer has decided. Its message must not be parked because the checks are used up.
                 undelivered[end.offset] = origin.node
                 return .failure(.lowDisk)

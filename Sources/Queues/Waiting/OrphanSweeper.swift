@@ -1,7 +1,9 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 
 /// Drops the waiting messages of deleted topics while disks are low on space, so that deleting a topic makes room.
+/// It does the same for the owners whose share of the disk is used up.
 ///
 /// Such a message is otherwise dropped at its next move, but nothing moves while disks are low. A sweep reads all
 /// internal queues, which is too much work for each deletion of a topic.
@@ -19,6 +21,8 @@ final class OrphanSweeper {
     var needsSweep = true
     /// `RoutingTable.changedAt` when the last sweep began. A later change may have deleted a delayed exchange.
     private var routingChangedAt: UInt64 = 0
+    /// Owners whose delay queues are swept; nil for all.
+    private var owners: Set<Principal>? = []
     /// Whether the sweep may be able to go on.
     var isDue = false
 
@@ -28,11 +32,11 @@ final class OrphanSweeper {
 
     func serve() {
         isDue = false
-        if !context.areWritesBlocked {
-            (remaining, next, needsSweep) = ([], 0, true)
-        } else if remaining.isEmpty, needsSweep || routingChangedAt != context.broker.routing.changedAt {
+        let blocked = context.areWritesBlocked ? nil : context.diskShares.blockedOwners
+        if blocked != owners { (owners, remaining, next, needsSweep) = (blocked, [], 0, true) }
+        if blocked != [], remaining.isEmpty, needsSweep || routingChangedAt != context.broker.routing.changedAt {
             (needsSweep, routingChangedAt) = (false, context.broker.routing.changedAt)
-            remaining = delays.messages + [InternalQueueName.open, InternalQueueName.parked].compactMap(store.queue)
+            remaining = delays.messages.filter { blocked == nil || context.isBlocked($0.key.topic) } + store.allQueues
         }
         if remaining.isEmpty { return reader.evict() }
         mover.beginWork()

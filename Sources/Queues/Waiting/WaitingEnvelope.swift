@@ -6,20 +6,13 @@ import HoldfastRecords
 package enum InternalQueueName {
     package static let open: ByteString = "half"
     static let parked: ByteString = "parked"
-    private static let delayPrefix: ByteString = "delay-"
 
-    /// Name of the delay queue with the longest wait that does not exceed `milliseconds`, rounded up to seconds. The
-    /// waits are 1 to 59 seconds, 1 to 59 minutes, and 1 to 24 hours.
-    static func delay(within milliseconds: Int64) -> ByteString {
+    /// Name of the owner's delay queue with the longest wait that does not exceed `milliseconds`, rounded up to
+    /// seconds. The waits are 1 to 59 seconds, 1 to 59 minutes, and 1 to 24 hours.
+    static func delay(within milliseconds: Int64, of owner: Principal, _ broker: Broker) -> ByteString {
         let seconds = 1 + min(Duration.milliseconds(max(milliseconds, 1) - 1), .days(1) - .seconds(1)).wholeSeconds
         let unit: Int64 = seconds < 60 ? 1 : seconds < 3_600 ? 60 : 3_600
-        return "\(delayPrefix)\(seconds - seconds % unit)"
-    }
-
-    /// Wait of the delay queue `name`, in milliseconds; nil for another queue.
-    static func wait(of name: ByteString) -> Int64? {
-        guard name.hasPrefix(delayPrefix), let seconds = UInt32(name.dropFirst(delayPrefix.count)) else { return nil }
-        return Duration.seconds(seconds).wholeMilliseconds
+        return broker.delayQueue(seconds: UInt32(seconds - seconds % unit), of: owner)
     }
 }
 
@@ -93,12 +86,17 @@ package struct WaitingEnvelope: Equatable, Sendable {
 
     /// Internal queue in which a new record with this envelope begins. A due time begins in the shortest delay queue:
     /// only the leader knows the clocks of a majority, which the choice of the next queue needs.
-    package var firstQueue: ByteString {
+    package func firstQueue(_ broker: Broker) -> ByteString {
         switch event {
-        case .age(let milliseconds, _): InternalQueueName.delay(within: milliseconds)
-        case .time: InternalQueueName.delay(within: 0)
+        case .age(let milliseconds, _): delayQueue(within: milliseconds, broker)
+        case .time: delayQueue(within: 0, broker)
         case .end: InternalQueueName.open
         }
+    }
+
+    /// Delay queue for a wait of the record. It belongs to the target's owner, so a topic's messages keep their order.
+    func delayQueue(within milliseconds: Int64, _ broker: Broker) -> ByteString {
+        InternalQueueName.delay(within: milliseconds, of: broker.owner(ofRecordsIn: target.topic) ?? .cluster, broker)
     }
 }
 

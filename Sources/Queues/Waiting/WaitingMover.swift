@@ -70,7 +70,8 @@ final class WaitingMover {
         if reason == .originalInTransaction { refusals = min(refusals, 3) }
         let backoff = min(1_000 << Int64(refusals), Self.maximumBackoff)
         let event = WaitingEnvelope.Event.age(milliseconds: backoff, refusals: refusals + 1)
-        guard requeue(message, of: queue, to: InternalQueueName.delay(within: backoff), event) else { return .waiting }
+        let next = message.envelope.delayQueue(within: backoff, context.broker)
+        guard requeue(message, of: queue, to: next, event) else { return .waiting }
         context.environment.waitingEvents.refusals += 1
         // A transaction ends without an operator.
         if reason == .originalInTransaction { return .postponed }

@@ -23,7 +23,15 @@ extension AdminHandler {
         add("holdfast_resource_share_used_up", "1 if the limit raises the alarm share-used-up") { resource, _ in
             hasAlarm(resource) ? 1 : 0
         }
+        page.gauge(
+            "holdfast_resource_share_used_up", "1 if the limit raises the alarm share-used-up", hasDiskAlarm ? 1 : 0,
+            labels: "resource=\"\(Self.diskLimit)\"")
     }
+
+    /// Name of the disk in the list of limits. It is no `Resource`, because its size is not fixed.
+    private static var diskLimit: String { "disk" }
+
+    private var hasDiskAlarm: Bool { replica.isLeader && replica.diskShares.isShareUsedUp }
 
     /// Whether a user has reached its share of a table. Message ids and half messages have alarms of their own.
     private func hasAlarm(_ resource: Resource) -> Bool {
@@ -34,7 +42,12 @@ extension AdminHandler {
     /// An alarm for each table in which a user has reached its share. It names no user, because it needs fewer rights
     /// than the list of limits.
     var limitAlarms: [Document] {
-        Resource.allCases.filter(hasAlarm).map { resource in
+        let disk: Document = [
+            "level": "yellow", "code": "share-used-up",
+            "text": "A user has used up most of its share of the disk. At the share, its topics refuse messages.",
+            "advice": "'holdfast limits' names the user. Consume or delete its messages, or enlarge the disks.",
+        ]
+        let tables = Resource.allCases.filter(hasAlarm).map { resource -> Document in
             let definition = resource.definition
             let place = definition.scope == .node ? " on node \(localID)" : ""
             return [
@@ -43,6 +56,7 @@ extension AdminHandler {
                 "advice": "'holdfast limits' names the user. Remove what is not needed, or repair that user's clients.",
             ]
         }
+        return hasDiskAlarm ? tables + [disk] : tables
     }
 
     /// Lists each resource as the node with the largest use has it.
@@ -51,8 +65,8 @@ extension AdminHandler {
         let nodes = nodes
         context.channel.gather("/node/limits", [:], from: nodes) { documents in
             let all = documents.flatMap { $0?["limits"]?.elements ?? [] }
-            let rows = Resource.allCases.compactMap { resource in
-                all.filter { $0["name"]?.text == resource.definition.name }
+            let rows = (Resource.allCases.map(\.definition.name) + [Self.diskLimit]).compactMap { name in
+                all.filter { $0["name"]?.text == name }
                     .max { $0["used"]?.int ?? 0 < $1["used"]?.int ?? 0 }
             }
             let missing = zip(nodes, documents).filter { $0.1 == nil }.map { $0.0 }
@@ -76,6 +90,18 @@ extension AdminHandler {
                 "largestOwners": largest,
             ]
         }
-        respond((["limits": rows] as Document).response)
+        respond((["limits": hasDiskAlarm ? rows + [diskRow] : rows] as Document).response)
+    }
+
+    private var diskRow: Document {
+        let (shares, usage) = (replica.diskShares, replica.diskShares.usage)
+        let largest = usage.owners.sorted { usage[$0] > usage[$1] }.prefix(10).map { owner -> Document in
+            ["owner": owner.text, "used": usage[owner], "share": shares.share(of: owner)]
+        }
+        return [
+            "name": Self.diskLimit, "contents": "stored messages", "scope": Resource.Scope.cluster.rawValue,
+            "unit": Resource.Unit.bytes.rawValue, "limit": usage.total + shares.freeBytes, "used": usage.total,
+            "node": localID, "largestOwners": largest,
+        ]
     }
 }

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 import HoldfastQueues
 
 /// A channel on the leader: its consumers, its unacked deliveries, and the routed messages of its transaction.
@@ -36,6 +37,11 @@ final class LeaderChannel {
     /// A staged message that must wait for the end of a Kafka transaction; nil if none must.
     var undecidedMessage: Publication? {
         manager.mayAwaitTransactions ? staged.first { manager.awaitsTransaction($0.publication) }?.publication : nil
+    }
+    /// An owner whose share of the disk a staged message must wait for; nil if there is none.
+    var blockedOwner: Principal? {
+        guard session.publisher.replica.diskShares.hasBlockedOwners else { return nil }
+        return staged.lazy.compactMap { [manager] in manager.blockedOwners(of: $0.publication).first }.first
     }
     private var sortedConsumers: [LeaderConsumer] { consumers.sorted { $0.key < $1.key }.map(\.value) }
 

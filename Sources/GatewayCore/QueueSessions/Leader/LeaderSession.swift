@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -45,6 +46,8 @@ final class LeaderSession {
     var isListed = false
     /// Whether the next publish waits for disk space. Settlements pass it then, because they free space.
     private var isBlocked = false
+    /// Owner whose share of the disk the next publish waits for.
+    private var awaitedOwner: Principal?
     /// Message of the next operation whose id was last seen in an open Kafka transaction, and the end of its wait.
     private var undecided: (message: Publication, deadline: Instant)?
     /// Time until which no such message waits, because one has waited in vain. Otherwise their waits would add up.
@@ -171,7 +174,10 @@ final class LeaderSession {
             let channel = channel(entry.channel)
             do {
                 if !channel.hasFailed {
+                    if awaitedOwner == nil { awaitedOwner = channel.blockedOwner }
                     if channel.hasStagedMessages, try mustWait(toStore: channel.stagedBytes) { return .stalled }
+                    // The awaited owner has room again, but another may have none.
+                    if channel.blockedOwner != nil { return .stalled }
                     // A spool has confirmed its messages already, so it waits as long as necessary.
                     if let message = channel.undecidedMessage, beginWait(for: message) || isFromSpool {
                         return .stalled
@@ -208,15 +214,22 @@ final class LeaderSession {
     {
         publisher.refreshQuota()
         publisher.forgetRights()
+        let hasBlockedOwners = publisher.replica.diskShares.hasBlockedOwners
         while batch.count > 0, !channel.hasFailed {
             if manager.isBusy { return .outOfBudget }
             do throws(QueueError) {
                 if try mustWait(toStore: isStaged ? nil : batch.firstSize) { return .stalled }
                 if isStaged { channel.stagedBytes += batch.firstSize }
-                let unread = !isStaged && manager.mayAwaitTransactions ? batch : nil
+                let unread = !isStaged && (hasBlockedOwners || manager.mayAwaitTransactions) ? batch : nil
                 let next: (message: RoutableMessage, options: PublishOptions)
                 do { next = try batch.next() } catch { throw .broker(.unreadableRecords) }
                 let routed = Result { () throws(QueueError) in try publisher.route(next.message, next.options) }
+                if hasBlockedOwners, let unread, case .success(let publication) = routed,
+                    awaitsShare(for: publication, next.options)
+                {
+                    batch = unread
+                    continue
+                }
                 if let unread, case .success(let publication) = routed, manager.awaitsTransaction(publication) {
                     if beginWait(for: publication) {
                         batch = unread
@@ -270,13 +283,22 @@ final class LeaderSession {
     /// client's unacked messages would wait, too. `bytes` is nil for a message that is only staged.
     private func mustWait(toStore bytes: Int?) throws(QueueError) -> Bool {
         let replica = publisher.replica
-        if bytes != nil { setBlocked(replica.diskSpace.areWritesBlocked) }
+        if let owner = awaitedOwner, !replica.diskShares.blockedOwners.contains(owner) { awaitedOwner = nil }
+        if bytes != nil { setBlocked(replica.diskSpace.areWritesBlocked || awaitedOwner != nil) }
         if let undecided { endWaitIfDue(for: undecided.message, deadline: undecided.deadline) }
         guard bytes != nil && (isBlocked || replica.isCongested) || publisher.isThrottled || undecided != nil else {
             return bytes.map { replica.leader?.mayWrite($0, flow) == false } ?? false
         }
         if let closingSince, isBlocked || server.hub.now - closingSince >= Self.lingerTime { throw .disconnected }
         return true
+    }
+
+    /// Lets a message wait for an owner's share of the disk, if it must. With a confirm, it waits for no other user:
+    /// the publisher gets a nack, and its connection goes on.
+    private func awaitsShare(for message: Publication, _ options: PublishOptions) -> Bool {
+        let user = identity.client.principal
+        awaitedOwner = manager.blockedOwners(of: message).first { $0 == user || !options.contains(.confirmed) }
+        return awaitedOwner != nil
     }
 
     /// Lets a message wait for the Kafka transaction that has its id. Returns false if it must be refused instead.
@@ -301,7 +323,7 @@ final class LeaderSession {
     }
 
     private func fail(_ channel: LeaderChannel, at number: UInt64, _ error: QueueError) {
-        (channel.hasFailed, undecided) = (true, nil)
+        (channel.hasFailed, undecided, awaitedOwner) = (true, nil, nil)
         record(number, .failed(manager.refusal(for: error)))
     }
 

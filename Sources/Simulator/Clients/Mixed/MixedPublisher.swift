@@ -1,6 +1,7 @@
 import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulatedIO
@@ -105,7 +106,9 @@ final class MixedPublisher: AMQPClient {
         case .ack(let tag, let multiple): workload.onAcknowledged(take(tag, multiple))
         case .nack(let tag, let multiple, _):
             // Without a leader, or with too few copies, a nack means that the outcome is unknown.
-            let isRefusal = !mayLackLeader && !workload.plan.has(.minimumCopies)
+            // Any queue may also refuse a message for its owner's share of a disk that is almost low.
+            let mayLackShare = workload.plan.has(.tenants) && simulation.plan.settings.minimumFreeBytes > 0
+            let isRefusal = !mayLackLeader && !workload.plan.has(.minimumCopies) && !mayLackShare
             for number in take(tag, multiple) where isRefusal { check(workload.history.refuse(number)) }
         default: super.onNotification(method)
         }

@@ -1,0 +1,32 @@
+import HoldfastBytes
+
+/// Stored messages by owner. The sizes may differ between nodes, so `apply` must not use them.
+extension Broker {
+    /// Principal for whom the records of a topic or queue count. Nil if there is no such topic, and for the queues of
+    /// half messages, which hold the messages of all users.
+    package func owner(ofRecordsIn topic: UInt32) -> Principal? {
+        directory.slot(topic).flatMap { directory.topics[$0].ownerOfRecords }
+    }
+
+    /// Adds the sizes of about `partitions` partitions to `sum`, from the topic at `position` on. Returns the position
+    /// for the next call; nil after the last topic. A deletion between two calls may hide one topic from the scan.
+    package func addStoredBytes(to sum: inout Tally<Principal>, from position: Int, partitions: Int) -> Int? {
+        var (position, left) = (position, partitions)
+        while position < directory.topics.count {
+            if left <= 0 { return position }
+            let topic = directory.topics[position]
+            let bytes = topic.partitions.reduce(0) { $0 + ($1.logStartOffset < $1.endOffset ? $1.byteCount : 0) }
+            if bytes > 0, let owner = topic.ownerOfRecords { sum.add(Int(bytes), to: owner) }
+            left -= 1 + topic.partitions.count
+            position += 1
+        }
+        return nil
+    }
+}
+
+extension Topic {
+    fileprivate var ownerOfRecords: Principal? {
+        guard let queue, queue.marks.contains(.isInternal) else { return owner }
+        return DelayQueueName(queue.declaration.name.name).map { Principal(declaredBy: $0.user) }
+    }
+}

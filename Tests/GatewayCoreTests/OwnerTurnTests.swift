@@ -1,0 +1,115 @@
+import HoldfastAccess
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastQueues
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import Testing
+
+/// The users "eve" and "ann" own one topic each. Eve's messages must not harm Ann.
+struct OwnerTurnTests {
+    enum Kind: CaseIterable {
+        case plain, delayed, half
+    }
+
+    private static let minimumFree: UInt64 = 1 << 20
+
+    private let nodes: ProxyCluster
+    private let hub: GatewayHub
+
+    init() throws {
+        nodes = try ProxyCluster { ($0.minimumFreeBytes, $0.stepsPerTurn) = (Self.minimumFree, 2_000) }
+        hub = nodes.hub(try nodes.leader())
+        for user: ByteString in ["eve", "ann"] {
+            hub.topics.create(user, partitions: 1, for: hub.authorizer.nodeRights, by: .user(user)) { _ in }
+        }
+        nodes.cluster.run(milliseconds: 100)
+    }
+
+    private func key(_ user: ByteString) throws -> PartitionKey {
+        PartitionKey(topic: try #require(hub.broker.topicNumber(named: user)), partition: 0)
+    }
+
+    /// Lets each of `users` send one message to its topic, all at once. Returns the errors.
+    private func send(
+        _ kind: Kind, by users: [ByteString], bytes: Int = 1, due: DelayOperations.Due = .after(.days(9))
+    ) throws -> [OperationError] {
+        let record = NewRecord(value: ByteSlice([UInt8](repeating: 0, count: bytes)), timestamp: -1)
+        var errors: [OperationError?] = []
+        func note<Value>(_ result: Result<Value, OperationError>) {
+            if case .failure(let error) = result { errors.append(error) } else { errors.append(nil) }
+        }
+        for user in users {
+            let (key, grant, deadline) = (try key(user), hub.nodeGrant(.write, user), hub.now + .seconds(2))
+            switch kind {
+            case .plain: hub.proxy.append([record], to: key, with: grant, deadline: deadline) { note($0) }
+            case .delayed: hub.delays.append(record, to: key, due: due, with: grant, deadline: deadline) { note($0) }
+            case .half:
+                hub.halfMessages.append(
+                    record, to: key, producerGroup: "g", transactionID: user, with: grant,
+                    by: hub.clientRights(.user(user)), deadline: deadline
+                ) { note($0) }
+            }
+        }
+        nodes.cluster.settle()
+        try #require(nodes.cluster.run(until: { errors.count == users.count }))
+        return errors.compactMap { $0 }
+    }
+
+    @Test(arguments: Kind.allCases) func theLargestOwnerIsRefusedUntilItDeletesItsTopic(_ kind: Kind) throws {
+        try #require(try send(kind, by: Array(repeating: "eve", count: 20), bytes: 100_000).isEmpty)
+        nodes.cluster.run(milliseconds: 500)
+        for disk in nodes.cluster.members.map(\.disk) { disk.capacity = disk.usedBytes + Self.minimumFree + 300_000 }
+        nodes.cluster.run(milliseconds: 1_500)
+        let shares = hub.replica.diskShares
+        #expect(shares.blockedOwners == [.user("eve")] && shares.isShareUsedUp)
+        for other in Kind.allCases {
+            #expect(try send(other, by: ["eve"]) == [other == .half ? .refused(.queueFull) : .writesBlocked])
+            #expect(try send(other, by: ["ann"]).isEmpty)
+        }
+        hub.topics.delete("eve", for: hub.authorizer.nodeRights) { #expect($0 == nil) }
+        nodes.cluster.run(milliseconds: 1_500)
+        #expect(shares.blockedOwners.isEmpty && shares.usage[.user("eve")] == 0)
+        #expect(hub.waitingCounts.delayed == 1 && hub.waitingCounts.open == 1, "Ann's messages stay")
+    }
+
+    @Test func aBurstOfDelayedMessagesMakesNoOtherOwnerLate() throws {
+        let due = DelayOperations.Due.at(hub.node.clock.wallMilliseconds + 800)
+        try #require(try send(.delayed, by: Array(repeating: "eve", count: 2_000) + ["ann"], due: due).isEmpty)
+        let (eve, ann, leader) = (try key("eve"), try key("ann"), try #require(hub.replica.leader))
+        func released(_ key: PartitionKey) -> Int64 { leader.admission.endOffset(of: key, hub.broker) ?? 0 }
+        for _ in 0..<20_000 where released(ann) == 0 { if !nodes.cluster.step() { nodes.cluster.tick() } }
+        #expect(released(ann) == 1 && released(eve) < 1_000)
+        nodes.cluster.run(milliseconds: 1_500)
+        #expect(released(eve) == 2_000 && hub.waitingCounts.delayed == 0)
+    }
+
+    @Test func aBurstOfChecksMakesNoOtherSenderLate() throws {
+        hub.halfMessages.settings.firstCheck = .seconds(1)
+        var checked: [ByteString] = []
+        hub.halfMessages.observeChecks { checked.append($0.transactionID) }
+        for user: ByteString in ["eve", "ann"] {
+            hub.halfMessages.addProducer(group: ProducerGroup("g", of: .user(user)))
+        }
+        try #require(try send(.half, by: Array(repeating: "eve", count: 100) + ["ann"]).isEmpty)
+        try #require(nodes.cluster.run(until: { checked.count == 101 }))
+        #expect(checked.prefix(50).contains("ann"))
+    }
+
+    @Test func theLeaderRemovesTheOffsetsOfADeletedTopicLater() throws {
+        let rights = hub.authorizer.nodeRights
+        hub.topics.create("wide", partitions: 1_000, for: rights) { _ in }
+        nodes.cluster.settle()
+        let offsets = [CommittedOffset(key: try key("wide"), offset: 1)]
+        hub.submit((0..<30).map { .offsets(.commit(group: "g\($0)", offsets: offsets)) }, for: rights) { _ in }
+        nodes.cluster.settle()
+        hub.submit([.topics(.delete(offsets[0].key.topic))], for: rights) { _ in }
+        nodes.cluster.settle()
+        #expect(hub.broker.hasOffsetsOfDeletedTopics == true)
+        nodes.cluster.run(milliseconds: 200)
+        #expect(hub.broker.committedOffsets.map(\.offsets.count) == Array(repeating: 0, count: 30))
+    }
+}
