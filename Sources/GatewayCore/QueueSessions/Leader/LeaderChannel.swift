@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 import HoldfastQueues
 
 /// A channel on the leader: its consumers, its unacked deliveries, and the routed messages of its transaction.
@@ -37,6 +38,12 @@ final class LeaderChannel {
     func undecidedMessage(awaiting user: Principal? = nil) -> Publication? {
         guard manager.mayAwaitTransactions else { return nil }
         return staged.first { manager.awaitsTransaction($0.publication, of: user) }?.publication
+    }
+
+    /// An owner whose share of the disk a staged message must wait for; nil if there is none.
+    var blockedOwner: Principal? {
+        guard session.publisher.replica.diskShares.hasBlockedOwners else { return nil }
+        return staged.lazy.compactMap { [manager] in manager.blockedOwners(of: $0.publication).first }.first
     }
 
     private var sortedConsumers: [LeaderConsumer] { consumers.sorted { $0.key < $1.key }.map(\.value) }
