@@ -38,6 +38,33 @@ int holdfast_posix_resolve(const char *host, const char *port, bool numeric, str
     return count;
 }
 
+// An idle connection gets a probe every second, and ends after three probes without an answer.
+static void keep_alive(int socket) {
+    const int on = 1, seconds = 1, probes = 3;
+    setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+#ifdef __APPLE__
+    setsockopt(socket, IPPROTO_TCP, TCP_KEEPALIVE, &seconds, sizeof seconds);
+#else
+    setsockopt(socket, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof seconds);
+#endif
+    setsockopt(socket, IPPROTO_TCP, TCP_KEEPINTVL, &seconds, sizeof seconds);
+    setsockopt(socket, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
+}
+
+bool holdfast_posix_is_silent(int socket) {
+#ifdef __linux__
+    // TCP_USER_TIMEOUT would also end the connection to a live broker that applies backpressure.
+    const uint32_t milliseconds = 4000;
+    struct tcp_info info;
+    socklen_t size = sizeof info;
+    return getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
+           info.tcpi_retransmits + info.tcpi_probes >= 3 && info.tcpi_last_ack_recv >= milliseconds &&
+           info.tcpi_last_data_recv >= milliseconds;
+#else
+    return false;
+#endif
+}
+
 int holdfast_posix_connect(struct holdfast_posix_address address) {
     struct sockaddr_storage target;
     memcpy(&target, address.storage, sizeof target);
@@ -45,6 +72,7 @@ int holdfast_posix_connect(struct holdfast_posix_address address) {
     if (descriptor < 0) return -errno;
     configure(descriptor);
     setsockopt(descriptor, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    keep_alive(descriptor);
     if (connect(descriptor, (struct sockaddr *)&target, address.length) == 0 || errno == EINPROGRESS) return descriptor;
     int error = errno;
     close(descriptor);

@@ -162,6 +162,20 @@ int holdfast_set_dead_peer_detection(int fd, int idle_seconds, int user_timeout_
     return result;
 }
 
+int holdfast_limit_retry_pause(int fd, int milliseconds) {
+    const int tcp_rto_max_ms = 44;  // Older headers lack TCP_RTO_MAX_MS.
+    return set_option(fd, IPPROTO_TCP, tcp_rto_max_ms, milliseconds);
+}
+
+int holdfast_peer_silence(int fd, uint32_t *milliseconds) {
+    struct tcp_info info;
+    socklen_t length = sizeof info;
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length)) return -errno;
+    *milliseconds = info.tcpi_last_ack_recv;
+    if (info.tcpi_last_data_recv < *milliseconds) *milliseconds = info.tcpi_last_data_recv;
+    return info.tcpi_retransmits + info.tcpi_probes;
+}
+
 ssize_t holdfast_receive(int fd, void *bytes, size_t count) {
     for (;;) {
         ssize_t result = recv(fd, bytes, count, MSG_DONTWAIT);

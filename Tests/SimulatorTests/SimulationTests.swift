@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastSimulatedIO
 import Testing
@@ -22,6 +23,33 @@ struct SimulationTests {
         #expect(first.result.violation == nil && first.result.events > 300)
         #expect(first.lines == transcript(3, plan.text).lines)
         #expect(first.result.eventHash != transcript(4, plan.text).result.eventHash)
+    }
+
+    @Test(arguments: [3, 5]) func silentMachinesReturnAlsoWithNewAddresses(machines: Int) {
+        let choices =
+            "machines = \(machines); faults = silent-machine new-address; frequent-faults =; features =; "
+            + "workloads = queues; fault-phase = 6000000; fault-interval = 1000000"
+        var coverage = Coverage()
+        for seed in 1...4 as ClosedRange<UInt64> {
+            let result = Simulation(plan: SimulationPlan(seed: seed, fixing: choices)).run()
+            #expect(result.violation == nil, "seed \(seed)")
+            coverage.add(result.coverage)
+        }
+        #expect(coverage[.silentMachine] > 0 && coverage[.newAddress] > 0)
+    }
+
+    @Test func aFormerAddressIsNoticedUntilTheLogHasTheNewOne() {
+        let simulation = Simulation(plan: SimulationPlan(seed: 1, fixing: SimulationPlan.quiet))
+        simulation.boot()
+        _ = simulation.run(until: 2_000_000) { false }
+        let moved = simulation.machines[1]
+        simulation.crash(moved, .killed)
+        moved.moves += 1
+        simulation.start(moved)
+        #expect(simulation.staleAddress == "node 1 still has the former address of node 2")
+        #expect(simulation.wait { simulation.staleAddress })
+        for machine in simulation.machines { machine.gateways?.abandon() }
+        simulation.dropTimers()
     }
 
     @Test func consumersUseFetchSessionsAndFollowers() {

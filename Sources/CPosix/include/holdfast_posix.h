@@ -23,6 +23,8 @@ int holdfast_posix_resolve(const char *host, const char *port, bool numeric, str
 int holdfast_posix_connect(struct holdfast_posix_address address);
 /// Result of connecting: 0 or -errno.
 int holdfast_posix_connect_result(int socket);
+/// Whether the other machine has answered no packet for 4 s, although it has got at least three. Only Linux can tell.
+bool holdfast_posix_is_silent(int socket);
 /// Returns the number of bytes sent. Never raises SIGPIPE.
 long holdfast_posix_send(int socket, const void *bytes, size_t count);
 long holdfast_posix_read(int descriptor, void *bytes, size_t capacity);

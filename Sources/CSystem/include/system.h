@@ -82,6 +82,11 @@ int holdfast_set_buffers(int fd, int send_bytes, int receive_bytes);
 /// Makes the kernel close a connection whose peer is dead. It sends keep-alive probes after `idle_seconds`, and waits
 /// at most `user_timeout_milliseconds` for the acknowledgement of sent data (TCP_USER_TIMEOUT).
 int holdfast_set_dead_peer_detection(int fd, int idle_seconds, int user_timeout_milliseconds);
+/// Limits the pause between two retransmissions, or two probes of a full window. Needs Linux 6.15.
+int holdfast_limit_retry_pause(int fd, int milliseconds);
+/// Returns the number of retransmissions and probes in a row that the other machine has not answered. Sets
+/// `milliseconds` to the time since its last packet.
+int holdfast_peer_silence(int fd, uint32_t *milliseconds);
 /// Returns the number of bytes read, 0 at the end of the stream, or -EAGAIN if no bytes have arrived.
 ssize_t holdfast_receive(int fd, void *bytes, size_t count);
 /// Sends `pieces` with one call of sendmsg. `more` tells the kernel that more data follows at once. Returns the number

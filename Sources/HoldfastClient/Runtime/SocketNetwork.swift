@@ -5,6 +5,8 @@ import HoldfastCPosix
 package final class SocketNetwork: ClientDriver, @unchecked Sendable {
     private typealias Addresses = Result<[holdfast_posix_address], HoldfastError>
 
+    private static let silenceCheckInterval = Duration.milliseconds(500)
+
     let jobs: JobQueue
     private let makeTLSSession: (BrokerAddress) -> (any ClientTLSSession)?
     private let worker = BackgroundQueue()
@@ -16,6 +18,7 @@ package final class SocketNetwork: ClientDriver, @unchecked Sendable {
     private var passwords: [Int: (task: Task<Void, Never>, completion: Completion<String>)] = [:]
     private var passwordCount = 0
     private var polled: [pollfd] = []
+    private var nextSilenceCheck = Instant.zero
 
     init(makeTLSSession: @escaping (BrokerAddress) -> (any ClientTLSSession)?) throws(HoldfastError) {
         (self.makeTLSSession, jobs) = (makeTLSSession, try JobQueue())
@@ -53,7 +56,13 @@ package final class SocketNetwork: ClientDriver, @unchecked Sendable {
         polled.removeAll(keepingCapacity: true)
         for stream in watched { polled.append(stream.interest) }
         polled.append(pollfd(fd: jobs.descriptor, events: Int16(POLLIN), revents: 0))
-        let limit = due.map { Int32(clamping: max(($0 - now).millisecondsRoundedUp, 0)) } ?? -1
+        let now = now
+        if now >= nextSilenceCheck {
+            nextSilenceCheck = now + Self.silenceCheckInterval
+            for stream in watched { stream.checkSilence() }
+        }
+        let end = watched.isEmpty ? due : min(due ?? nextSilenceCheck, nextSilenceCheck)
+        let limit = end.map { Int32(clamping: max(($0 - now).millisecondsRoundedUp, 0)) } ?? -1
         let isBusy = isDone || watched.contains(where: \.hasNews)
         guard poll(&polled, nfds_t(polled.count), isBusy ? 0 : limit) > 0 else { return }
         for (stream, entry) in zip(watched, polled) where entry.revents != 0 { stream.onReady(Int32(entry.revents)) }

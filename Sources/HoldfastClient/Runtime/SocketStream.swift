@@ -70,6 +70,12 @@ final class SocketStream: ClientStream {
         handler?.onFailure(error)
     }
 
+    /// Lets the next `flush` fail if the broker's machine has fallen silent. Keepalive covers only idle connections.
+    func checkSilence() {
+        guard wasOpen, failure == nil, !isClosed, holdfast_posix_is_silent(descriptor) else { return }
+        failure = .lost("the machine of \(address) has fallen silent")
+    }
+
     /// Sends what the kernel takes. Returns true if it has called the handler.
     func flush() -> Bool {
         write()

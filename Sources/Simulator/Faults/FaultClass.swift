@@ -19,6 +19,9 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case killAll = "kill-all"
     case pause
     case pauseAndKill = "pause-and-kill"
+    // A machine is gone for seconds, and closes no connection. After `newAddress`, clients need other ports.
+    case silentMachine = "silent-machine"
+    case newAddress = "new-address"
     // Power failures, and their effects on writes and file names that were not synced.
     case powerOne = "power-one"
     case powerAll = "power-all"

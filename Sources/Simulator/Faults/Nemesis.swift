@@ -119,6 +119,7 @@ final class Nemesis {
         case .crashAtAnswer: armedCrashPoints.insert(random.pick(QueueCrashPoint.allCases))
         case .cutAtRequest: armCut(in: simulation)
         case .leaderFrozen: freezeLeader(in: simulation)
+        case .silentMachine, .newAddress: silenceMachine(fault, in: simulation)
         case .lowSpace: fillDisks(in: simulation)
         case .leaderRelay: isolateLeaders(4 + random.below(6), after: nil, in: simulation)
         case .clockJump, .clockDrift: disturbClock(fault, in: simulation)

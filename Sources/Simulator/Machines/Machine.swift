@@ -48,6 +48,10 @@ package final class Machine {
     /// No disk work runs before this time, in microseconds.
     var stalledUntil: UInt64 = 0
     var health = MachineHealth()
+    /// True while the machine is gone: it closes no connection, and refuses no new one.
+    var isSilent = false
+    /// Number of times that the machine has got new addresses for clients.
+    var moves = 0
     /// Peers that the running process has refused as members of another cluster.
     var foreignPeers: Set<NodeID> = []
 
@@ -203,14 +207,15 @@ enum MachineData {
 
 extension Advertisement {
     /// Addresses that a simulated node gives to clients, such as node1:9001, node1:9101 for Kafka clients that log
-    /// in, and node1:9801 for RocketMQ clients.
-    package static func simulated(_ node: NodeID, rack: ByteString = "") -> Advertisement {
+    /// in, and node1:9801 for RocketMQ clients. Each of the node's `moves` adds 2,000 to the ports.
+    package static func simulated(_ node: NodeID, rack: ByteString = "", moves: Int = 0) -> Advertisement {
+        let offset = node.rawValue + UInt32(moves % 25) * 2000
         let ports: [(String, UInt32)] = [
             (KafkaListener.plain.rawValue, 9000), (KafkaListener.sasl.rawValue, 9100),
             (RocketMQListener.plain.rawValue, 9800),
         ]
         let listeners = ports.map { name, port in
-            ListenerAddress(name, Endpoint(host: "node\(node)", port: UInt16(clamping: port + node.rawValue)))
+            ListenerAddress(name, Endpoint(host: "node\(node)", port: UInt16(clamping: port + offset)))
         }
         return Advertisement(rack: rack.description, listeners: listeners)
     }

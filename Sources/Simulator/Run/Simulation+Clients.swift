@@ -7,7 +7,11 @@ extension Simulation {
     func open(_ client: String, to machine: Int) -> ClientSocket {
         let socket = ClientSocket(number: sockets.count, machine: machines[machine], client: client, simulation: self)
         sockets.append(socket)
-        if !machines[machine].isUp { schedule(.closed(connection: socket.number), after: 500) }
+        if machines[machine].isSilent {
+            socket.endSession(isNoticed: false)
+        } else if !machines[machine].isUp {
+            schedule(.closed(connection: socket.number), after: 500)
+        }
         return socket
     }
 

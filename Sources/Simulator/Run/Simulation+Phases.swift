@@ -138,7 +138,7 @@ extension Simulation {
             return fail("I17: \(workload.instabilityReason ?? "the topics cannot be read to their end")")
         }
         guard awaitConvergence() else {
-            let difference = observer.difference(members)
+            let difference = observer.difference(members) ?? staleAddress
             return fail("I18: \(difference ?? "a node does not start, or a removed node does not stop")")
         }
         compareMembers()
@@ -156,7 +156,7 @@ extension Simulation {
         for _ in 0..<5 {
             let isDone = run(until: now + Self.livenessBound) {
                 members.allSatisfy { $0.isUp || $0.health.isKeptDown } && self.haveRemovedEnded
-                    && self.observer.difference(members) == nil
+                    && self.observer.difference(members) == nil && self.staleAddress == nil
             }
             let slowest = members.compactMap { $0.node?.replica.appliedIndex }.min() ?? 0
             if isDone || slowest <= applied { return isDone }

@@ -208,6 +208,7 @@ package final class Simulation {
         guard !machine.health.isKeptDown, machine.data != .none else { return }
         machine.incarnation += 1
         machine.isLeaving = false
+        machine.isSilent = false
         machine.foreignPeers = []
         machine.isThreadBusy = Array(repeating: false, count: DiskThread.allCases.count)
         machine.disk.hasFailedPartialWrite = false
@@ -215,7 +216,7 @@ package final class Simulation {
         nemesis.starting(machine, in: self)
         do throws(NodeError) {
             let rack = plan.hasSessionsAndRacks ? Fetcher.rack(ofMachine: machine.number) : ""
-            let advertisement = Advertisement.simulated(machine.id, rack: rack)
+            let advertisement = Advertisement.simulated(machine.id, rack: rack, moves: machine.moves)
             let (node, findings) = try machine.start(plan.settings, over: self, advertisement: advertisement) {
                 [unowned self, unowned machine] in
                 self.scheduleDisk(machine, $0)
@@ -337,7 +338,7 @@ package final class Simulation {
         let wasWithoutPower = machine.disk.isWithoutPower
         nemesis.recordPowerLoss(machine.crash(losesPower: how == .power), in: self)
         breakLinks(machine, isSilent: how == .power)
-        breakSockets(machine, isSilent: how == .power)
+        breakSockets(machine, isSilent: how == .power || machine.isSilent)
         if wasWithoutPower { schedule(.start(machine: machine.number), after: nemesis.restartDelay()) }
     }
 

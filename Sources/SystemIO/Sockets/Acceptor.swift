@@ -18,8 +18,6 @@ final class Acceptor {
 
     private static let backlog: Int32 = 1024
     private static let acceptsPerTurn = 64
-    /// Idle seconds before a TCP keepalive probe. After four times this period, a vanished client is disconnected.
-    private static let keepaliveSeconds: Int32 = 60
     private static let retryDelay = Duration.milliseconds(100)
 
     /// Starts listening. Port 0 lets the operating system choose. The error names host, port and errno.
@@ -73,7 +71,7 @@ extension Acceptor: EventHandler {
             let accepted = holdfast_accept(descriptor, &address)
             if accepted >= 0 {
                 // Ignore an error: the connection works without keepalive, but a vanished client is noticed later.
-                _ = holdfast_set_dead_peer_detection(accepted, Self.keepaliveSeconds, 0)
+                _ = holdfast_set_dead_peer_detection(accepted, Connection.keepaliveSeconds, 0)
                 if let onAccept {
                     onAccept(accepted, SocketAddress(raw: address))
                 } else {

@@ -41,6 +41,7 @@ package final class Connection {
     var isFlushQueued = false
     var isBlocked = false
     var readerOwnsSocket = false
+    var silenceTimer: TimerID?
     private var closing = Closing()
 
     private struct Closing {
@@ -146,6 +147,7 @@ extension Connection {
         if state != .lingering, !readerOwnsSocket { tls?.sendCloseNotify() }
         state = .closed
         if let timer = closing.timer { loop.cancel(timer) }
+        if let silenceTimer { loop.cancel(silenceTimer) }
         output.removeAll()
         endLargeFrame()
         loop.unregister(descriptor)

@@ -66,6 +66,8 @@ package struct ConnectionSettings: Sendable {
     package var yieldsWhenBusy = false
     /// Whether the handler may choose another protocol when it sees the first byte.
     package var reportsFirstByte = false
+    /// Time after which a `Listener` closes a connection whose other machine answers no packet.
+    var silenceLimit = Duration.seconds(4 * Connection.keepaliveSeconds)
 
     package init(receive: ReceiveMode) { self.receive = receive }
 }

@@ -99,5 +99,6 @@ package final class Listener {
             return
         }
         connection.handler = handler
+        connection.watchSilence()
     }
 }

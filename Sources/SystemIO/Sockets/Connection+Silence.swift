@@ -1,0 +1,37 @@
+import HoldfastBytes
+import HoldfastCSystem
+
+/// Closes the connection of a client whose machine has fallen silent, so that others get its messages.
+///
+/// TCP keepalive does that only while the socket has no output. With output, the kernel tries for a quarter of an hour.
+/// TCP_USER_TIMEOUT would shorten that, but it also closes the connection of a live client that does not read. Such a
+/// client's machine answers the probes of its full window, so this check counts only packets without an answer.
+extension Connection {
+    /// Idle time before each keepalive probe. The kernel closes an idle connection after four times this period.
+    static let keepaliveSeconds: Int32 = 6
+    /// Number of unanswered packets in a row that a silent machine needs. A live one can lose one or two.
+    private static let minimumUnanswered: Int32 = 3
+
+    func watchSilence() {
+        // Ignore an error: older kernels probe a full window only every two minutes, and so notice the silence later.
+        _ = holdfast_limit_retry_pause(descriptor, Int32(Duration.seconds(Self.keepaliveSeconds).wholeMilliseconds))
+        checkSilence(after: settings.silenceLimit)
+    }
+
+    private func checkSilence(after delay: Duration) {
+        silenceTimer = loop.schedule(after: delay) { [weak self] in self?.onSilenceTimer() }
+    }
+
+    private func onSilenceTimer() {
+        // After `switchToTLS`, another connection owns the socket.
+        guard state != .closed else { return }
+        var milliseconds: UInt32 = 0
+        let unanswered = holdfast_peer_silence(descriptor, &milliseconds)
+        if unanswered < 0 { return close(.failed(SystemError("connection", peer, errno: -unanswered))) }
+        let (silence, limit) = (Duration.milliseconds(milliseconds), settings.silenceLimit)
+        guard silence >= limit, unanswered >= Self.minimumUnanswered else {
+            return checkSilence(after: max(limit - min(silence, limit), limit / 16))
+        }
+        close(.closedLocally("the client's machine has answered no packet for \(milliseconds) ms"))
+    }
+}
