@@ -16,6 +16,9 @@
 #include <unistd.h>
 
 #define RESOLVER_ERRORS 10000
+#ifndef TCP_RTO_MAX_MS
+#define TCP_RTO_MAX_MS 44
+#endif
 #ifndef TCP_RTO_MIN_US
 #define TCP_RTO_MIN_US 45
 #endif
@@ -170,6 +173,19 @@ int holdfast_set_unsent_limit(int fd, int bytes) { return set_option(fd, IPPROTO
 int holdfast_set_fast_retransmission(int fd, int microseconds) {
     int result = set_option(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, 1);
     return result == 0 ? set_option(fd, IPPROTO_TCP, TCP_RTO_MIN_US, microseconds) : result;
+}
+
+int holdfast_limit_retry_pause(int fd, int milliseconds) {
+    return set_option(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, milliseconds);
+}
+
+int holdfast_peer_silence(int fd, uint32_t *milliseconds) {
+    struct tcp_info info;
+    socklen_t length = sizeof info;
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length)) return -errno;
+    *milliseconds = info.tcpi_last_ack_recv;
+    if (info.tcpi_last_data_recv < *milliseconds) *milliseconds = info.tcpi_last_data_recv;
+    return info.tcpi_retransmits + info.tcpi_probes;
 }
 
 ssize_t holdfast_receive(int fd, void *bytes, size_t count) {

@@ -87,6 +87,11 @@ int holdfast_set_unsent_limit(int fd, int bytes);
 /// Makes the kernel repeat a lost packet after `microseconds` instead of 200 ms, and without backoff while few packets
 /// are in flight. Linux before 6.15 does only the latter, and the result is then -ENOPROTOOPT.
 int holdfast_set_fast_retransmission(int fd, int microseconds);
+/// Limits the pause between two retransmissions, or two probes of a full window. Needs Linux 6.15.
+int holdfast_limit_retry_pause(int fd, int milliseconds);
+/// Returns the number of retransmissions and probes in a row that the other machine has not answered. Sets
+/// `milliseconds` to the time since its last packet.
+int holdfast_peer_silence(int fd, uint32_t *milliseconds);
 /// Returns the number of bytes read, 0 at the end of the stream, or -EAGAIN if no bytes have arrived.
 ssize_t holdfast_receive(int fd, void *bytes, size_t count);
 /// Sends `pieces` with one call of sendmsg. `more` tells the kernel that more data follows at once. Returns the number
