@@ -92,7 +92,7 @@ final class DelayScheduler {
         if !mover.mayContinue { isDue = true }
     }
 
-    private func serve(_ queue: DelayQueue, time: Int64?) {
+    private func serve(_ queue: DelayQueue, time: Int64) {
         queue.messages.refresh(context.broker)
         while mover.mayContinue, advance(queue, time: time) {}
         // An entry may have been applied meanwhile.
