@@ -23,7 +23,7 @@ extension AMQPGateway {
             ("published", "messages received", metrics.published),
             ("published_bytes", "bytes of messages received", metrics.publishedBytes),
             ("unroutable", "messages that reached no queue", metrics.unroutable),
-            ("refused", "messages refused by a full queue, or for too few copies", metrics.refused),
+            ("refused", "messages refused by a full or blocked queue, or for too few copies", metrics.refused),
             ("abandoned", "messages given up without a leader, or after their client had left", metrics.abandoned),
             ("lost_sessions", "connections closed because this node had no leader", metrics.lostSessions),
             ("expired_sessions", "sessions of silent nodes that this leader has ended", hub.metrics.expiredSessions),

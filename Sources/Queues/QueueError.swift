@@ -70,6 +70,8 @@ package enum QueueError: Error, Equatable, Sendable {
     case tooCostlyToRoute(maximumQueues: Int)
     case copiesTooLarge(bytes: Int, limit: Int)
     case excessiveDelay
+    /// The sender's delay queue with this name is being created. The message must be routed again later.
+    case missingDelayQueue(ByteString)
     case tooCostlyToKeep(bytes: Int, limit: Int)
     case transactionTooLarge(bytes: Int, limit: Int)
     case tooManyMessagesInTransaction(limit: Int)
@@ -141,6 +143,7 @@ package enum QueueError: Error, Equatable, Sendable {
             "the message is too costly to route: it meets too many bindings, or over \(limit) queues"
         case .copiesTooLarge(let bytes, let limit): "the copies of this message take \(bytes) bytes, more than \(limit)"
         case .excessiveDelay: "a message may wait for one year, in \(DelayedCopies.maximumExchanges) delayed exchanges"
+        case .missingDelayQueue: "the delay queue for this message is being created; send it again"
         case .tooCostlyToKeep(let bytes, let limit):
             "the copies of this message with a TTL, a byte limit or a dead-letter exchange take \(bytes) bytes, "
                 + "more than \(limit)"

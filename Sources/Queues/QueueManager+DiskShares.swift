@@ -1,17 +1,17 @@
 import HoldfastBroker
 import HoldfastNode
 
-/// Publishes to owners whose share of the disk is used up; see `DiskShares`.
+/// Publishes to queues that are blocked by their owner's share of the disk; see `DiskShares`.
 extension QueueManager {
-    /// Owners that would get a copy of the message, and whose shares are used up.
-    package func blockedOwners(of publication: Publication) -> [Principal] {
+    /// Topic numbers of the queues and the delay queue that would get a copy of the message, and are blocked.
+    package func blockedQueues(of publication: Publication) -> [UInt32] {
         context.charge(publication.queues.count)
-        return context.blockedOwners(of: publication.queues, publication.delayed)
+        return context.blockedQueues(of: publication.queues, publication.delayed)
     }
 
-    /// Returns the message without its copies for `blockedOwners`; nil if it has no such copies.
-    func withoutBlockedOwners(_ publication: Publication) -> Publication? {
-        if blockedOwners(of: publication).isEmpty { return nil }
+    /// Returns the message without its copies for `blockedQueues`; nil if it has no such copies.
+    func withoutBlockedQueues(_ publication: Publication) -> Publication? {
+        if blockedQueues(of: publication).isEmpty { return nil }
         var rest = publication
         rest.queues.removeAll { context.isBlocked(UInt32($0)) }
         if let delayed = rest.delayed, context.isBlocked(delayed.queue.topic) { rest.delayed = nil }
@@ -22,11 +22,10 @@ extension QueueManager {
 extension QueueContext {
     var diskShares: DiskShares { replica.diskShares }
 
-    /// Whether the owner of a topic or queue has used up its share of the disk.
-    func isBlocked(_ topic: UInt32) -> Bool { diskShares.blockedOwner(ofTopic: topic) != nil }
+    func isBlocked(_ topic: UInt32) -> Bool { diskShares.isBlocked(topic) }
 
-    func blockedOwners(of queues: [QueueID], _ delayed: DelayedCopies?) -> [Principal] {
+    func blockedQueues(of queues: [QueueID], _ delayed: DelayedCopies?) -> [UInt32] {
         let topics = queues.map { UInt32($0) } + (delayed.map { [$0.queue.topic] } ?? [])
-        return topics.compactMap(diskShares.blockedOwner)
+        return topics.filter(isBlocked)
     }
 }

@@ -11,14 +11,23 @@ extension NodeSettings {
 /// Publishes and transactions.
 extension QueueManager {
     /// Finds the queues for a message that a client publishes. `publisher` is nil if the client has all rights and no
-    /// quota.
+    /// quota. A delayed message waits in a delay queue of `sender`; if that is nil, in one of its exchange's owner.
     package func route(
-        _ message: RoutableMessage, host: ByteString, by publisher: (any Publisher)? = nil, isMandatory: Bool = false
+        _ message: RoutableMessage, host: ByteString, by publisher: (any Publisher)? = nil, sender: Principal? = nil,
+        isMandatory: Bool = false
     ) throws(QueueError) -> Publication {
         guard isOpen else { throw .notLeading }
         context.charge(Steps.message)
-        return try router.route(message, host: host, by: publisher, isMandatory: isMandatory)
+        do {
+            return try router.route(message, host: host, by: publisher, sender: sender, isMandatory: isMandatory)
+        } catch {
+            if case .missingDelayQueue(let name) = error { _ = mover.key(of: name) }
+            throw error
+        }
     }
+
+    /// False if `route` cannot throw `missingDelayQueue`.
+    package var mayLackDelayQueues: Bool { !context.broker.internalQueues.isEmpty }
 
     /// Addresses a message to one queue, without routing. The message's time to live and priority are ignored. `key`
     /// becomes the key of its record.
@@ -41,13 +50,14 @@ extension QueueManager {
         }
     }
 
-    /// Adds a message to its queues, in one log entry. Returns false if a queue is full, `awaitsTransaction` or has one
-    /// of the `blockedOwners`; the other queues get their copies. Otherwise `success` is logged for `operation`.
+    /// Adds a message to its queues, in one log entry. Returns false if a queue is full, `awaitsTransaction` or is one
+    /// of the `blockedQueues`; the other queues get their copies. Otherwise `success` is logged for `operation`.
     package func publish(
         _ publication: Publication, as operation: OperationID? = nil, success: OperationOutcome.Kind? = nil
     ) -> Bool {
         guard isOpen else { return false }
-        if context.diskShares.hasBlockedOwners, let rest = withoutBlockedOwners(publication) {
+        if context.diskShares.isExceeded, let rest = withoutBlockedQueues(publication) {
+            context.diskShares.refusals += 1
             _ = publish(rest, as: operation, success: .refused)
             return false
         }
@@ -185,6 +195,10 @@ extension QueueManager {
         if added.count > maximumQueues { throw .tooManyQueuesInTransaction(limit: maximumQueues) }
         for (id, sum) in added.sorted(by: { $0.key < $1.key }) {
             guard let queue = registry.queue(id) else { continue }
+            if context.isBlocked(UInt32(id)) {
+                context.diskShares.refusals += 1
+                throw .full(queue.name)
+            }
             guard writer.hasCapacity(in: queue, for: Int(sum.count), bytes: Int(sum.bytes)) else {
                 throw .full(queue.name)
             }

@@ -24,6 +24,7 @@ package final class QueueManager: QueueService {
     let deadLetters: DeadLetterMover
     let dispatcher: Dispatcher
     let streams: StreamDispatcher
+    let mover: WaitingMover
     let delays: DelayScheduler
     package let halfMessages: HalfMessageStore
     let checker: HalfMessageChecker
@@ -47,7 +48,7 @@ package final class QueueManager: QueueService {
         deadLetters = DeadLetterMover(context, scheduler, monitor, registry, reader, log, lifecycle, router, writer)
         dispatcher = Dispatcher(context, scheduler, monitor, registry, reader, log, scanner, lifecycle, deadLetters)
         streams = StreamDispatcher(context, scheduler, registry, reader, log)
-        let mover = WaitingMover(context, log, writer)
+        mover = WaitingMover(context, log, writer)
         let exchanges = DelayedExchanges(context, monitor, registry, log, router, writer, mover)
         delays = DelayScheduler(context, mover, exchanges)
         halfMessages = HalfMessageStore(context, log, mover)

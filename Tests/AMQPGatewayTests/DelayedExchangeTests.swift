@@ -46,6 +46,21 @@ struct DelayedExchangeTests {
         #expect(replies.delivered == ["a"] && replies.first?.properties.headers == ["x-delay": .int32(-3000)])
     }
 
+    @Test(arguments: [false, true]) func messagesWaitInTheirSendersQueuesInOrder(isTransaction: Bool) throws {
+        let cluster = try AMQPCluster(count: 3)
+        let (admin, hub) = (try cluster.connect(declaring: "q", user: "admin"), cluster.gateway.hub)
+        try admin.call(Self.declare("q"))
+        let eve = try cluster.connect(to: cluster.follower, user: "eve")
+        if isTransaction { try eve.call(.methods(.txSelect)) }
+        let messages = ["a", "b", "c"].map { Self.publish($0, after: .int32(61_000)) }
+        try eve.call(.joined(messages), isTransaction ? .methods(.txCommit) : .empty)
+        cluster.nodes.run(milliseconds: 63_000)
+        #expect(try admin.drain() == ["a", "b", "c"])
+        let names: [ByteString] = ["delay-60/eve", "delay-1/eve", "delay-60/admin", "delay-1/admin"]
+        let counts = names.map { hub.broker.internalQueue(named: $0).flatMap { hub.broker.partition($0)?.endOffset } }
+        #expect(counts == [3, 3, 0, 0])
+    }
+
     @Test func everyWayToTheExchangeDelays() throws {
         let cluster = try AMQPCluster()
         let client = try cluster.connect(declaring: "q")

@@ -1,5 +1,6 @@
 import HoldfastAMQPGateway
 import HoldfastAMQPWire
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -9,18 +10,63 @@ import HoldfastSimulatedIO
 import HoldfastSimulator
 import Testing
 
-/// The queue "q" has 2 MB, and 300 kB are free above the watermark.
+/// The queue "q" has 2 MB, and 370 kB are free above the watermark. So its owner is below twice its share.
 struct DiskShareTests {
     private static let blocked = AMQPMethod.connectionBlocked(reason: "low on disk")
 
-    private func fill(by user: ByteString?) throws -> (cluster: AMQPCluster, owner: AMQPClient) {
-        let cluster = try AMQPCluster(node: { $0.minimumFreeBytes = 64 << 10 })
-        let owner = try cluster.connect(declaring: "q", user: user)
+    /// With `isEnforced`, only the user "admin" is an administrator.
+    private func fill(by user: ByteString?, isAutoDelete: Bool = false, isEnforced: Bool = false) throws
+        -> (cluster: AMQPCluster, owner: AMQPClient)
+    {
+        let cluster = try AMQPCluster(
+            node: { $0.minimumFreeBytes = 64 << 10 },
+            clients: { ($0.access.isEnforced, $0.access.allowsWithoutACL) = (isEnforced, true) })
+        if isEnforced {
+            let rule = AclRule(principal: .user("admin"), host: "*", operation: .all, isDenial: false)
+            let resource = AclResource(type: .cluster, name: AclResource.clusterName, isPrefix: false)
+            cluster.apply(.access(.add([.init(resource: resource, rule: rule)])))
+        }
+        let owner = try cluster.connect(user: user)
+        if isAutoDelete { try owner.declare("q", [.autoDelete]) } else { try owner.declare("q") }
         for _ in 0..<20 { try owner.call(.publish(String(repeating: "x", count: 100_000))) }
         cluster.nodes.run(milliseconds: 500)
-        cluster.leader.disk.capacity = cluster.leader.disk.usedBytes + 64 << 10 + 300_000
-        cluster.nodes.run(milliseconds: 1_000)
+        leave(370_000, in: cluster)
         return (cluster, owner)
+    }
+
+    /// Sets the free space above the watermark. The node then frees some files, so this sets it again.
+    private func leave(_ bytes: UInt64, in cluster: AMQPCluster) {
+        for _ in 0..<3 {
+            cluster.leader.disk.capacity = cluster.leader.disk.usedBytes + 64 << 10 + bytes
+            cluster.nodes.run(milliseconds: 500)
+        }
+    }
+
+    @Test func anAdministratorsSmallQueuesGoOnUntilTwiceItsShare() throws {
+        let (cluster, admin) = try fill(by: "admin", isEnforced: true)
+        try admin.declare("r")
+        let (eve, ann) = (try cluster.connect(user: "eve"), try cluster.connect(user: "ann"))
+        try eve.expect([Self.blocked], for: .publish("waits"))
+        try ann.expect([], for: .publish("a", to: "r"))
+        #expect(try admin.drain("r") == ["a"])
+        leave(200_000, in: cluster)
+        try ann.expect([Self.blocked], for: .publish("b", to: "r"))
+        try admin.call(.methods(.queuePurge(name: "q")))
+        cluster.nodes.run(milliseconds: 1_000)
+        #expect(try admin.drain() == ["waits"] && admin.drain("r") == ["b"])
+    }
+
+    /// Without enforced rules, the queue's owner is an administrator.
+    @Test(arguments: [false, true]) func anotherUsersReplyQueueBlocksNoServer(isAutoDelete: Bool) throws {
+        let (cluster, _) = try fill(by: "eve", isAutoDelete: isAutoDelete, isEnforced: !isAutoDelete)
+        let (server, shares) = (
+            try cluster.connect(declaring: "r", user: "ann"), cluster.gateway.hub.replica.diskShares
+        )
+        try server.expect([], for: .publish("refused"), .publish("a", to: "r"))
+        #expect(shares.refusals == 1)
+        try server.call(.methods(.txSelect), .publish("b", to: "r"), .publish("refused"))
+        #expect(try server.ending(after: .methods(.txCommit)) == "channel 406" && shares.refusals == 2)
+        #expect(try cluster.connect(user: "ann").drain("r") == ["a"])
     }
 
     @Test(arguments: [false, true]) func onlyTheLargestOwnerWaitsAndLosesNothing(isTransaction: Bool) throws {

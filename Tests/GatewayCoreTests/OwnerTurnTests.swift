@@ -9,7 +9,8 @@ import HoldfastSimulatedIO
 import HoldfastSimulator
 import Testing
 
-/// The users "eve" and "ann" own one topic each. Eve's messages must not harm Ann.
+/// The users "eve" and "ann" own one topic each. An administrator has given each of them another, "USER-given". Eve's
+/// messages must not harm Ann.
 struct OwnerTurnTests {
     enum Kind: CaseIterable {
         case plain, delayed, half
@@ -24,7 +25,9 @@ struct OwnerTurnTests {
         nodes = try ProxyCluster { ($0.minimumFreeBytes, $0.stepsPerTurn) = (Self.minimumFree, 2_000) }
         hub = nodes.hub(try nodes.leader())
         for user: ByteString in ["eve", "ann"] {
-            hub.topics.create(user, partitions: 1, for: hub.authorizer.nodeRights, by: .user(user)) { _ in }
+            let rights = hub.authorizer.nodeRights
+            hub.topics.create(user, partitions: 1, for: rights, by: .user(user)) { _ in }
+            hub.topics.create("\(user)-given", partitions: 1, for: rights, by: .user("admin")) { _ in }
         }
         nodes.cluster.run(milliseconds: 100)
     }
@@ -33,9 +36,20 @@ struct OwnerTurnTests {
         PartitionKey(topic: try #require(hub.broker.topicNumber(named: user)), partition: 0)
     }
 
+    private func endOffset(_ topic: ByteString) throws -> Int64? { hub.broker.partition(try key(topic))?.endOffset }
+
+    /// Sets the free space above the watermark. The nodes then free some files, so this sets it again.
+    private func leave(_ bytes: UInt64) {
+        for _ in 0..<3 {
+            for disk in nodes.cluster.members.map(\.disk) { disk.capacity = disk.usedBytes + Self.minimumFree + bytes }
+            nodes.cluster.run(milliseconds: 500)
+        }
+    }
+
     /// Lets each of `users` send one message to its topic, all at once. Returns the errors.
     private func send(
-        _ kind: Kind, by users: [ByteString], bytes: Int = 1, due: DelayOperations.Due = .after(.days(9))
+        _ kind: Kind, by users: [ByteString], isGiven: Bool = false, bytes: Int = 1,
+        due: DelayOperations.Due = .after(.days(9))
     ) throws -> [OperationError] {
         let record = NewRecord(value: ByteSlice([UInt8](repeating: 0, count: bytes)), timestamp: -1)
         var errors: [OperationError?] = []
@@ -43,14 +57,17 @@ struct OwnerTurnTests {
             if case .failure(let error) = result { errors.append(error) } else { errors.append(nil) }
         }
         for user in users {
-            let (key, grant, deadline) = (try key(user), hub.nodeGrant(.write, user), hub.now + .seconds(2))
+            let topic: ByteString = isGiven ? "\(user)-given" : user
+            let rights = hub.clientRights(.user(user))
+            let (key, grant, deadline) = (try key(topic), hub.nodeGrant(.write, topic), hub.now + .seconds(2))
             switch kind {
             case .plain: hub.proxy.append([record], to: key, with: grant, deadline: deadline) { note($0) }
-            case .delayed: hub.delays.append(record, to: key, due: due, with: grant, deadline: deadline) { note($0) }
+            case .delayed:
+                hub.delays.append(record, to: key, due: due, with: grant, by: rights, deadline: deadline) { note($0) }
             case .half:
                 hub.halfMessages.append(
                     record, to: key, producerGroup: "g", transactionID: user, with: grant,
-                    by: hub.clientRights(.user(user)), deadline: deadline
+                    by: rights, deadline: deadline
                 ) { note($0) }
             }
         }
@@ -62,8 +79,7 @@ struct OwnerTurnTests {
     @Test(arguments: Kind.allCases) func theLargestOwnerIsRefusedUntilItDeletesItsTopic(_ kind: Kind) throws {
         try #require(try send(kind, by: Array(repeating: "eve", count: 20), bytes: 100_000).isEmpty)
         nodes.cluster.run(milliseconds: 500)
-        for disk in nodes.cluster.members.map(\.disk) { disk.capacity = disk.usedBytes + Self.minimumFree + 300_000 }
-        nodes.cluster.run(milliseconds: 1_500)
+        leave(200_000)
         let shares = hub.replica.diskShares
         #expect(shares.blockedOwners == [.user("eve")] && shares.isShareUsedUp)
         for other in Kind.allCases {
@@ -76,10 +92,28 @@ struct OwnerTurnTests {
         #expect(hub.waitingCounts.delayed == 1 && hub.waitingCounts.open == 1, "Ann's messages stay")
     }
 
-    @Test func aBurstOfDelayedMessagesMakesNoOtherOwnerLate() throws {
+    @Test func aFloodOfAnAdministratorsTopicStopsOnlyThatTopicAndItsSender() throws {
+        try #require(try send(.plain, by: Array(repeating: "eve", count: 20), isGiven: true, bytes: 100_000).isEmpty)
+        try #require(try send(.delayed, by: ["eve", "eve", "eve"], isGiven: true, bytes: 100_000).isEmpty)
+        try #require(try send(.delayed, by: ["eve", "ann"], isGiven: true, due: .after(.seconds(3))).isEmpty)
+        leave(370_000)
+        for kind in Kind.allCases {
+            let refusal: OperationError = kind == .half ? .refused(.queueFull) : .writesBlocked
+            #expect(try send(kind, by: ["eve"], isGiven: true) == [refusal])
+            #expect(try send(kind, by: ["ann"], isGiven: true).isEmpty)
+        }
+        nodes.cluster.run(milliseconds: 3_000)
+        #expect(try endOffset("eve-given") == 20 && endOffset("ann-given") == 2, "Eve's due message waits")
+        leave(1 << 30)
+        nodes.cluster.run(milliseconds: 5_000)
+        #expect(try endOffset("eve-given") == 21)
+    }
+
+    @Test func aBurstOfDelayedMessagesMakesNoOtherSenderLate() throws {
         let due = DelayOperations.Due.at(hub.node.clock.wallMilliseconds + 800)
-        try #require(try send(.delayed, by: Array(repeating: "eve", count: 2_000) + ["ann"], due: due).isEmpty)
-        let (eve, ann, leader) = (try key("eve"), try key("ann"), try #require(hub.replica.leader))
+        let users: [ByteString] = Array(repeating: "eve", count: 2_000) + ["ann"]
+        try #require(try send(.delayed, by: users, isGiven: true, due: due).isEmpty)
+        let (eve, ann, leader) = (try key("eve-given"), try key("ann-given"), try #require(hub.replica.leader))
         func released(_ key: PartitionKey) -> Int64 { leader.admission.endOffset(of: key, hub.broker) ?? 0 }
         for _ in 0..<20_000 where released(ann) == 0 { if !nodes.cluster.step() { nodes.cluster.tick() } }
         #expect(released(ann) == 1 && released(eve) < 1_000)

@@ -8,15 +8,19 @@ extension Broker {
         directory.slot(topic).flatMap { directory.topics[$0].ownerOfRecords }
     }
 
+    package func isInternalQueue(_ topic: UInt32) -> Bool {
+        directory.slot(topic).map { directory.topics[$0].isInternalQueue } ?? false
+    }
+
     /// Adds the sizes of about `partitions` partitions to `sum`, from the topic at `position` on. Returns the position
     /// for the next call; nil after the last topic. A deletion between two calls may hide one topic from the scan.
-    package func addStoredBytes(to sum: inout Tally<Principal>, from position: Int, partitions: Int) -> Int? {
+    package func addStoredBytes(to sum: inout StoredSizes, from position: Int, partitions: Int) -> Int? {
         var (position, left) = (position, partitions)
         while position < directory.topics.count {
             if left <= 0 { return position }
             let topic = directory.topics[position]
             let bytes = topic.partitions.reduce(0) { $0 + ($1.logStartOffset < $1.endOffset ? $1.byteCount : 0) }
-            if bytes > 0, let owner = topic.ownerOfRecords { sum.add(Int(bytes), to: owner) }
+            if bytes > 0, let owner = topic.ownerOfRecords { sum.add(Int(bytes), of: topic, to: owner) }
             left -= 1 + topic.partitions.count
             position += 1
         }
@@ -24,9 +28,29 @@ extension Broker {
     }
 }
 
+/// Sizes of stored messages, in bytes.
+package struct StoredSizes {
+    /// Size of each owner's topics, queues and delay queues together.
+    package private(set) var all = Tally<Principal>()
+    /// Size of each owner's delay queues.
+    package private(set) var delayed = Tally<Principal>()
+    /// Each owner's topics and queues that have messages, without the delay queues.
+    package private(set) var topics: [Principal: [(number: UInt32, bytes: Int)]] = [:]
+
+    package init() {}
+
+    fileprivate mutating func add(_ bytes: Int, of topic: Topic, to owner: Principal) {
+        all.add(bytes, to: owner)
+        if topic.isInternalQueue { return delayed.add(bytes, to: owner) }
+        topics[owner, default: []].append((topic.number, bytes))
+    }
+}
+
 extension Topic {
+    fileprivate var isInternalQueue: Bool { queue?.marks.contains(.isInternal) == true }
+
     fileprivate var ownerOfRecords: Principal? {
-        guard let queue, queue.marks.contains(.isInternal) else { return owner }
+        guard let queue, isInternalQueue else { return owner }
         return DelayQueueName(queue.declaration.name.name).map { Principal(declaredBy: $0.user) }
     }
 }

@@ -25,7 +25,7 @@ extension BrokerState {
         }
     }
 
-    /// Creates a delayed exchange, and its owner's missing delay queues. So a publish never has to wait for one.
+    /// Creates a delayed exchange, and its owner's missing delay queues. So a dead letter never waits for one.
     mutating func declare(delayed exchange: ExchangeDeclaration) -> ApplyResult {
         for seconds in DelayQueueName.allWaits {
             let name = directory.delayQueue(seconds: seconds, of: Principal(declaredBy: exchange.owner))

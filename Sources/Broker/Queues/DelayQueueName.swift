@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Name of an internal queue in which delayed messages wait: "delay-SECONDS", or "delay-SECONDS/USER". Each user has
+/// Name of an internal queue in which delayed messages wait: "delay-SECONDS", or "delay-SECONDS/USER". Each sender has
 /// queues of its own, so that its backlog makes no other user's messages late. The log stores the names.
 package struct DelayQueueName {
     private static let prefix: ByteString = "delay-"

@@ -71,7 +71,7 @@ package struct Write {
         }
         if required.isLeaderEnough { required.isLeaderEnough = Self.isLeaderEnough(for: batches, settings) }
         if let rejection { return .failure(rejection) }
-        if replica.diskShares.blockedOwner(ofTopic: key.topic) != nil { return .failure(.writesBlocked) }
+        if replica.diskShares.isBlocked(key.topic) { return .failure(.writesBlocked) }
         // The original of a duplicate is already applied, but may still lack copies or be held by a spool.
         let duplicatesWait = copies > 0 || hub.holdsAcknowledgements
         defer { if !isTransactional, required.lastIndex > 0 { hub.hold?.awaited[key] = required.lastIndex } }

@@ -1,7 +1,11 @@
 import HoldfastBroker
 
-/// Keeps one user from filling the disks for all. An owner may hold at most four times as much as stays free. So the
-/// largest owner is refused first, a single owner gets four fifths of the space, and the others go on in the rest.
+/// Keeps one user from filling the disks for all. An owner's share is four times as much as stays free. So the largest
+/// owner is refused first, a single topic gets four fifths of the space, and the others go on in the rest.
+///
+/// One administrator often owns the topics of many users. So an owner above its share loses its largest topics first:
+/// a topic is blocked if it is larger than the amount that its owner lacks to twice the share. At twice the share, all
+/// of the owner's topics are blocked.
 ///
 /// Nothing is counted while the disk has enough space for every owner. Followers count, too: they must free their old
 /// segments in time, and may lead next.
@@ -15,15 +19,23 @@ package final class DiskShares {
     package private(set) var usage = Tally<Principal>()
     /// Free space above `minimumFreeBytes`, in bytes; only known if `isShort`.
     package private(set) var freeBytes = 0
-    /// Owners whose topics and queues get no new messages.
+    /// Whether some owner is above its share. Otherwise nothing is blocked.
+    package private(set) var isExceeded = false
+    /// Owners above twice their share. None of their topics and queues gets new messages.
     package private(set) var blockedOwners: Set<Principal> = []
+    /// Users who may add no delayed or half messages: `blockedOwners`, and those who have many such messages.
+    package private(set) var blockedSenders: Set<Principal> = []
+    /// Large topics and queues of the owners that are above their share, and not in `blockedOwners`.
+    private var largeTopics: Set<UInt32> = []
+    /// Number of AMQP publishes and transactions that a blocked queue has refused.
+    package var refusals: UInt64 = 0
     /// Size of the half messages, by sender. The leader's queues count it, because the broker does not know it.
     package var halfMessageBytes = Tally<Principal>()
 
     /// Called after each scan that finds an owner above its share.
     var onBlocked: () -> Void = {}
     private var wereWritesBlocked = false
-    private var scan: (position: Int, bytes: Tally<Principal>)?
+    private var scan: (position: Int, bytes: StoredSizes)?
 
     private let context: ReplicaContext
     private let machine: StateMachine
@@ -34,15 +46,20 @@ package final class DiskShares {
         (self.context, self.machine, self.ledger, self.diskSpace) = (context, machine, ledger, diskSpace)
     }
 
-    package var hasBlockedOwners: Bool { !blockedOwners.isEmpty }
-
-    /// Owner of a topic or queue, if its share is used up; otherwise nil.
-    package func blockedOwner(ofTopic topic: UInt32) -> Principal? {
-        guard hasBlockedOwners, let owner = machine.broker.owner(ofRecordsIn: topic) else { return nil }
-        return blockedOwners.contains(owner) ? owner : nil
+    /// Whether a topic, a queue or a delay queue refuses new messages.
+    package func isBlocked(_ topic: UInt32) -> Bool {
+        guard isExceeded, let owner = machine.broker.owner(ofRecordsIn: topic) else { return false }
+        if machine.broker.isInternalQueue(topic) { return blockedSenders.contains(owner) }
+        return blockedOwners.contains(owner) || largeTopics.contains(topic)
     }
 
-    /// Most bytes that `owner` may hold now; nil if it may use all of the disk. Only known if `isShort`.
+    /// Whether a delayed or half message of `sender` may move to a topic or queue. A blocked owner's messages may move
+    /// to its own ones: that adds nothing, and only there can it consume them.
+    package func allowMove(to topic: UInt32, from sender: Principal) -> Bool {
+        !isBlocked(topic) || blockedOwners.contains(sender) && machine.broker.owner(ofRecordsIn: topic) == sender
+    }
+
+    /// Most bytes that `owner` may hold now without a refusal; nil for all of the disk. Only known if `isShort`.
     package func share(of owner: Principal) -> Int? { ledger.limits.hasShare(owner) ? Self.factor * freeBytes : nil }
 
     /// Whether some owner has nine tenths of its share.
@@ -62,21 +79,42 @@ package final class DiskShares {
             scan = (next, bytes)
             return
         }
-        bytes.add(halfMessageBytes)
-        usage = bytes
+        usage = bytes.all
+        usage.add(halfMessageBytes)
         // A low disk blocks no further owner: it blocks all writes, or leadership moves to a node with space.
-        let owners = freeBytes > 0 ? usage.owners : usage.owners.filter(blockedOwners.contains)
-        blockedOwners = Set(owners.filter { usage[$0] > share(of: $0) ?? .max })
-        if hasBlockedOwners { onBlocked() }
+        if freeBytes > 0 { block(bytes) }
+        if isExceeded { onBlocked() }
     }
+
+    private func block(_ bytes: StoredSizes) {
+        unblock()
+        let owners = usage.owners.filter { share(of: $0) != nil }
+        for owner in owners {
+            guard let share = share(of: owner), usage[owner] > share else { continue }
+            isExceeded = true
+            let room = share - (usage[owner] - share)
+            guard room > 0 else {
+                blockedOwners.insert(owner)
+                continue
+            }
+            for topic in bytes.topics[owner] ?? [] where topic.bytes > room { largeTopics.insert(topic.number) }
+        }
+        guard isExceeded else { return }
+        // Messages for a blocked topic pile up with their sender. They must stop before they bring the topic's owner
+        // to twice its share, which would block its other topics.
+        let crowding = owners.filter { bytes.delayed[$0] + halfMessageBytes[$0] > freeBytes / 2 }
+        blockedSenders = blockedOwners.union(crowding)
+    }
+
+    private func unblock() { (isExceeded, blockedOwners, blockedSenders, largeTopics) = (false, [], [], []) }
 
     private func readSpace() {
         // The scans begin early enough for the alarm at nine tenths of a share.
         guard let space = diskSpace.usableSpace, space.used / UInt64(Self.factor - 1) > space.free else {
-            if isShort { (isShort, usage, blockedOwners, scan) = (false, Tally(), [], nil) }
-            return
+            (isShort, usage, scan) = (false, Tally(), nil)
+            return unblock()
         }
         (isShort, freeBytes) = (true, min(Int(clamping: space.free), .max / Self.factor))
-        if scan == nil { scan = (0, Tally()) }
+        if scan == nil { scan = (0, StoredSizes()) }
     }
 }

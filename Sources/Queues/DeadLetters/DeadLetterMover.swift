@@ -176,9 +176,13 @@ final class DeadLetterMover {
             for key in keys where !context.mayWrite(queue.user, to: queue.name.sibling(key)) {
                 history.keysAreDenied = true
             }
-            letter.delayed = DelayedCopies(found.delaying, delay: found.delay, history, context)
+            do {
+                letter.delayed = try DelayedCopies(found.delaying, delay: found.delay, of: nil, history, context)
+            } catch {
+                return ([], .tooCostly)
+            }
             let bytes = address(letter, to: found.queues.compactMap(registry.queue)).byteCount
-            if letter.delayed == nil || bytes > context.settings.maximumQueueEntryBytes { return ([], .tooCostly) }
+            if bytes > context.settings.maximumQueueEntryBytes { return ([], .tooCostly) }
         }
         if found.queues.isEmpty { return ([], found.isDenied ? .denied : .noRoute) }
         // All dead letters that descend from one message share the limits of one publish. Otherwise, 11 full queues
@@ -211,7 +215,7 @@ final class DeadLetterMover {
     ) -> Decision {
         if letter.size > context.settings.maximumQueueEntryBytes { return .wait(.tooLarge) }
         if context.areWritesBlocked { return .wait(.lowDisk) }
-        if context.diskShares.hasBlockedOwners, !context.blockedOwners(of: targets.map(\.id), letter.delayed).isEmpty {
+        if context.diskShares.isExceeded, !context.blockedQueues(of: targets.map(\.id), letter.delayed).isEmpty {
             return .wait(.lowDisk)
         }
         if chargeQuota(bytes: 0, for: letter, of: queue) > 0 { return .wait(.overQuota) }

@@ -14,9 +14,10 @@ final class MessageRouter {
     init(_ context: QueueContext, _ registry: QueueRegistry) { (self.context, self.registry) = (context, registry) }
 
     /// Routes a message that a client publishes.
-    func route(_ given: RoutableMessage, host: ByteString, by publisher: (any Publisher)?, isMandatory: Bool)
-        throws(QueueError) -> Publication
-    {
+    func route(
+        _ given: RoutableMessage, host: ByteString, by publisher: (any Publisher)?, sender: Principal?,
+        isMandatory: Bool
+    ) throws(QueueError) -> Publication {
         let name = QueueName(host: host, name: given.message.exchange)
         let exchange = name.name.isEmpty ? nil : try registry.existing(exchange: name)
         if exchange?.isInternal == true { throw .internalExchange(name) }
@@ -30,9 +31,9 @@ final class MessageRouter {
         publication.history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host, for: found.queues)
         if !found.delaying.isEmpty {
             let history = history(of: publisher, keys, hidden: given.hiddenKeys, host: host)
-            publication.delayed = DelayedCopies(
-                found.delaying, delay: found.delay, isMandatory: isMandatory && found.queues.isEmpty, history, context)
-            if publication.delayed == nil { throw .excessiveDelay }
+            publication.delayed = try DelayedCopies(
+                found.delaying, delay: found.delay, of: sender, isMandatory: isMandatory && found.queues.isEmpty,
+                history, context)
         }
         let limit = context.settings.maximumQueueEntryBytes
         if publication.byteCount > limit { throw .copiesTooLarge(bytes: publication.byteCount, limit: limit) }

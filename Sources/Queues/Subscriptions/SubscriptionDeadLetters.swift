@@ -90,9 +90,9 @@ final class SubscriptionDeadLetters {
         log.whenStored { [self, moved] _ in if context.isOpen { finish(moved, of: partition) } }
     }
 
-    /// Whether the disks are low, or the owner of the dead-letter topic has used up its share of them.
+    /// Whether the disks are low, or the dead-letter topic is blocked by its owner's share of them.
     private func lacksSpace(for partition: SubscribedPartition) -> Bool {
-        guard !context.areWritesBlocked, context.diskShares.hasBlockedOwners else { return context.areWritesBlocked }
+        guard !context.areWritesBlocked, context.diskShares.isExceeded else { return context.areWritesBlocked }
         let name = Subscription.deadLetterTopic(ofGroup: partition.owner.group)
         return context.broker.topicNumber(named: name).map(context.isBlocked) ?? false
     }

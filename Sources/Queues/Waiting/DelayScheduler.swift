@@ -159,7 +159,7 @@ final class DelayScheduler {
             // While no majority of the clocks agrees, `time` may be behind. A long queue would then make the
             // message late. If it may be due already, it waits for as long as it may be overdue: each wait doubles.
             if case .time(let due) = event { left = min(left, abs(due - mover.arrivalTime)) }
-            let next = message.envelope.delayQueue(within: left, context.broker)
+            let next = mover.delayQueue(within: left, for: message, of: queue.messages)
             return mover.dropIfOrphaned(offset, of: queue.messages, target: message.envelope.target)
                 || mover.requeue(message, of: queue.messages, to: next, event)
         }

@@ -9,21 +9,24 @@ final class DelayedCopies: Sendable {
     static let maximumExchanges = 16
     private static let maximumDelay = Duration.days(366)
 
-    /// Delay queue in which the copies begin. It belongs to the owner of the first exchange.
+    /// Delay queue in which the copies begin.
     let queue: PartitionKey
     let history: RecordHeader
     let envelopes: [RecordHeader]
 
-    /// Makes one copy for each exchange; nil if they exceed a limit. `delay` is in milliseconds.
-    init?(
-        _ exchanges: [QueueName], delay: Int64, isMandatory: Bool = false, _ history: MessageHistory,
-        _ context: QueueContext
-    ) {
+    /// Makes one copy for each exchange. `delay` is in milliseconds. Without a `sender`, the copies count for the owner
+    /// of the first exchange, whose delay queues always exist.
+    init(
+        _ exchanges: [QueueName], delay: Int64, of sender: Principal?, isMandatory: Bool = false,
+        _ history: MessageHistory, _ context: QueueContext
+    ) throws(QueueError) {
+        guard exchanges.count <= Self.maximumExchanges, delay <= Self.maximumDelay.wholeMilliseconds else {
+            throw .excessiveDelay
+        }
         let broker = context.broker
-        let owner = Principal(declaredBy: exchanges.first.flatMap { broker.routing[$0]?.owner } ?? "")
-        guard exchanges.count <= Self.maximumExchanges, delay <= Self.maximumDelay.wholeMilliseconds,
-            let queue = broker.internalQueue(named: InternalQueueName.delay(within: delay, of: owner, broker))
-        else { return nil }
+        let owner = sender ?? Principal(declaredBy: exchanges.first.flatMap { broker.routing[$0]?.owner } ?? "")
+        let name = InternalQueueName.delay(within: delay, of: owner, broker)
+        guard let queue = broker.internalQueue(named: name) else { throw .missingDelayQueue(name) }
         var history = history
         history.copies = UInt32(clamping: Int(history.copies) * exchanges.count)
         (self.queue, self.history) = (queue, RecordHeader(name: QueueMessage.historyHeader, value: history.encode()))
@@ -77,7 +80,7 @@ final class DelayedExchanges {
         var (record, envelope, refusals) = (message.record, message.envelope, UInt8.zero)
         if case .age(_, let count) = envelope.event { refusals = min(count, 32) }
         let backoff = min(1_000 << Int64(refusals), WaitingMover.maximumBackoff)
-        guard let next = mover.key(of: envelope.delayQueue(within: backoff, context.broker)) else { return false }
+        guard let next = mover.key(of: mover.delayQueue(within: backoff, for: message, of: queue)) else { return false }
         do {
             if let reason = try store(record, by: exchange, &envelope) {
                 envelope.event = .age(milliseconds: backoff, refusals: refusals + 1)
@@ -141,18 +144,14 @@ final class DelayedExchanges {
             if isExcessive || copies * count > limits.maximumQueuesPerMessage { return .tooCostly }
             if charge(0, to: history.payer) > 0 { return .overQuota }
         }
-        let (source, bytes) = (envelope.target.topic, record.sizeInBatch + 8 * count)
-        return store(publication, history, from: source, besides: bytes, full: &envelope.fullQueues)
-    }
-
-    /// Whether a copy must wait for its queue's share of the disk. It need not if it counts for that owner already.
-    private func lacksShare(_ queue: QueueID, from source: UInt32) -> Bool {
-        guard let owner = context.diskShares.blockedOwner(ofTopic: UInt32(queue)) else { return false }
-        return owner != context.broker.owner(ofRecordsIn: source)
+        let sender = context.broker.owner(ofRecordsIn: envelope.target.topic) ?? .cluster
+        let bytes = record.sizeInBatch + 8 * count
+        return store(publication, history, from: sender, besides: bytes, full: &envelope.fullQueues)
     }
 
     private func store(
-        _ given: Publication, _ history: MessageHistory, from source: UInt32, besides bytes: Int, full: inout [QueueID]
+        _ given: Publication, _ history: MessageHistory, from sender: Principal, besides bytes: Int,
+        full: inout [QueueID]
     ) -> UnroutedReason? {
         var (publication, filter) = (given, RepeatFilter())
         var (ids, repeats, waiting) = ([NewID?](), [QueueID](), [QueueID]())
@@ -163,7 +162,7 @@ final class DelayedExchanges {
             case .repeated: repeats.append(queue.id)
             case .undecided: waiting.append(queue.id)
             case .new where !writer.hasCapacity(in: queue, for: given.message): waiting.append(queue.id)
-            case .new where lacksShare(queue.id, from: source): waiting.append(queue.id)
+            case .new where !context.diskShares.allowMove(to: UInt32(queue.id), from: sender): waiting.append(queue.id)
             case .new(let id):
                 publication.queues.append(queue.id)
                 ids.append(id)

@@ -104,7 +104,7 @@ package final class HalfMessageStore {
     package func firstWithoutRoom(of owners: [Principal]) -> Principal? {
         guard !owners.isEmpty, let open = queue(named: InternalQueueName.open) else { return nil }
         let proposed = (context.proposedEndOffset(of: open.key) ?? open.end) - open.end
-        if let blocked = owners.first(where: context.diskShares.blockedOwners.contains) { return blocked }
+        if let blocked = owners.first(where: context.diskShares.blockedSenders.contains) { return blocked }
         // Messages whose owner is not known yet count only in the total.
         var added = Tally<Principal>()
         let known = context.ledger.use(of: .halfMessages, by: .cluster).total
@@ -172,9 +172,7 @@ package final class HalfMessageStore {
             mover.settle(end.offset, of: queue)
             context.environment.waitingEvents.rolledBack += 1
         case .commit:
-            // A commit into the sender's own topic adds nothing to what that user holds.
-            let blocked = context.diskShares.blockedOwner(ofTopic: target.topic)
-            if context.areWritesBlocked || blocked ?? origin.owner != origin.owner {
+            if context.areWritesBlocked || !context.diskShares.allowMove(to: target.topic, from: origin.owner) {
                 // The producer has decided. Its message must not be parked because the checks are used up.
                 undelivered[end.offset] = origin.node
                 return .failure(.lowDisk)

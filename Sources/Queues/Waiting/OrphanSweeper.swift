@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastNode
 
 /// Drops the waiting messages of deleted topics while disks are low on space, so that deleting a topic makes room.
-/// It does the same for the owners whose share of the disk is used up.
+/// It does the same for the senders that the shares of the disk block.
 ///
 /// Such a message is otherwise dropped at its next move, but nothing moves while disks are low. A sweep reads all
 /// internal queues, which is too much work for each deletion of a topic.
@@ -32,7 +32,7 @@ final class OrphanSweeper {
 
     func serve() {
         isDue = false
-        let blocked = context.areWritesBlocked ? nil : context.diskShares.blockedOwners
+        let blocked = context.areWritesBlocked ? nil : context.diskShares.blockedSenders
         if blocked != owners { (owners, remaining, next, needsSweep) = (blocked, [], 0, true) }
         if blocked != [], remaining.isEmpty, needsSweep || routingChangedAt != context.broker.routing.changedAt {
             (needsSweep, routingChangedAt) = (false, context.broker.routing.changedAt)

@@ -86,17 +86,12 @@ package struct WaitingEnvelope: Equatable, Sendable {
 
     /// Internal queue in which a new record with this envelope begins. A due time begins in the shortest delay queue:
     /// the leader chooses the next queue, by the time at which it looks at the record.
-    package func firstQueue(_ broker: Broker) -> ByteString {
+    package func firstQueue(of sender: Principal, _ broker: Broker) -> ByteString {
         switch event {
-        case .age(let milliseconds, _): delayQueue(within: milliseconds, broker)
-        case .time: delayQueue(within: 0, broker)
+        case .age(let milliseconds, _): InternalQueueName.delay(within: milliseconds, of: sender, broker)
+        case .time: InternalQueueName.delay(within: 0, of: sender, broker)
         case .end: InternalQueueName.open
         }
-    }
-
-    /// Delay queue for a wait of the record. It belongs to the target's owner, so a topic's messages keep their order.
-    func delayQueue(within milliseconds: Int64, _ broker: Broker) -> ByteString {
-        InternalQueueName.delay(within: milliseconds, of: broker.owner(ofRecordsIn: target.topic) ?? .cluster, broker)
     }
 }
 

@@ -57,21 +57,36 @@ final class WaitingMover {
         return nil
     }
 
+    /// User for whom a waiting message counts.
+    private func sender(of message: WaitingMessage, in queue: InternalQueue) -> Principal {
+        if case .end(let origin) = message.envelope.event { return origin.owner }
+        return context.broker.owner(ofRecordsIn: queue.key.topic) ?? .cluster
+    }
+
+    /// Name of the delay queue for the next wait of a message. It belongs to the same sender as `queue`.
+    func delayQueue(within milliseconds: Int64, for message: WaitingMessage, of queue: InternalQueue) -> ByteString {
+        InternalQueueName.delay(within: milliseconds, of: sender(of: message, in: queue), context.broker)
+    }
+
     /// Moves a message to its target. The caller has checked that disks are not low on space.
     func release(_ message: WaitingMessage, of queue: InternalQueue) -> Release {
         if dropIfOrphaned(message.record.offset, of: queue, target: message.envelope.target) { return .dropped }
-        guard let reason = store(message.record, of: queue, in: message.envelope.target) else { return .stored }
+        let lacksShare =
+            context.diskShares.isExceeded
+            && !context.diskShares.allowMove(to: message.envelope.target.topic, from: sender(of: message, in: queue))
+        let reason = lacksShare ? nil : store(message.record, of: queue, in: message.envelope.target)
+        guard lacksShare || reason != nil else { return .stored }
         var refusals: UInt8 = 0
         if case .age(_, let count) = message.envelope.event { refusals = min(count, 32) }
         // Most transactions end soon, so the wait for one stays below 10 seconds.
         if reason == .originalInTransaction { refusals = min(refusals, 3) }
         let backoff = min(1_000 << Int64(refusals), Self.maximumBackoff)
         let event = WaitingEnvelope.Event.age(milliseconds: backoff, refusals: refusals + 1)
-        let next = message.envelope.delayQueue(within: backoff, context.broker)
+        let next = delayQueue(within: backoff, for: message, of: queue)
         guard requeue(message, of: queue, to: next, event) else { return .waiting }
         context.environment.waitingEvents.refusals += 1
-        // A transaction ends without an operator.
-        if reason == .originalInTransaction { return .postponed }
+        // A share has an alarm of its own, and a transaction ends without an operator.
+        guard let reason, reason != .originalInTransaction else { return .postponed }
         noteRefusal(by: message.envelope.target.topic, reason, backoff: .milliseconds(backoff))
         return .postponed
     }

@@ -26,6 +26,9 @@ extension AdminHandler {
         page.gauge(
             "holdfast_resource_share_used_up", "1 if the limit raises the alarm share-used-up", hasDiskAlarm ? 1 : 0,
             labels: "resource=\"\(Self.diskLimit)\"")
+        page.counter(
+            "holdfast_disk_share_refusals_total", "AMQP publishes and transactions refused for a share of the disk",
+            replica.diskShares.refusals)
     }
 
     /// Name of the disk in the list of limits. It is no `Resource`, because its size is not fixed.
@@ -44,7 +47,7 @@ extension AdminHandler {
     var limitAlarms: [Document] {
         let disk: Document = [
             "level": "yellow", "code": "share-used-up",
-            "text": "A user has used up most of its share of the disk. At the share, its topics refuse messages.",
+            "text": "A user has used up most of its share of the disk. At the share, its large topics refuse messages.",
             "advice": "'holdfast limits' names the user. Consume or delete its messages, or enlarge the disks.",
         ]
         let tables = Resource.allCases.filter(hasAlarm).map { resource -> Document in

@@ -10,9 +10,11 @@ import pytest
 import kafka
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from api_client import Api
 from clusters import kafka_ports, metric, wait_applied
 from commands import run
 from history import Writer, judge, read_all
+from keys import admin_token
 from nodes import wait_until
 from small_disks import leave_room, on_small_disks
 from wire import Connection, batch, create_topic, leader_port
@@ -200,3 +202,30 @@ def test_deleting_a_topic_frees_space(small_disk, new_cluster):
     assert not client.is_alive() and client.error is None, client.error
     with Connection(leader_port(ports, "new")) as connection:
         assert connection.list_offset("new", 0, -1)[2] == 1
+
+
+@pytest.mark.slow
+def test_a_used_up_share_of_the_disk_is_shown(small_disk, new_cluster):
+    options = ("--authorization", "true", "--super-users", "User:ANONYMOUS")
+    cluster, disks = on_small_disks(new_cluster, small_disk, DISK, *options)
+    create_topic(kafka_ports(cluster), "t", 1)
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
+    for _ in range(320):
+        producer.produce("t", bytes(500_000), partition=0)
+    assert producer.flush(SECONDS) == 0
+    api = Api(cluster.leader(), admin_token(cluster))
+
+    def expect(is_used_up):
+        api.until(lambda answer: ("share of the disk" in str(answer["alarms"])) == is_used_up, "/overview")
+        gauge = b'holdfast_resource_share_used_up{resource="disk"} %d' % is_used_up
+        wait_until(lambda: gauge in api.exchange("GET", "/metrics")[2], SECONDS, "the metric")
+        return api.until(lambda answer: (answer["limits"][-1]["name"] == "disk") == is_used_up, "/limits")["limits"]
+
+    expect(False)
+    for disk in disks.values():
+        leave_room(disk, 32)
+    [owner] = expect(True)[-1]["largestOwners"]
+    assert owner["owner"] == "User:ANONYMOUS" and owner["used"] >= 160_000_000
+    for disk in disks.values():
+        leave_room(disk, 200)
+    expect(False)

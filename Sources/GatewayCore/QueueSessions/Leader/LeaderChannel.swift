@@ -40,10 +40,14 @@ final class LeaderChannel {
         return staged.first { manager.awaitsTransaction($0.publication, of: user) }?.publication
     }
 
-    /// An owner whose share of the disk a staged message must wait for; nil if there is none.
-    var blockedOwner: Principal? {
-        guard session.publisher.replica.diskShares.hasBlockedOwners else { return nil }
-        return staged.lazy.compactMap { [manager] in manager.blockedOwners(of: $0.publication).first }.first
+    /// Finds a blocked queue for which the transaction must wait; see `SessionPublisher.awaitedQueue`.
+    func awaitedQueue(isFromSpool: Bool) -> UInt32? {
+        guard session.publisher.replica.diskShares.isExceeded else { return nil }
+        for (message, _) in staged {
+            let queue = session.publisher.awaitedQueue(of: message, isConfirmed: false, isFromSpool: isFromSpool)
+            if queue != nil { return queue }
+        }
+        return nil
     }
 
     private var sortedConsumers: [LeaderConsumer] { consumers.sorted { $0.key < $1.key }.map(\.value) }

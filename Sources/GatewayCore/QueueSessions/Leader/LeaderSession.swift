@@ -11,7 +11,7 @@ final class LeaderSession {
         case idle
         /// The budget of this turn of the event loop is spent.
         case outOfBudget
-        /// The next publish waits for the log, for disk space, for a quota, or for the end of a Kafka transaction.
+        /// The next publish waits for the log, disk space, a quota, a delay queue, or the end of a Kafka transaction.
         case stalled
     }
 
@@ -46,8 +46,8 @@ final class LeaderSession {
     var isListed = false
     /// Whether the next publish waits for disk space. Settlements pass it then, because they free space.
     private var isBlocked = false
-    /// Owner whose share of the disk the next publish waits for.
-    private var awaitedOwner: Principal?
+    /// Topic number of the queue for whose share of the disk the next publish waits.
+    private var awaitedQueue: UInt32?
     /// Message of the next operation whose id was last seen in an open Kafka transaction, and the end of its wait.
     private var undecided: (message: Publication, deadline: Instant)?
     /// Time until which no such message waits, because one has waited in vain. Otherwise their waits would add up.
@@ -177,10 +177,10 @@ final class LeaderSession {
             let channel = channel(entry.channel)
             do {
                 if !channel.hasFailed {
-                    if awaitedOwner == nil { awaitedOwner = channel.blockedOwner }
+                    if awaitedQueue == nil { awaitedQueue = channel.awaitedQueue(isFromSpool: isFromSpool) }
                     if channel.hasStagedMessages, try mustWait(toStore: channel.stagedBytes) { return .stalled }
-                    // The awaited owner has room again, but another may have none.
-                    if channel.blockedOwner != nil { return .stalled }
+                    // The awaited queue has room again, but another may have none.
+                    if channel.awaitedQueue(isFromSpool: isFromSpool) != nil { return .stalled }
                     if let message = channel.undecidedMessage() {
                         if beginWait(for: message) { return .stalled }
                         // A spool has confirmed its messages, so it is not refused. It outwaits only its own user.
@@ -218,23 +218,31 @@ final class LeaderSession {
     {
         publisher.refreshQuota()
         publisher.forgetRights()
-        let hasBlockedOwners = publisher.replica.diskShares.hasBlockedOwners
+        let mayLackShare = !isStaged && publisher.replica.diskShares.isExceeded
+        let mayRouteAgain = mayLackShare || manager.mayLackDelayQueues
         while batch.count > 0, !channel.hasFailed {
             if manager.isBusy { return .outOfBudget }
             do throws(QueueError) {
                 if try mustWait(toStore: isStaged ? nil : batch.firstSize) { return .stalled }
-                if isStaged { channel.stagedBytes += batch.firstSize }
-                let unread = !isStaged && (hasBlockedOwners || manager.mayAwaitTransactions) ? batch : nil
+                let size = batch.firstSize
+                let unread = mayRouteAgain || !isStaged && manager.mayAwaitTransactions ? batch : nil
                 let next: (message: RoutableMessage, options: PublishOptions)
                 do { next = try batch.next() } catch { throw .broker(.unreadableRecords) }
                 let routed = Result { () throws(QueueError) in try publisher.route(next.message, next.options) }
-                if hasBlockedOwners, let unread, case .success(let publication) = routed,
-                    awaitsShare(for: publication, next.options)
-                {
+                if let unread, case .failure(.missingDelayQueue) = routed {
                     batch = unread
+                    return .stalled
+                }
+                if isStaged { channel.stagedBytes += size }
+                if mayLackShare, let unread, case .success(let publication) = routed,
+                    let queue = publisher.awaitedQueue(of: publication, isConfirmed: next.options.contains(.confirmed))
+                {
+                    (batch, awaitedQueue) = (unread, queue)
                     continue
                 }
-                if let unread, case .success(let publication) = routed, manager.awaitsTransaction(publication) {
+                if !isStaged, let unread, manager.mayAwaitTransactions, case .success(let publication) = routed,
+                    manager.awaitsTransaction(publication)
+                {
                     if beginWait(for: publication) {
                         batch = unread
                         return .stalled
@@ -287,21 +295,14 @@ final class LeaderSession {
     /// client's unacked messages would wait, too. `bytes` is nil for a message that is only staged.
     private func mustWait(toStore bytes: Int?) throws(QueueError) -> Bool {
         let replica = publisher.replica
-        if let owner = awaitedOwner, !replica.diskShares.blockedOwners.contains(owner) { awaitedOwner = nil }
-        if bytes != nil { setBlocked(replica.diskSpace.areWritesBlocked || awaitedOwner != nil) }
+        if let queue = awaitedQueue, !replica.diskShares.isBlocked(queue) { awaitedQueue = nil }
+        if bytes != nil { setBlocked(replica.diskSpace.areWritesBlocked || awaitedQueue != nil) }
         if let undecided { endWaitIfDue(for: undecided.message, deadline: undecided.deadline) }
         guard bytes != nil && (isBlocked || replica.isCongested) || publisher.isThrottled || undecided != nil else {
             return bytes.map { replica.leader?.mayWrite($0, flow) == false } ?? false
         }
         if let closingSince, isBlocked || server.hub.now - closingSince >= Self.lingerTime { throw .disconnected }
         return true
-    }
-
-    /// Lets a message wait for an owner's share of the disk, if it must. With a confirm, it waits for no other user:
-    /// the publisher gets a nack, and its connection goes on.
-    private func awaitsShare(for message: Publication, _ options: PublishOptions) -> Bool {
-        awaitedOwner = manager.blockedOwners(of: message).first { $0 == user || !options.contains(.confirmed) }
-        return awaitedOwner != nil
     }
 
     /// Lets a message wait for the Kafka transaction that has its id. Returns false if it must be refused instead.
@@ -328,7 +329,7 @@ final class LeaderSession {
     }
 
     private func fail(_ channel: LeaderChannel, at number: UInt64, _ error: QueueError) {
-        (channel.hasFailed, undecided, awaitedOwner) = (true, nil, nil)
+        (channel.hasFailed, undecided, awaitedQueue) = (true, nil, nil)
         record(number, .failed(manager.refusal(for: error)))
     }
 

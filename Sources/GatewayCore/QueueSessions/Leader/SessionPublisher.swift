@@ -84,7 +84,8 @@ final class SessionPublisher: Publisher {
         defer { rights.hasLoggedRefusal = nil }
         try requireRights(toRoute: given, options)
         let publication = try manager.route(
-            given, host: host, by: isLimited ? self : nil, isMandatory: options.contains(.mandatory))
+            given, host: host, by: isLimited ? self : nil, sender: rights.client.principal,
+            isMandatory: options.contains(.mandatory))
         guard let quota else { return publication }
         let furtherCopies = max(publication.chargedBytes - publication.size, 0)
         let bytes = given.message.body.count + given.message.properties.count + furtherCopies
@@ -95,6 +96,28 @@ final class SessionPublisher: Publisher {
             hub.metrics.throttleMilliseconds += UInt64(wait)
         }
         return publication
+    }
+
+    /// Finds a queue of the message that a share of the disk blocks, and for which the session must wait. The other
+    /// blocked queues refuse the message like full ones, so that no user can block another user's connection.
+    ///
+    /// A session waits for its user's own queues. A spool waits for all, because it has confirmed its messages. Without
+    /// a confirm, a publisher also waits for the lasting queues of administrators, which may be made for it.
+    func awaitedQueue(of message: Publication, isConfirmed: Bool, isFromSpool: Bool = false) -> UInt32? {
+        manager.blockedQueues(of: message).first { topic in
+            guard !isFromSpool, let owner = hub.broker.owner(ofRecordsIn: topic), owner != rights.client.principal
+            else { return true }
+            guard !isConfirmed, let queue = hub.broker.queue(ofTopic: topic) else { return false }
+            return queue.session == nil && !queue.declaration.isAutoDelete && isAdministrator(owner)
+        }
+    }
+
+    /// Whether a user, who need not be connected, may alter the cluster from some host.
+    private func isAdministrator(_ user: Principal) -> Bool {
+        let access = hub.settings.access
+        guard access.isEnforced, user != .cluster, !access.superUsers.contains(user) else { return true }
+        let rules = hub.broker.rules(for: .cluster, AclResource.clusterName)
+        return hub.authorizer.allows(rules.authorize(.alter, by: user, at: nil))
     }
 
     var payer: ByteString? { quota == nil ? nil : ByteString(rights.client.user) }

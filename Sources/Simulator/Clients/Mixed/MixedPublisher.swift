@@ -66,7 +66,7 @@ final class MixedPublisher: AMQPClient {
     /// A full queue fails the commit of a transaction, and so do missing copies.
     override func tolerates(_ code: UInt16) -> Bool {
         isTransactional
-            && (workload.plan.has(.rejectPublish) && code == ReplyCode.preconditionFailed.rawValue
+            && ((workload.plan.has(.rejectPublish) || mayLackShare) && code == ReplyCode.preconditionFailed.rawValue
                 || workload.plan.has(.minimumCopies) && code == ReplyCode.connectionForced.rawValue)
     }
 
@@ -101,13 +101,14 @@ final class MixedPublisher: AMQPClient {
         return publication.message.number
     }
 
+    /// Whether any queue may refuse a message for its owner's share of a disk that is almost low.
+    private var mayLackShare: Bool { workload.plan.has(.tenants) && simulation.plan.settings.minimumFreeBytes > 0 }
+
     override func onNotification(_ method: AMQPMethod) {
         switch method {
         case .ack(let tag, let multiple): workload.onAcknowledged(take(tag, multiple))
         case .nack(let tag, let multiple, _):
             // Without a leader, or with too few copies, a nack means that the outcome is unknown.
-            // Any queue may also refuse a message for its owner's share of a disk that is almost low.
-            let mayLackShare = workload.plan.has(.tenants) && simulation.plan.settings.minimumFreeBytes > 0
             let isRefusal = !mayLackLeader && !workload.plan.has(.minimumCopies) && !mayLackShare
             for number in take(tag, multiple) where isRefusal { check(workload.history.refuse(number)) }
         default: super.onNotification(method)
