@@ -35,8 +35,9 @@ import Testing
             })
     }
 
-    private func isClosedForSilence(_ recorder: Recorder) -> Bool {
-        turn(loop, seconds: 60) { recorder.closed != nil } && recorder.closed?.description.contains("no packet") == true
+    /// Waits until the connection is closed, and returns the reason.
+    private func closeReason(of recorder: Recorder) -> String {
+        turn(loop, seconds: 60) { recorder.closed != nil } ? recorder.closed?.description ?? "" : "still open"
     }
 
     @Test func aSilentClientIsClosedAndOneThatDoesNotReadIsKept() throws {
@@ -45,7 +46,8 @@ import Testing
         try fillWindow(of: slow.connection)
         try silence(socket: gone.client.descriptor)
         gone.connection.send(ByteSlice([1]))
-        #expect(isClosedForSilence(gone.recorder))
+        let reason = closeReason(of: gone.recorder)
+        #expect(reason.contains("no packet"))
         #expect(idle.recorder.closed == nil && slow.recorder.closed == nil)
         #expect(
             turn(loop) {
@@ -61,7 +63,9 @@ import Testing
         try silence(socket: gone.client.descriptor)
         // A connection that is not read must notice it, too.
         gone.connection.pauseReading()
-        #expect(isClosedForSilence(gone.recorder))
+        // If the client has dropped bytes that were sent already, the kernel counts no probes, and closes by itself.
+        let reason = closeReason(of: gone.recorder)
+        #expect(reason.contains("no packet") || reason.contains("timed out"))
     }
 
     @Test func theKernelClosesAnIdleConnectionAfterTheSameTime() throws {
