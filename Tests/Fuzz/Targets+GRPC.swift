@@ -1,4 +1,6 @@
+import HoldfastBroker
 import HoldfastBytes
+import HoldfastDigests
 import HoldfastRocketMQWire
 import HoldfastTestSupport
 
@@ -29,21 +31,32 @@ extension FuzzTarget {
         })
 
     /// Input: a list of events. Each is a byte for client, kind and stream, a byte for the method, and counted bytes.
+    /// The method's top bit makes the event a login. The next bit chooses a third client, which must sign its calls.
     static let grpcCalls = FuzzTarget(
         "grpc-calls", "whole gRPC calls: the node serves other clients, and forgets those that have left",
         budget: .node,
         seeds: {
             let calls = GRPCMethod.allCases.enumerated().map { [ByteSlice([0, UInt8($0)]), $1.sample.counted] }
-            return (calls + [Array(calls.joined())]).map { ByteSlice.joined($0) }
+            let logins: [[ByteSlice]] = [UInt8(0), 1].map { [ByteSlice([$0, 0xC0]), ByteSlice.empty.counted] }
+            return (calls + logins + [Array(calls.joined())]).map { ByteSlice.joined($0) }
         },
         run: { input in
             let cluster = try RocketMQCluster(count: 1, node: { $0.cacheBytes = 4096 })
-            let clients = [try cluster.connectGRPC(), try cluster.connectGRPC()]
+            let clients = try [false, false, true].map { try cluster.connectGRPC(needsLogin: $0) }
             var (choices, headers) = (ByteReader(input), CallHeaders())
+            // The simulated clock begins at this date.
+            let (secret, date) = (ByteSlice(utf8: "secret"), "20231114T221320Z")
+            try cluster.apply(.access(.setAccessKey(user: "ann", secret: secret)))
+            let signature = Digest.sha1.authenticate(ByteSlice(utf8: date), key: secret).upperHex.text
+            headers[.date] = ByteString(date)
             while !choices.isAtEnd {
-                let (choice, method) = (choices.choice(), choices.choice() % GRPCMethod.allCases.count)
+                let (choice, second) = (choices.choice(), choices.choice())
+                let method = (second & 0x3F) % GRPCMethod.allCases.count
                 (headers[.path], headers[.clientID]) = (GRPCMethod.allCases[method].path, "c")
-                let (client, kind) = (clients[choice & 1], CallInput.Kind(rawValue: UInt8(choice >> 3 & 3)) ?? .begin)
+                let sent = choice & 1 == 0 ? signature : "0"
+                headers[.authorization] = "MQv2-HMAC-SHA1 Credential=ann, Signature=\(sent)"
+                let client = clients[second & 0x40 == 0 ? choice & 1 : 2]
+                let kind = second & 0x80 == 0 ? CallInput.Kind(rawValue: UInt8(choice >> 3 & 3)) ?? .begin : .login
                 let event = CallInput(kind, stream: Int32(choice >> 5), headers: headers, message: choices.counted())
                 client.deliver(event.frame)
                 if choice & 2 != 0 { client.disconnect() }
