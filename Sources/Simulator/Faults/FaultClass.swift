@@ -130,6 +130,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case deadDiverted = "dead-diverted"
     // Queues: the work budget of a turn was used up, so work was left for the next turn.
     case budgetSpent = "budget-spent"
+    // A leader has ended a turn while some user was above its share of the disk.
+    case shareExceeded = "disk-share-exceeded"
     // Queues: messages that several queues share were moved, sent with a snapshot, or repaired from a peer.
     case sharedMoved = "shared-moved"
     case sharedInSnapshot = "shared-in-snapshot"

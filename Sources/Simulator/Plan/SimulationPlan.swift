@@ -266,6 +266,9 @@ package struct SimulationPlan: Sendable {
         settings.bootEpochRenewalMilliseconds = choices.doubling("boot-epoch-renewal-ms", from: 250, count: 5)
         // A small budget makes the queues leave work for the next turn.
         settings.stepsPerTurn = choices.pick("steps-per-turn", [100, 1_000, 5_000, 100_000, 100_000])
+        // With a small budget, a leader has committed entries that it has not applied.
+        let applySteps = choices.pick("leader-apply-steps", [1, 2_000, 500_000, 500_000])
+        if !mixed.features.isEmpty { settings.leaderApplySteps = applySteps }
         settings.maximumRoutingSteps = choices.pick("routing-steps", [1_000, 250_000])
         if choices.flag("few-index-checkpoints", perMille: 330) { settings.maximumIndexCheckpoints = 4 }
         // A small commit window makes clients wait for their turn to write.

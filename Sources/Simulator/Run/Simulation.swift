@@ -178,6 +178,7 @@ package final class Simulation {
         let budget = plan.settings.stepsPerTurn
         if let wrong = MessageLedger.checkTurn(steps: work.steps, budget: budget) { fail(wrong) }
         if work.isCutShort { takeAnotherTurn(machine) }
+        if machine.isLeader, machine.node?.replica.diskShares.isExceeded == true { coverage[.shareExceeded] += 1 }
         if machine.disk.isWithoutPower { return crash(machine, .power) }
         if let fault = machine.node?.replica.fault { return processEnded(machine, fault) }
         if machine.node?.replica.membership.removedAt != nil { leave(machine) }
