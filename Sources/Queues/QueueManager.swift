@@ -45,10 +45,11 @@ package final class QueueManager: QueueService {
         hostRemover = VirtualHostRemover(context, scheduler, registry, log, lifecycle)
         router = MessageRouter(context, registry)
         writer = MessageWriter(context, scheduler, registry, log, scanner)
-        deadLetters = DeadLetterMover(context, scheduler, monitor, registry, reader, log, lifecycle, router, writer)
+        mover = WaitingMover(context, log, writer)
+        deadLetters = DeadLetterMover(
+            context, scheduler, monitor, registry, reader, log, lifecycle, router, writer, mover)
         dispatcher = Dispatcher(context, scheduler, monitor, registry, reader, log, scanner, lifecycle, deadLetters)
         streams = StreamDispatcher(context, scheduler, registry, reader, log)
-        mover = WaitingMover(context, log, writer)
         let exchanges = DelayedExchanges(context, monitor, registry, log, router, writer, mover)
         delays = DelayScheduler(context, mover, exchanges)
         halfMessages = HalfMessageStore(context, log, mover)

@@ -61,6 +61,28 @@ struct DelayedExchangeTests {
         #expect(counts == [3, 3, 0, 0])
     }
 
+    /// A refused publish cannot wait for its delay queue, so the first one uses that of the exchange's owner.
+    @Test(arguments: [false, true]) func deadLettersWaitInTheQueuesOfTheirQueuesUser(isRefused: Bool) throws {
+        let cluster = try AMQPCluster()
+        let (admin, hub) = (try cluster.connect(declaring: "q", user: "admin"), cluster.gateway.hub)
+        try admin.call(Self.declare("q"))
+        var arguments: FieldTable = [
+            "x-max-length": .int32(0), "x-dead-letter-exchange": .text("e"), "x-dead-letter-routing-key": .text("q"),
+        ]
+        if isRefused { arguments["x-overflow"] = .text("reject-publish-dlx") }
+        let eve = try cluster.connect(user: "eve")
+        try eve.declare("dead", [], arguments)
+        for body in ["a", "b", "c"] {
+            try eve.call(Self.publish(body, to: "dead", by: ""))
+            cluster.nodes.run(milliseconds: 200)
+        }
+        cluster.nodes.run(milliseconds: 2_000)
+        #expect(try admin.drain() == ["a", "b", "c"])
+        let names: [ByteString] = ["delay-1/eve", "delay-1/admin"]
+        let counts = names.map { hub.broker.internalQueue(named: $0).flatMap { hub.broker.partition($0)?.endOffset } }
+        #expect(counts == (isRefused ? [2, 1] : [3, 0]))
+    }
+
     @Test func everyWayToTheExchangeDelays() throws {
         let cluster = try AMQPCluster()
         let client = try cluster.connect(declaring: "q")

@@ -25,7 +25,8 @@ extension BrokerState {
         }
     }
 
-    /// Creates a delayed exchange, and its owner's missing delay queues. So a dead letter never waits for one.
+    /// Creates a delayed exchange, and its owner's missing delay queues. They take the dead letters that cannot
+    /// wait for a new delay queue.
     mutating func declare(delayed exchange: ExchangeDeclaration) -> ApplyResult {
         for seconds in DelayQueueName.allWaits {
             let name = directory.delayQueue(seconds: seconds, of: Principal(declaredBy: exchange.owner))

@@ -40,14 +40,16 @@ final class DeadLetterMover {
     private let lifecycle: QueueLifecycle
     private let router: MessageRouter
     private let writer: MessageWriter
+    private let mover: WaitingMover
 
     init(
         _ context: QueueContext, _ scheduler: QueueScheduler, _ monitor: QueueMonitor, _ registry: QueueRegistry,
         _ reader: MessageReader, _ log: QueueLog, _ lifecycle: QueueLifecycle, _ router: MessageRouter,
-        _ writer: MessageWriter
+        _ writer: MessageWriter, _ mover: WaitingMover
     ) {
         (self.context, self.scheduler, self.monitor, self.registry) = (context, scheduler, monitor, registry)
         (self.reader, self.log, self.lifecycle, self.router, self.writer) = (reader, log, lifecycle, router, writer)
+        self.mover = mover
     }
 
     /// Queues a message for dead-lettering, which `moveBacklogs` then does. The message must be neither ready nor
@@ -112,7 +114,8 @@ final class DeadLetterMover {
         guard queue.settings.deadLetterExchange != nil else { return }
         let letter = DeadLetter(publication.message, history: publication.history, format: context.environment.format)
         guard !context.isBudgetSpent || publication.queues.count == 1,
-            case .store(let letter, let targets, nil) = decide(letter, of: queue, .maximumLength, isConverted: true),
+            case .store(let letter, let targets, nil) =
+                decide(letter, of: queue, .maximumLength, isConverted: true, mayWait: false),
             log.pendingBytes + address(letter, to: targets).byteCount <= context.settings.maximumQueueEntryBytes
         else { return monitor.countDrop(.maximumLength, in: queue) }
         writer.store(accept(letter, of: queue, for: targets, nil))
@@ -120,9 +123,11 @@ final class DeadLetterMover {
 
     // MARK: Deciding
 
-    /// Decides where a dead letter goes. The only change this may make is to begin creating `dlq.<queue>`.
+    /// Decides where a dead letter goes. The only change this may make is to begin creating `dlq.<queue>` or a
+    /// delay queue.
     private func decide(
-        _ original: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason, isConverted: Bool
+        _ original: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason, isConverted: Bool,
+        mayWait: Bool = true
     ) -> Decision {
         var letter = original
         letter.leave(queue, reason, time: context.agreedMilliseconds)
@@ -131,7 +136,10 @@ final class DeadLetterMover {
             letter.history.keysAreDenied = !context.mayWrite(queue.user, to: queue.name.sibling(key))
         }
         var (targets, unrouted) = ([LeaderQueue](), isConverted ? UnroutedReason.headersTooLarge : .unreadable)
-        if reason != .undeliverable, letter.isAnnotated { (targets, unrouted) = route(&letter, of: queue, reason) }
+        if reason != .undeliverable, letter.isAnnotated {
+            (targets, unrouted) = route(&letter, of: queue, reason, mayWait: mayWait)
+        }
+        if unrouted == .noDelayQueue { return .wait(unrouted) }
         let awaitsRoom = unrouted == .targetFull && reason.isLimit && queue.settings.isAtLeastOnce
         if targets.isEmpty, unrouted == .tooCostly || awaitsRoom { letter.delayed = nil }
         guard targets.isEmpty, letter.delayed == nil else { return admit(letter, of: queue, to: targets, nil) }
@@ -156,7 +164,7 @@ final class DeadLetterMover {
 
     /// Finds the queues that accept a dead letter. If the list is empty, the `UnroutedReason` says why.
     private func route(
-        _ letter: inout DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason
+        _ letter: inout DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason, mayWait: Bool
     ) -> ([LeaderQueue], UnroutedReason) {
         guard let name = queue.settings.deadLetterExchange else { return ([], .noExchange) }
         let exchange = context.broker.routing[queue.name.sibling(name)]
@@ -177,9 +185,9 @@ final class DeadLetterMover {
                 history.keysAreDenied = true
             }
             do {
-                letter.delayed = try DelayedCopies(found.delaying, delay: found.delay, of: nil, history, context)
+                letter.delayed = try delay(by: found.delay, in: found.delaying, of: queue, history, mayWait: mayWait)
             } catch {
-                return ([], .tooCostly)
+                return ([], error == .excessiveDelay ? .tooCostly : .noDelayQueue)
             }
             let bytes = address(letter, to: found.queues.compactMap(registry.queue)).byteCount
             if bytes > context.settings.maximumQueueEntryBytes { return ([], .tooCostly) }
@@ -203,6 +211,24 @@ final class DeadLetterMover {
         let available = unvisited.filter { writer.hasCapacity(in: $0, for: letter.message) }
         let needsAll = reason.isLimit && queue.settings.isAtLeastOnce
         return (needsAll && available.count < unvisited.count ? [] : available, .targetFull)
+    }
+
+    /// Makes a dead letter's copies for delayed exchanges. They wait in a delay queue of the queue's user, which is
+    /// created if it is missing. A dead letter that cannot wait for that uses the one of the exchange's owner.
+    private func delay(
+        by milliseconds: Int64, in exchanges: [QueueName], of queue: LeaderQueue, _ history: MessageHistory,
+        mayWait: Bool
+    ) throws(QueueError) -> DelayedCopies {
+        do {
+            let user = Principal(declaredBy: queue.user)
+            return try DelayedCopies(exchanges, delay: milliseconds, of: user, history, context)
+        } catch {
+            guard case .missingDelayQueue(let name) = error else { throw error }
+            // A command would seal the pending entry, which may have only a part of a publish.
+            log.whenStored { [mover] in if $0 { _ = mover.key(of: name) } }
+            if mayWait { throw error }
+            return try DelayedCopies(exchanges, delay: milliseconds, of: nil, history, context)
+        }
     }
 
     private func address(_ letter: DeadLetter, to targets: [LeaderQueue]) -> Publication {

@@ -36,6 +36,7 @@ package enum UnroutedReason: String, Sendable {
     case overQuota = "the user has exceeded the quota producer_byte_rate"
     case tooLarge = "the message is larger than max-request-bytes allows"
     case noDeadLetterQueue = "the queue dlq.<queue> is full or cannot be created"
+    case noDelayQueue = "the delay queue is being created"
 }
 
 /// An event that concerns the messages of a queue, for the operator's log.
