@@ -211,6 +211,43 @@ struct AdminTests {
         #expect(try refused() == changes && text(client, .getAllTopicList) == #"{"topicList":["t"]}"#)
     }
 
+    /// The loop is that of Java's client, which stops one row before the total.
+    @Test(arguments: [false, true]) func pagesListEachNameOnceWhileTopicsAreCreated(ofGroups: Bool) throws {
+        let cluster = try RocketMQCluster(count: 1)
+        let prefix = ofGroups ? ".RETRY." : ""
+        let wanted = (0..<5).map { "n\($0)" }
+        for name in wanted { try cluster.createTopic(ByteString(prefix + name)) }
+        func page(_ client: RocketMQClient, _ position: Int, _ version: String) throws -> ([String], String, Int) {
+            let fields: HeaderFields =
+                ofGroups ? ["groupSeq": position, "maxGroupNum": 2] : ["topicSeq": position, "maxTopicNum": 2]
+            let code: RequestCode = ofGroups ? .getAllSubscriptionGroupConfig : .getAllTopicConfig
+            let response = try client.call(RemotingCommand(code, fields: fields.appending(["dataVersion": version])))
+            let json = try JSONValue(body: response.body)
+            var names: [String] = []
+            if case .object(let rows)? = json[ofGroups ? "subscriptionGroupTable" : "topicConfigTable"] {
+                names = rows.map(\.0.description)
+            }
+            let total: Int = try response.fields.required(ofGroups ? "totalGroupNum" : "totalTopicNum")
+            return (names, try #require(json["dataVersion"]).encoded, total)
+        }
+        let client = try cluster.connect()
+        var (names, version, total) = try page(client, 0, "")
+        #expect(names.count == 2)
+        // Another connection does not know the listing, so it tells the client to start again.
+        let other = try cluster.connect()
+        let restart = try page(other, 2, version)
+        let again = try page(other, 0, restart.1)
+        #expect(restart.0.isEmpty && restart.1 != version && again.0 == names && again.1 == restart.1)
+        while names.count < total - 1 {
+            try cluster.createTopic(ByteString("\(prefix)-\(names.count)"))
+            let next = try page(client, names.count, version)
+            try #require(next.1 == version && (1...2).contains(next.0.count))
+            (names, version, total) = (names + next.0, next.1, next.2)
+        }
+        #expect(names.filter { $0.hasPrefix("n") } == wanted && names.count == total)
+        #expect(try text(client, .getAllTopicConfig, ["topicSeq": -1, "maxTopicNum": 2]) == "error 1")
+    }
+
     @Test func theSettingsOfManyTopicsAreListed() throws {
         let cluster = try RocketMQCluster(count: 1, node: { $0.log.segmentBytes = 8 << 20 })
         let hub = try cluster.hub

@@ -71,10 +71,9 @@ struct AdminJob {
 
     var rights: Rights { responder.rights }
 
-    func respond(fields: HeaderFields = [:], body: ByteSlice = .empty) {
-        guard body.count < RemotingCommand.maximumFrameBytes - 1024 else {
-            return fail(RocketMQError(.systemError, "a response of \(body.count) bytes does not fit into a frame"))
-        }
+    /// `advice` ends the error for a body that is too large.
+    func respond(fields: HeaderFields = [:], body: ByteSlice = .empty, advice: String = "use the admin API") {
+        guard body.count < RemotingCommand.maximumFrameBytes - 1024 else { return fail(Self.tooLarge(advice)) }
         responder.respond(fields: fields, body: body)
         done()
     }
@@ -91,7 +90,8 @@ struct AdminJob {
     /// - `row` returns nil to leave an item out.
     /// - `isTable`: whether the rows are members of an object. Otherwise only their keys are listed, in sorted order.
     func respond<Item>(
-        _ name: ByteString, isTable: Bool, from items: [Item], row: @escaping (Item) -> (ByteString, JSONValue)?
+        _ name: ByteString, isTable: Bool, from items: [Item], advice: String = "use the admin API",
+        row: @escaping (Item) -> (ByteString, JSONValue)?
     ) {
         let link = responder.session.link
         var (rest, rows, bytes) = (items[...], [(ByteString, JSONValue)](), 0)
@@ -104,11 +104,11 @@ struct AdminJob {
             return !isTooLarge()
         } then: { isComplete in
             guard isComplete else { return fail(.unavailable("the connection is closed")) }
-            if isTooLarge() { return fail(RocketMQError(.systemError, "the list does not fit into a frame")) }
+            if isTooLarge() { return fail(Self.tooLarge(advice)) }
             link.replica.compute({ [rows] in
                 let list: JSONValue = isTable ? .object(rows) : .array(Set(rows.map(\.0)).sorted().map { .name($0) })
                 return JSONValue.object([(name, list)]).body
-            }) { respond(body: $0) }
+            }) { respond(body: $0, advice: advice) }
         }
     }
 
@@ -129,6 +129,10 @@ struct AdminJob {
             if let error = result.error { return fail(RocketMQError(error)) }
             gateway.topics.catchUp(deadline: deadline, completion: end)
         }
+    }
+
+    private static func tooLarge(_ advice: String) -> RocketMQError {
+        RocketMQError(.systemError, "the response does not fit into a frame of 16 MiB; \(advice)")
     }
 
     private static let tooManyRows = RocketMQError(

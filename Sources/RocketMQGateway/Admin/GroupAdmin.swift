@@ -70,15 +70,15 @@ final class GroupAdmin {
 
     /// Handles the request for the settings of all groups (201). It lists the groups that have a retry topic.
     func listConfigs(_ request: Request) throws(RocketMQError) {
-        try queue.run(request) { job in
-            let view = job.rights.view
-            job.respond("subscriptionGroupTable", isTable: true, from: view.topicNumbers) { number in
-                // The right to describe a retry topic is that to describe its group.
-                guard let name = view.describe(topic: number)?.name, let topic = RocketMQTopic(storedName: name),
-                    topic.holdsRetries, let group = topic.group
-                else { return nil }
-                return (group, .object([("groupName", .name(group))] + Self.fixedSettings))
-            }
+        let list = PagedList(
+            table: "subscriptionGroupTable", positionField: "groupSeq", sizeField: "maxGroupNum",
+            totalField: "totalGroupNum")
+        try list.serve(request, in: queue) { number, job in
+            // The right to describe a retry topic is that to describe its group.
+            guard let name = job.rights.view.describe(topic: number)?.name, let topic = RocketMQTopic(storedName: name),
+                topic.holdsRetries, let group = topic.group
+            else { return nil }
+            return (group, .object([("groupName", .name(group))] + Self.fixedSettings))
         }
     }
 

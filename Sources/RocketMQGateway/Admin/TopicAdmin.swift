@@ -98,10 +98,10 @@ final class TopicAdmin {
 
     /// Handles the request for the settings of all topics (21).
     func listConfigs(_ request: Request) throws(RocketMQError) {
-        try queue.run(request) { job in
-            job.respond("topicConfigTable", isTable: true, from: job.rights.view.topicNumbers) { number in
-                Self.visibleTopic(number, job).map { ($0.name, Self.config(of: $0, partitions: $1)) }
-            }
+        let list = PagedList(
+            table: "topicConfigTable", positionField: "topicSeq", sizeField: "maxTopicNum", totalField: "totalTopicNum")
+        try list.serve(request, in: queue) { number, job in
+            Self.visibleTopic(number, job).map { ($0.name, Self.config(of: $0, partitions: $1)) }
         }
     }
 

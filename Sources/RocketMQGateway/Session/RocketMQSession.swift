@@ -31,6 +31,7 @@ final class RocketMQSession: ClientSession {
     var openRequests = 0
     /// Memory that `Responder.holding` has counted for this session, in bytes.
     var heldBytes = 0
+    var listings = PagedList.Cursors()
     /// Output of this turn that comes before the bytes in `output`.
     private var pieces: [StoredBytes] = []
     /// Size of `pieces`, in bytes.
