@@ -66,6 +66,16 @@ struct ClusterStatusTests {
         #expect(table.contains("1.4 MiB of 4.3 MiB, 33 %"))
     }
 
+    @Test func aNewNodeIsALearnerBeforeItsOwnLogSaysSo() throws {
+        let leader = #"{"node":1,"role":"leader","term":4,"leader":1,"commit":90,"voters":[1],"learners":[2]}"#
+        let new = #"{"node":2,"role":"follower","term":4,"leader":1,"commit":5,"member":false}"#
+        let table = ClusterStatus(nodes: [
+            .responded(try address(1), try JSONValue(parsing: leader)),
+            .responded(try address(2), try JSONValue(parsing: new)),
+        ]).table
+        #expect(table.contains("learner") && !table.contains("no member"))
+    }
+
     @Test func thereIsNoLeaderWithoutAMajority() throws {
         let reports: [[NodeReport]] = [
             [try responded(1, leader: 1, term: 4), .unreachable(try address(2), ""), .unreachable(try address(3), "")],

@@ -222,7 +222,10 @@ package struct ClusterStatus {
     private func role(of document: JSONValue) -> String {
         if document["oldCopy"]?.flag == true { return "old copy (waits for the others)" }
         if document["learners"]?.elements.contains(document["node"] ?? .null) == true { return "learner" }
-        if document["member"]?.flag == false { return "no member" }
+        if document["member"]?.flag == false {
+            // A new node learns of its membership only at the end of its copy.
+            return best?["learners"]?.elements.contains(document["node"] ?? .null) == true ? "learner" : "no member"
+        }
         return (document["role"]?.text ?? "?") + (document["rejoining"]?.flag == true ? " (rejoining)" : "")
     }
 
