@@ -62,7 +62,7 @@ extension Raft {
 
 extension Membership {
     /// Membership after `change`. Unchanged if `change` has no effect, such as adding a member again.
-    func applying(_ change: MembershipChange) -> Membership {
+    package func applying(_ change: MembershipChange) -> Membership {
         switch change {
         case .restate: self
         case .addLearner(let member):

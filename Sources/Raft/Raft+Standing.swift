@@ -55,6 +55,14 @@ extension Raft {
         return candidates.max { rank($0) < rank($1) }?.id
     }
 
+    /// Whether entry `index` is on the disks of a majority of the voters after `change`, and of each new voter.
+    package func isStored(_ index: LogIndex, forVotersAfter change: MembershipChange) -> Bool {
+        let voters = membership.applying(change).voters
+        let lacking = voters.filter { ($0 == id ? intactIndex : progress(of: $0)?.matched ?? 0) < index }
+        return voters.count - lacking.count >= Quorum.size(voters: voters.count)
+            && lacking.allSatisfy { membership.voters.contains($0) }
+    }
+
     /// Returns a refusal unless `voters` have a working majority: a majority that has caught up.
     func validateMajority(of voters: [MemberID]) -> ChangeRefusalReason? {
         let missing = voters.filter { !hasCaughtUp($0) }

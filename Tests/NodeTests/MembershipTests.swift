@@ -446,7 +446,8 @@ import Testing
         let cluster = story.cluster
         var dice = SimulationRandom(seed: seed)
         for _ in 0..<2 { _ = try cluster.addMachine() }
-        for _ in 0..<100 {
+        // Some seeds leave almost no moment with a majority. They go on until a change is committed under faults.
+        for number in 0..<1_000 where number < 100 || story.changes == 0 {
             step(story, &dice)
             cluster.run(milliseconds: 10 * Int(1 + dice.next() % 12))
         }

@@ -88,6 +88,41 @@ import Testing
         #expect(refusal == .noQuorum(working: 1, needed: 2, silent: [hung], behind: []))
     }
 
+    /// The fault begins together with the command, so the leader has seen no sign of it.
+    @Test(arguments: [true, false], [true, false])
+    func aRemovalBesideANodeThatHasJustHungIsRefused(isDisk: Bool, removesLeader: Bool) throws {
+        let nodes = try AilingCluster(count: 3)
+        let hung = nodes.followers[0]
+        if isDisk { nodes.hungDisk = hung.id } else { nodes.set(hung, .hung) }
+        let refusal = try nodes.refusal(of: .remove((removesLeader ? nodes.leader : nodes.followers[1]).id.rawValue))
+        let ids = [hung.id.rawValue]
+        #expect(refusal == .noQuorum(working: 1, needed: 2, silent: isDisk ? [] : ids, behind: isDisk ? ids : []))
+        try nodes.run(milliseconds: 1_000)
+        let pause = nodes.longestPause
+        #expect(pause < 400)
+    }
+
+    @Test func aLearnerThatHasJustHungIsNotPromoted() throws {
+        let nodes = try AilingCluster(count: 3)
+        let learner = try nodes.addLearner()
+        try nodes.run(milliseconds: 1_000)
+        let hadCaughtUp = nodes.leader.node?.replica.membership.hasCaughtUp(learner.id)
+        nodes.set(learner, .hung)
+        let refusal = try nodes.refusal(of: .promote(learner.id.rawValue))
+        #expect(hadCaughtUp == true && refusal != nil)
+    }
+
+    @Test func aChangeThatWaitsForItsProbeEndsWithTheLeadership() throws {
+        let nodes = try AilingCluster(count: 3)
+        let replica = try #require(nodes.leader.node?.replica)
+        var outcome: ChangeOutcome?
+        replica.change(.remove(nodes.followers[0].id.rawValue)) { outcome = $0 }
+        replica.transfer.stepDown()
+        try nodes.run(milliseconds: 2_000)
+        let voters = nodes.cluster.leader?.node?.replica.raft.membership.voters
+        #expect(outcome == .refused(.notLeader(leader: nil)) && voters == [1, 2, 3])
+    }
+
     /// Case 286.
     @Test func aDeadNodeIsReplacedWithoutAPause() throws {
         let nodes = try AilingCluster(count: 3)

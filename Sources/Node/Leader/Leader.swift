@@ -312,8 +312,11 @@ package final class Leader {
         flushOpenEntry()
         queueService?.endTurn()
         guard acceptsProposals, admission.openBytes == 0, scheduler.endTurn(log, at: context.clock.now) else { return }
-        _ = append(.noop, waiter: nil) { _ in [] }
+        appendNoop()
     }
+
+    /// Appends an empty entry. Call `flushOpenEntry` first.
+    func appendNoop() { _ = append(.noop, waiter: nil) { _ in [] } }
 
     func runTasks() { tasks?.tick() }
 

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
@@ -13,7 +14,18 @@ package enum ChangeOutcome: Equatable, Sendable {
 
 /// Reports the cluster's members to clients and operators, and proposes membership changes.
 package final class MembershipManager {
+    /// A change of the voters that waits until the new voters have stored a no-op entry, the probe. A node that has
+    /// hung only just now, or whose disk hangs beside an idle log, still counts as caught up. Only the probe shows it.
+    private struct ProbedChange {
+        let change: MembershipChange
+        let probe: LogIndex
+        let deadline: Instant
+        let propose: (Leader) -> Void
+        let respond: (ChangeOutcome) -> Void
+    }
+
     var voterMonitor = VoterMonitor()
+    private var probed: ProbedChange?
 
     let context: ReplicaContext
     let consensus: Consensus
@@ -71,6 +83,7 @@ package final class MembershipManager {
         _ respond: @escaping (ChangeOutcome) -> Void
     ) {
         guard let leader else { return respond(.refused(consensus.raft.refusal(of: change) ?? .notReady)) }
+        if let probed { return respond(.refused(.pending(index: probed.probe))) }
         leader.flushOpenEntry()
         // A voter needs a recorded data directory. Otherwise another machine with the same id could vote in its place.
         if case .promote(let member) = change, consensus.raft.refusal(of: change) == nil,
@@ -78,6 +91,47 @@ package final class MembershipManager {
         {
             return respond(.refused(.notCaughtUp(matched: progress.matched, last: leader.tailIndex, answers: true)))
         }
+        let propose = { [unowned self] (leader: Leader) in
+            make(change, record: record, level: level, by: leader, respond)
+        }
+        let members = consensus.raft.membership
+        guard consensus.raft.refusal(of: change) == nil, members.applying(change).voters != members.voters else {
+            return propose(leader)
+        }
+        let limit = Duration.milliseconds(context.settings.raft.maximumLagTicks * context.settings.tickMilliseconds)
+        probed = ProbedChange(
+            change: change, probe: leader.openEntryIndex, deadline: context.clock.now + limit, propose: propose,
+            respond: respond)
+        leader.appendNoop()
+    }
+
+    /// Whether a change of the voters waits for its probe.
+    package var isProbing: Bool { probed != nil }
+
+    /// Proposes or refuses the change that waits for its probe. A node that does not store the probe soon counts as
+    /// silent or behind, and Raft's refusal then names it.
+    func endTurn(_ leader: Leader) {
+        guard let waiting = probed else { return }
+        let isLate = context.clock.now > waiting.deadline
+        if let refusal = consensus.raft.refusal(of: waiting.change) ?? (isLate ? .notReady : nil) {
+            probed = nil
+            return waiting.respond(.refused(refusal))
+        }
+        guard consensus.raft.isStored(waiting.probe, forVotersAfter: waiting.change) else { return }
+        probed = nil
+        leader.flushOpenEntry()
+        waiting.propose(leader)
+    }
+
+    func onLeadershipEnded(notifiesWaiters: Bool) {
+        guard let waiting = probed.take(), notifiesWaiters else { return }
+        waiting.respond(.refused(.notLeader(leader: nil)))
+    }
+
+    private func make(
+        _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, by leader: Leader,
+        _ respond: @escaping (ChangeOutcome) -> Void
+    ) {
         let records = record.map(configuration.records(with:)) ?? configuration.records
         switch propose(change, records: records, level: level, by: leader) {
         case .refused(.alreadyMember): confirm(.alreadyMember, by: leader, respond)
@@ -111,7 +165,7 @@ package final class MembershipManager {
 
     /// Leader: writes into the log which data directory each member has, and at which addresses clients find it.
     func recordPeerIdentities(_ leader: Leader) {
-        guard consensus.raft.isReady, let records = consensus.members.takeRecordUpdate() else { return }
+        guard consensus.raft.isReady, !isProbing, let records = consensus.members.takeRecordUpdate() else { return }
         leader.flushOpenEntry()
         if case .refused = propose(.restate, records: records, by: leader) { consensus.members.retryRecordUpdate() }
         consensus.drain()

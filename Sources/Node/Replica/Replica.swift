@@ -167,6 +167,7 @@ package final class Replica {
     func endTurn() {
         applier.resume()
         answerReads()
+        if let leader { membership.endTurn(leader) }
         leader?.endTurn()
     }
 
@@ -286,6 +287,7 @@ package final class Replica {
     private func endLeadership(notifiesWaiters: Bool) {
         applier.isLeading = false
         leader.take()?.end(notifiesWaiters: notifiesWaiters)
+        membership.onLeadershipEnded(notifiesWaiters: notifiesWaiters)
         while let read = confirmedReads.popFirst() { if notifiesWaiters { read.respond(false) } }
     }
 }

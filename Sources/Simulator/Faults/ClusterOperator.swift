@@ -174,7 +174,8 @@ final class ClusterOperator {
             guard number == self.requestNumber else { return }
             self.onResponse(change, outcome)
         }
-        let isPending = leader.node?.replica.membership.configurations.lastIndex != before
+        let manager = leader.node?.replica.membership
+        let isPending = manager?.configurations.lastIndex != before || manager?.isProbing == true
         if fault == .twoChanges, number == requestNumber, isPending { requestConcurrentChange(leader) }
         simulation.finishTurn(leader)
     }

@@ -145,6 +145,7 @@ struct QuorumTests {
         }
         let replica = cluster.gateways[leader].node.replica
         replica.change(.remove(UInt32(leaving) + 1)) { _ in }
+        while replica.membership.isProbing, cluster.cluster.step() {}
         cluster.isolate(leader)
         #expect(replica.membership.configuration.membership.voters.count == 2)
         #expect(try brokers(leader) == [1, 2, 3])

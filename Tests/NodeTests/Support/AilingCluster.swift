@@ -26,6 +26,8 @@ final class AilingCluster {
     /// The other founders, ascending by id.
     let followers: [Member]
     var isProducing = true
+    /// Node whose disk completes no write, while its event loop answers.
+    var hungDisk: NodeID?
     /// Kind of the frame just before which its receiver hangs. Only one node is hit.
     var hangsBefore: PeerFrameKind?
     /// Longest time without an acknowledgement while the producer writes, in milliseconds.
@@ -100,7 +102,7 @@ final class AilingCluster {
         cluster.clock.advance(milliseconds: 10)
         for member in running {
             member.node?.tick()
-            if ticks.isMultiple(of: 4) { member.queue.runNextBatch() }
+            if ticks.isMultiple(of: 4), member.id != hungDisk { member.queue.runNextBatch() }
         }
         if isProducing, ticks.isMultiple(of: 20), cluster.leader?.node?.replica.leader?.acceptsProposals == true {
             try writer.produce("record")
@@ -118,7 +120,9 @@ final class AilingCluster {
             for member in running {
                 member.endTurn()
                 if member.queue.runNextRead() || member.queue.runNextJob() { isBusy = true }
-                if ailments[member.id] != .farBehind, member.queue.runNextBatch() { isBusy = true }
+                if ailments[member.id] != .farBehind, member.id != hungDisk, member.queue.runNextBatch() {
+                    isBusy = true
+                }
             }
             while cluster.network.deliverNext() { isBusy = true }
         }
@@ -131,8 +135,9 @@ final class AilingCluster {
         var outcome: ChangeOutcome?
         try #require(cluster.leader?.node).replica.change(change) { outcome = $0 }
         settle()
+        let hasOutcome = try run(limit: 1_000) { outcome != nil }
         if case .refused(let refusal)? = outcome { return refusal }
-        #expect(outcome != nil, "\(change) is accepted, but waits for its commit")
+        #expect(hasOutcome, "\(change) is accepted, but waits for its commit")
         return nil
     }
 
