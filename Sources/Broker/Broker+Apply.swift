@@ -14,6 +14,10 @@ extension Broker {
         } catch {
             throw .undecodable(index: index, error)
         }
+        switch command {
+        case .access, .accounts, .quotas, .configuration, .virtualHosts, .imports: accessIndex = index
+        default: break
+        }
         return state.apply(command, by: author, index: index, term: term, timestamp: timestamp, &changes)
     }
 

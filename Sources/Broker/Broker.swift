@@ -2,10 +2,17 @@
 /// results on every node. A copy costs only one reference, and may be read on another thread.
 package struct Broker: Sendable {
     private var storage: CopyOnWrite<BrokerState>
+    /// Log index after which no command has changed users, rights, quotas, settings or virtual hosts. It is not
+    /// replicated: after a snapshot, it begins at the snapshot's index. A declaration that creates its virtual host
+    /// does not count.
+    package internal(set) var accessIndex: UInt64
 
     package init() { self.init(BrokerState()) }
 
-    init(_ state: BrokerState) { storage = CopyOnWrite(state) }
+    init(_ state: BrokerState) {
+        accessIndex = state.appliedIndex
+        storage = CopyOnWrite(state)
+    }
 
     var state: BrokerState {
         _read { yield storage.value }

@@ -1,4 +1,5 @@
 import HoldfastAMQPWire
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastLogStore
@@ -56,6 +57,33 @@ struct ThinLinkTests {
         let applied = [follower, cluster.leader].compactMap { $0.node?.replica.appliedIndex }
         let resumed = follower.gateways?.proxy.queues.resumedCount
         #expect(applied[0] + 30 < applied[1] && resumed == 0)
+    }
+
+    @Test(arguments: [false, true])
+    func aNewConnectionAtAFollowerThatCopiesWaitsOnlyForChangesOfAccess(isAccessChanged: Bool) throws {
+        cluster.nodes.network.bandwidths[follower.id] = 1_000
+        for _ in 1...20 { try publisher.call(.publish(body)) }
+        if isAccessChanged { cluster.apply(.virtualHosts(.adopt(["shop"]))) }
+        let client = cluster.dial(follower)
+        client.send(.login(), .opening())
+        cluster.nodes.run(milliseconds: 4_000)
+        let isOpen = try client.replies().contains { $0.method == .connectionOpenOk }
+        let applied = [follower, cluster.leader].compactMap { $0.node?.replica.appliedIndex }
+        #expect(isOpen != isAccessChanged && applied[0] < applied[1])
+    }
+
+    /// The messages before the session need twelve seconds to reach the followers.
+    @Test func aRefusalBehindSlowCommitsDoesNotSayThatTheLeaderIsGone() throws {
+        cluster.nodes.network.bandwidths[cluster.leader.id] = 500
+        for _ in 1...6 { publisher.send(.publish(body)) }
+        cluster.nodes.run(milliseconds: 500)
+        let client = cluster.dial()
+        client.send(.login(), .opening())
+        cluster.nodes.run(milliseconds: 6_000)
+        let texts = try client.replies().compactMap { reply -> String? in
+            if case .connectionClose(let close) = reply.method { "\(close.text)" } else { nil }
+        }
+        #expect(texts.map { $0.hasPrefix("CONNECTION_FORCED - the leader has not stored this session") } == [true])
     }
 
     /// The deliveries hold up the statuses of the follower's other channels for seconds.

@@ -254,7 +254,7 @@ package final class QueueConnection {
 
     func handle(_ event: SessionEvent) {
         switch (state, event) {
-        case (.attaching, .attached(let last, let outcomes, let index)): onAttached(last, outcomes, appliedIndex: index)
+        case (.attaching, .attached(let last, let outcomes, let index)): onAttached(last, outcomes, accessIndex: index)
         case (.attaching, .expired): end(failure: "this node was out of the leader's reach for too long")
         case (.attached, .committed(let last, let outcomes)): onCommitted(through: last, outcomes)
         case (.attached, .settled(let last)):
@@ -315,7 +315,7 @@ package final class QueueConnection {
 
     // MARK: A new leader
 
-    private func onAttached(_ last: UInt64, _ outcomes: [OperationOutcome], appliedIndex: UInt64) {
+    private func onAttached(_ last: UInt64, _ outcomes: [OperationOutcome], accessIndex: UInt64) {
         var rest = outcomes.sorted { $0.numbers.lowerBound < $1.numbers.lowerBound }[...]
         for operation in Array(pending) where operation.number <= last { _ = operation.finish(through: last, &rest) }
         finishOpenOperation()
@@ -328,7 +328,7 @@ package final class QueueConnection {
         if !outcomes.isEmpty { forgetOutcomes() }
         if identity.isNew {
             identity.isNew = false
-            owner.whenApplied(appliedIndex) { [self] in delegate?.onOpened() }
+            owner.whenApplied(accessIndex) { [self] in delegate?.onOpened() }
         } else {
             owner.resumedCount += 1
         }
@@ -376,7 +376,9 @@ package final class QueueConnection {
         detachedTime = detachedTime + elapsed
         guard detachedTime >= timeouts.block else { return }
         if identity.isNew || detachedTime >= timeouts.close {
-            return end(failure: "this node has had no leader for \(detachedTime.wholeSeconds) s")
+            // On a slow link, a leader may need this long for the entries before the session's.
+            let cause = state == .attaching ? "the leader has not stored this session" : "this node has had no leader"
+            return end(failure: "\(cause) for \(detachedTime.wholeSeconds) s")
         }
         finishOpenOperation()
         drop { operation in

@@ -93,10 +93,10 @@ final class LeaderSession {
     // MARK: Beginning and ending
 
     /// `copies` is the number of nodes that have the session's earlier operations, if one of them needs to know that.
-    func restore(_ reported: [Attachment.Channel], _ state: SessionState, copies: Int, appliedIndex: UInt64) {
+    func restore(_ reported: [Attachment.Channel], _ state: SessionState, copies: Int, accessIndex: UInt64) {
         (isAttached, hasClaims) = (true, state.hasClaims)
         let results = resolve(state.outcomes, copies: copies)
-        send(.attached(lastOperation: state.lastOperation, results, appliedIndex: appliedIndex))
+        send(.attached(lastOperation: state.lastOperation, results, accessIndex: accessIndex))
         for known in reported where channels[known.id] == nil { channel(known.id).restore(known) }
         manager.onRestored(id)
     }

@@ -142,7 +142,8 @@ final class SessionServer {
     private func attach(
         _ client: QueueClient, _ attachment: Attachment, over link: SessionLink, _ manager: QueueManager
     ) {
-        let (node, appliedIndex) = (link.channel.peer.rawValue, hub.replica.appliedIndex)
+        let node = link.channel.peer.rawValue
+        let accessIndex = max(hub.broker.accessIndex, hub.broker.virtualHosts[attachment.host]?.createdAt ?? 0)
         let expired = ProxyMessage.events(client, [.expired], size: 0)
         guard client != 0, hub.broker.sessions[client]?.node ?? node == node else { return link.channel.send(expired) }
         let session = LeaderSession(id: client, attachment, manager, over: link)
@@ -155,7 +156,7 @@ final class SessionServer {
                 return link.channel.send(expired)
             }
             sessions.updateValue(session, forKey: client)?.end { $0.suspend() }
-            session.restore(attachment.channels, state, copies: copies ?? 0, appliedIndex: appliedIndex)
+            session.restore(attachment.channels, state, copies: copies ?? 0, accessIndex: accessIndex)
         }
         manager.whenStored { [unowned self] _ in
             let copies = manager.isOpen ? hub.broker.sessions[client]?.outcomes.neededCopies ?? 0 : 0

@@ -21,8 +21,9 @@ package struct ChannelDelivery: Equatable {
 /// Message from a `LeaderSession` to its `QueueConnection`.
 enum SessionEvent: Equatable {
     /// The session is restored. Publishes and transactions up to `lastOperation` have taken effect, and later ones
-    /// never will. The leader had applied `appliedIndex` when the attachment arrived.
-    case attached(lastOperation: UInt64, [OperationOutcome], appliedIndex: UInt64)
+    /// never will. A node that has applied `accessIndex` knows the current users, rights and virtual hosts. A node
+    /// that copies old entries thus need not wait for those that hold messages.
+    case attached(lastOperation: UInt64, [OperationOutcome], accessIndex: UInt64)
     /// A leader has ended the session, because its node was silent.
     case expired
     /// The operations up to this number are committed, except for the requests among them.
@@ -77,8 +78,8 @@ extension SessionEvent: BinaryCodable {
 
     func encode(into writer: inout ByteWriter) {
         switch self {
-        case .attached(let lastOperation, let outcomes, let appliedIndex):
-            writer.write(Tag.attached, lastOperation, outcomes, appliedIndex)
+        case .attached(let lastOperation, let outcomes, let accessIndex):
+            writer.write(Tag.attached, lastOperation, outcomes, accessIndex)
         case .expired: writer.write(Tag.expired)
         case .committed(let through, let outcomes): writer.write(Tag.committed, through, outcomes)
         case .settled(let through): writer.write(Tag.settled, through)
@@ -96,7 +97,7 @@ extension SessionEvent: BinaryCodable {
     init(from reader: inout ByteReader) throws(DecodeError) {
         switch try Tag(from: &reader) {
         case .attached:
-            self = .attached(lastOperation: try reader.read(), try reader.read(), appliedIndex: try reader.read())
+            self = .attached(lastOperation: try reader.read(), try reader.read(), accessIndex: try reader.read())
         case .expired: self = .expired
         case .committed: self = .committed(through: try reader.read(), try reader.read())
         case .settled: self = .settled(through: try reader.read())
