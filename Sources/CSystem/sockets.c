@@ -175,6 +175,11 @@ int holdfast_set_fast_retransmission(int fd, int microseconds) {
     return result == 0 ? set_option(fd, IPPROTO_TCP, TCP_RTO_MIN_US, microseconds) : result;
 }
 
+int holdfast_set_loss_based_congestion_control(int fd) {
+    if (setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "cubic", sizeof "cubic") == 0) return 0;
+    return setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", sizeof "reno") == 0 ? 0 : -errno;
+}
+
 int holdfast_limit_retry_pause(int fd, int milliseconds) {
     return set_option(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, milliseconds);
 }

@@ -115,6 +115,21 @@ import Testing
         shutDown(loop, one, two)
     }
 
+    @Test func bothEndsOfALinkUseALossBasedCongestionControl() throws {
+        let loop = try EventLoop()
+        let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
+        #expect(connected(loop, one, two))
+        for (peer, other) in [(one, two), (two, one)] {
+            let found = peer.links.links[other.id]?.session?.connection.descriptor
+            let descriptor = try #require(found)
+            var (bytes, size) = ([UInt8](repeating: 0, count: 16), socklen_t(16))
+            let result = getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_CONGESTION, &bytes, &size)
+            let name = String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
+            #expect(result == 0 && ["cubic", "reno"].contains(name))
+        }
+        shutDown(loop, one, two)
+    }
+
     @Test func controlAndOtherLanesPassALargeFrame() throws {
         let loop = try EventLoop()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))

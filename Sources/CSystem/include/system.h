@@ -87,6 +87,8 @@ int holdfast_set_unsent_limit(int fd, int bytes);
 /// Makes the kernel repeat a lost packet after `microseconds` instead of 200 ms, and without backoff while few packets
 /// are in flight. Linux before 6.15 does only the latter, and the result is then -ENOPROTOOPT.
 int holdfast_set_fast_retransmission(int fd, int microseconds);
+/// Selects the congestion control CUBIC, or Reno if this process may not use CUBIC.
+int holdfast_set_loss_based_congestion_control(int fd);
 /// Limits the pause between two retransmissions, or two probes of a full window. Needs Linux 6.15.
 int holdfast_limit_retry_pause(int fd, int milliseconds);
 /// Returns the number of retransmissions and probes in a row that the other machine has not answered. Sets

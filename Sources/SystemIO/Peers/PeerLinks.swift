@@ -26,7 +26,7 @@ package final class PeerLinks: Transport {
     private let acceptor: Acceptor
     /// Accepted connections that have not authenticated yet, each as a closure that closes it.
     private var unauthenticated: FairConnectionLimiter<(_ reason: String) -> Void>
-    private var links: [NodeID: PeerLink] = [:]
+    private(set) var links: [NodeID: PeerLink] = [:]
     private var refusals = RefusalLogFilter()
     private var isShutDown = false
     /// Peers whose frames this node drops, as a broken network would. Only `setCuts` changes it.
@@ -223,6 +223,7 @@ extension PeerLinks {
         }
         enableDeadPeerDetection(descriptor)
         enableFastRetransmission(descriptor)
+        selectCongestionControl(descriptor)
         guard let tls else { return open(nil) }
         let deadline = loop.schedule(after: settings.handshakeTimeout) {
             tls.cancel(id, "no handshake in time")
@@ -303,6 +304,13 @@ extension PeerLinks {
     private func enableFastRetransmission(_ descriptor: Int32) {
         let result = holdfast_set_fast_retransmission(descriptor, Int32(settings.retransmissionTime.wholeMicroseconds))
         if result < 0 { logMissingOption("fast retransmission", errno: -result) }
+    }
+
+    /// Keeps a leader's links from starving each other. BBR does not slow down when the machine's own queue drops
+    /// packets, so one of several links can be without any packet for seconds.
+    private func selectCongestionControl(_ descriptor: Int32) {
+        let result = holdfast_set_loss_based_congestion_control(descriptor)
+        if result < 0 { logMissingOption("congestion control", errno: -result) }
     }
 
     func logMissingOption(_ name: String, errno: Int32) {
