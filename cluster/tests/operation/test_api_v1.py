@@ -202,7 +202,8 @@ def test_the_overview_shows_all_nodes_and_counts_traffic(api, cluster, topic, to
     for metric, value in (("records", 3), ("bytes", size), ("in_records_total", 3), ("out_records_total", 2)):
         assert f'\nholdfast_topic_{metric}{{topic="{name}"}} {value}\n' in metrics
     for shown, node in zip(tool("status")["nodes"], later["nodes"], strict=True):
-        assert set(node) - set(api.fits(shown, "Node", closed=False)) == {"voter", "peer", "admin", "adminTLS", "lag"}
+        added = set(node) - set(api.fits(shown, "Node", closed=False))
+        assert added == {"voter", "peer", "admin", "adminTLS", "lag", "lagMilliseconds", "inSync", "copy"}
 
 
 def test_topics_are_created_listed_changed_and_deleted(api, tool):
