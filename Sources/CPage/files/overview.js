@@ -63,11 +63,12 @@ function incidentConcern(subject) {
   };
 }
 
-const majorityOf = (nodes) => Math.floor(nodes.filter((node) => node.voter).length / 2) + 1;
+const voterCount = (nodes) => nodes.filter((node) => node.voter).length;
+const majorityOf = (nodes) => Math.floor(voterCount(nodes) / 2) + 1;
 
 function leadership({ leader, leaderSince, time, nodes }) {
   const up = nodes.filter((node) => node.voter && node.reachable).length;
-  if (leader === null) return `Up: ${up} of ${plural(nodes.length, "node")}. A leader needs ${majorityOf(nodes)}.`;
+  if (leader === null) return `Up: ${up} of ${plural(voterCount(nodes), "node")}. A leader needs ${majorityOf(nodes)}.`;
   const since = leaderSince ? ` since ${recent(leaderSince).split(".")[0]} (${roughly(time - leaderSince)})` : "";
   const isAtRisk = up === majorityOf(nodes) && nodes.some((node) => node.voter && !node.reachable);
   return `${isAtRisk ? "One more failure stops the cluster. " : ""}Node ${leader} leads${since}.`;
@@ -167,7 +168,7 @@ function nodes({ nodes, leader }) {
     { look: "small", "aria-label": `Make leader: node ${node.id}` });
   const address = (node) => muted(lastSeen(node.id)?.kafka ?? node.peer);
   const versions = [...new Set(nodes.map((node) => node.version).filter(Boolean))];
-  const rule = `Writes are confirmed once they are on ${majorityOf(nodes)} of ${plural(nodes.length, "disk")}`;
+  const rule = `Writes are confirmed once they are on ${majorityOf(nodes)} of ${plural(voterCount(nodes), "disk")}`;
   return card("Nodes", h("span.muted.wide-only", rule, versions.length === 1 && ` · version ${versions[0]}`),
     h("div.wide-only", table([
       { title: "Node", cell: (node) => [h("strong", `Node ${node.id}`), " ", address(node)] },
